@@ -12,7 +12,7 @@ import type { WritePauses } from './routing/write-pauses.ts';
 export interface ClientRequestsParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
   readonly zones: () => Zones;
-  /** Undefined: this gateway has no Consul configured. */
+  /** Undefined: this gateway has no `migration.source`. */
   readonly sessions: SessionStrategy | undefined;
 }
 
@@ -22,7 +22,7 @@ export class ClientRequests implements MigrationPart {
   readonly intents: IntentLog;
   /** Who uses which keys through this gateway. */
   readonly usage = new UsageCounts();
-  /** Undefined: this gateway has no Consul configured, or is a trial. */
+  /** Undefined: this gateway has no `migration.source`, or is a trial. */
   readonly dual: DualWriter | undefined;
   readonly #context: PartContext;
 
@@ -54,7 +54,7 @@ export class ClientRequests implements MigrationPart {
 
   status(): object {
     const { proxy } = this.#context;
-    // A late request, such as that of a report, finds Consul turned off. Nothing would ever clear that.
+    // A late request, such as that of a report, fails once Consul is turned off. No later success would clear that error.
     const untroubled = isFinished(this.#context) ? { trouble: null, inTrouble: [] } : {};
     return {
       ...this.intents.status(),

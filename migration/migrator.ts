@@ -1,3 +1,16 @@
+// The migration of one gateway, from a running Consul and back.
+//
+// Promise: clients use Consul's API through the gateways in every phase, and a prefix can be rolled back until `final`.
+//
+// Mechanism: replicated *rules* give each prefix, and the catalog, a phase. `routing` sends each request to the side that the
+// phase names. `replication` and `dual-write` keep the gateways equal to Consul before a cutover, and `reverse` keeps Consul
+// equal to the gateways after it. `steps` changes phases once the `gates` are green. This file creates these parts and connects
+// them.
+//
+// Rules:
+// M1. Each key has one authoritative side at any time. Only that side's writes are replicated.
+// M2. Parts reach Consul through consul/consul.ts, other gateways through calls/calls.ts, and their own gateway through ports/.
+
 import type { AccessControl } from '../compat/acl/access-control.ts';
 import type { Interceptor } from '../compat/http/interceptor.ts';
 import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
@@ -67,7 +80,7 @@ export interface Migrator {
   readonly access: AccessControl;
   /** Reads a datacenter's catalog at Consul, for DNS; undefined where Consul is not asked for it. */
   catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
-  /** The other datacenters as Consul reaches them; undefined: nothing is migrated from a source. */
+  /** The other datacenters as Consul reaches them; undefined: nothing is migrated from a Consul. */
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
   /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;

@@ -8,7 +8,8 @@ import { ask, serve, type CallingGateway, type RequestOf, type ServingGateway } 
 import { calls } from '../calls/table.ts';
 import { maybe } from '../calls/schemas.ts';
 
-// A gateway without `migration.source` asks one that has it, with the secret that the client sent: nothing else tells who that is.
+// A gateway without `migration.source` asks a gateway that has it. The question includes the client's secret, because only the
+// secret identifies the token.
 
 const datacenters = z.array(z.string()).readonly();
 const grants = {
@@ -29,7 +30,7 @@ const tokenForm = z
   .nullable();
 const policyForm = z.object({ id: z.string(), rules: z.string(), datacenters }).nullable();
 
-/** Answers gateways that have no Consul configured. */
+/** Serves Consul's ACLs to gateways that have no `migration.source`. */
 export function serveAcl(gateway: ServingGateway, origin: AclOrigin): void {
   const { tokens } = origin;
   serve(gateway, calls.consulAcl, ({ what, id, acl = 'deny' }) => {
@@ -76,7 +77,7 @@ export function aclOfPeers(gateway: CallingGateway, peers: Pick<Peers, 'list'>):
   };
 }
 
-/** Whether another gateway has Consul. Undefined: not every gateway that lives has told yet. */
+/** Whether another gateway has Consul. Undefined: not every gateway that is alive has told yet. */
 export function someoneHasSource(peers: Pick<Peers, 'list'>): boolean | undefined {
   const living = peers.list().filter(({ member }) => member.alive);
   if (living.some(({ facts }) => facts?.hasSource === true)) return true;

@@ -9,7 +9,7 @@ import type { Consul } from '../consul/consul.ts';
 /** Where a gateway learns Consul's ACLs from: Consul itself, or another gateway that has it configured. */
 export interface AclOrigin {
   readonly tokens: TokenStore;
-  /** Rejects without an answer. */
+  /** Rejects without a response. */
   acl(): Promise<SourceAcl>;
   /** What Consul itself allows a token: see `askVerdicts`. */
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
@@ -21,7 +21,7 @@ export function aclOfSource(consul: Consul, addresses: readonly string[] = []): 
   const forVerdicts = { consul, agent: keptAgentSettings(consul), tokens: new SourceTokens(consul) };
   return {
     tokens,
-    // This is the first thing that a gateway asks, so a wrong address shows here.
+    // This is a gateway's first request to Consul, so a wrong address shows up in this error.
     acl: () =>
       readSourceAcl(consul.forClient).catch((cause: Error) => {
         const where = `migration.source ${addresses.join(', ')}`.trim();

@@ -16,7 +16,7 @@ const selfForm = z.object({
     .nullish(),
 });
 
-/** Without `agent:read` the agent counts as a client agent, of which only a header tells anything. */
+/** Without `agent:read`, the agent counts as a client agent, and only a response header tells its default policy. */
 export async function readAgentSettings(consul: Consul): Promise<AgentSettings> {
   const answer = await answerOf(consul, { method: 'GET', path: '/v1/agent/self' }, [200, 403]);
   const self = answer.status === 200 ? selfForm.parse(JSON.parse(answer.body.toString())) : {};

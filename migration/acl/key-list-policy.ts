@@ -6,8 +6,9 @@ import type { Consul } from '../consul/consul.ts';
 const keptMs = 30_000;
 
 /**
- * Whether Consul's servers have `enable_key_list_policy`. That shows only to a token that lacks `list` somewhere: the anonymous
- * one under default deny. Otherwise each token is tried, and one that shows nothing is not affected by the setting.
+ * Whether Consul's servers have `enable_key_list_policy`. The setting is visible only to a token that lacks `list` for some
+ * prefix, such as the anonymous token under default deny. Otherwise each token is tried. A token that cannot reveal the setting
+ * is not affected by it.
  */
 export class KeyListPolicy {
   readonly #consul: Consul;
@@ -52,7 +53,7 @@ export class KeyListPolicy {
       );
     const unreadable = prefixes[(await may('read')).indexOf(false)];
     if (unreadable !== undefined) return !(await mayList(this.#consul, secret, unreadable));
-    // `write` includes `list`. Below it a rule may say `read` or `list`, and only a refusal tells which.
+    // `write` includes `list`. Without `write`, a rule may say `read` or `list`, and only a refused list tells which.
     const writable = await may('write');
     for (const prefix of prefixes.filter((_, i) => writable[i] === false)) {
       if (!(await mayList(this.#consul, secret, prefix))) return true;

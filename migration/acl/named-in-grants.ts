@@ -1,5 +1,5 @@
-// Finds the names that a token's policies mention, without the gateways' parser of policies. The names become questions to Consul,
-// and a rule that the parser drops must be asked about too. A name too many costs one question.
+// Finds the names that a token's policies mention, without the gateways' own parser. Consul is asked about each name, and that
+// must include rules that the parser drops. A superfluous name costs only one question.
 
 /** The resources whose rules have a name, and that gateways enforce. */
 export const askedResources = ['key', 'service', 'node', 'session', 'query', 'event', 'agent'] as const;

@@ -1,7 +1,7 @@
 import type { OpenGateways, Phases } from '../ports/parts.ts';
 import type { Peers } from '../fleet/peers.ts';
 
-/** The gateways of earlier releases, which look at no rights, while Consul has ACLs. */
+/** The gateways of earlier releases that enforce no ACLs although Consul has them. */
 export function openPeers(
   phases: Pick<Phases, 'source'>,
   peers: Pick<Peers, 'list' | 'onHeard'>,

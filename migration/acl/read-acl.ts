@@ -17,7 +17,7 @@ export async function readSourceAcl(consul: Consul): Promise<SourceAcl> {
   if (answer.kind !== 'answer') throw new Error(answer.why);
   const text = answer.body.toString();
   if (answer.status === 401 || text.includes('ACL support disabled')) {
-    // An agent without ACLs forwards tokens all the same, and servers with ACLs refuse one that does not exist.
+    // An agent without ACLs still forwards tokens, and servers with ACLs refuse a token that does not exist.
     const isOpen = await isServed(consul, unnamed, `/v1/kv/${unnamed}`).catch((error: Error) => {
       throw new OnlyAgentAnswered(error.message);
     });

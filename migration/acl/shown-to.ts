@@ -16,7 +16,7 @@ import type { StepReport } from '../steps/step-coordinator.ts';
 // Operators see the names of keys, nodes and services that their token may read at Consul. Counts are of all: they are what
 // a step is decided by. Answers may come from a gateway of another release, so each field may be missing.
 
-/** What an operator is shown of an answer that the migration made with the gateways' own token. */
+/** What an operator is shown of a response that the migration made with the migration token. */
 export function shownTo(
   caller: Caller,
   what: MigrationQuestion | MigrationOrder,

@@ -1,3 +1,15 @@
+// Consul's ACLs at the gateways, until `migrate finish` has imported them.
+//
+// Promise: no step of a migration gives a client a permission that Consul denies.
+//
+// Mechanism: a gateway reads each token and its policies at Consul (source-tokens.ts), or asks a gateway that can
+// (acl-of-peers.ts), and evaluates them itself. Before the gateways serve data, the gate `acl-verdicts` compares their decisions
+// with Consul's own (verdict-check.ts).
+//
+// Rules:
+// A1. While a migration has rules, a gateway enforces Consul's ACLs for everything that it serves itself.
+// A2. If the stored default policy and Consul's differ, the stricter one applies.
+
 import {
   callerWith,
   noAccessControl,
@@ -20,12 +32,12 @@ export interface SourceAccessOptions {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
   readonly phases: Phases;
   readonly origin: AclOrigin;
-  /** Whether a gateway that lives, this one among them, has Consul. Undefined: that is not known yet. */
+  /** Whether a gateway that is alive, this one among them, has Consul. Undefined: that is not known yet. */
   readonly hasSource: () => boolean | undefined;
   readonly acl: AclSettings;
 }
 
-/** Of the agent's recovery token: Consul does not know it, and it may order only what its routes say. */
+/** The agent's recovery token. Consul does not know it, and it may use only the routes that explicitly allow it. */
 const recovery: Resolution = {
   kind: 'caller',
   caller: {
@@ -43,12 +55,12 @@ const askEveryMs = 15_000;
 const seenMax = 50_000;
 
 /**
- * What Consul's ACLs allow a token. While a migration has rules, a gateway enforces them for everything that it answers
- * itself, so no step gives a client rights that Consul denies.
+ * Resolves tokens by Consul's ACLs (rule A1).
  *
- * Whether Consul has ACLs, and their default policy, is in the register of Consul, for the whole fleet. Earlier releases
- * wrote there what the asked agent said of itself. So a gateway has Consul confirm a stored `off` or `allow`, and goes by the
- * stricter of the two. While Consul does not respond the stored value stands: it may be gone for good.
+ * Whether Consul has ACLs, and their default policy, is stored in a replicated register. Earlier releases stored there what the
+ * asked agent reported about itself, which may differ from the servers. So a gateway has Consul confirm a stored `off` or
+ * `allow`, and applies the stricter of the two (rule A2). While Consul does not respond, the stored value applies, because Consul
+ * may have been turned off.
  */
 export class SourceAccess implements AccessControl {
   readonly #options: SourceAccessOptions;
@@ -102,7 +114,8 @@ export class SourceAccess implements AccessControl {
 
   #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
     const { phases, acl: settings } = this.#options;
-    // A fleet without rules has nothing that Consul could protect. One that just joined may not have heard of them.
+    // A fleet without rules has no data that Consul's ACLs protect. But a gateway that has just joined may not have received the
+    // rules yet.
     if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
     const confirming = this.#confirmStored();
     if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf));
@@ -125,7 +138,7 @@ export class SourceAccess implements AccessControl {
     const { gateway, hasSource } = this.#options;
     const stored = this.#stored;
     if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
-    // After the migration Consul gets one chance for each start.
+    // After the migration, Consul is asked only once after each start.
     const everyMs = this.#askedAtMs > -Infinity && isOver(this.#options.phases) ? Infinity : askEveryMs;
     if (gateway.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
       const done = new AbortController();
@@ -153,7 +166,7 @@ export class SourceAccess implements AccessControl {
     return this.#asked;
   }
 
-  /** The first release stored no setting and enforced none. The agent's word stands in for one until the servers respond. */
+  /** The first release stored no setting and enforced none. The agent's own setting is used until the servers respond. */
   get #stored(): SourceAcl | undefined {
     const { source } = this.#options.phases;
     return source?.acl ?? (source !== undefined && this.#agentHasNoAcls ? 'off' : undefined);
@@ -194,7 +207,7 @@ export class SourceAccess implements AccessControl {
     });
   }
 
-  /** Notes tokens when they are looked up, which costs the requests in between nothing. */
+  /** Records tokens when they are looked up at Consul, so that requests which hit the cache pay nothing for it. */
   #notingStore(): TokenStore {
     const { tokens } = this.#options.origin;
     return {

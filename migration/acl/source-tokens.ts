@@ -43,14 +43,14 @@ const policyForm = z.object({
   Datacenters: z.array(z.string()).nullish(),
 });
 
-/** A right that the gateways' own token lacks at Consul; `message` names it. */
+/** A permission that the migration token lacks at Consul; `message` names it. */
 export class MissingRight extends Error {
   override readonly name = 'MissingRight';
 }
 
 /**
- * Consul's tokens, policies and roles. A token is read with its own secret, which needs no right; what it links to is
- * read with the gateways' token, which needs `acl:read`.
+ * Consul's tokens, policies and roles. A token is read with its own secret, which needs no permission; what it links to is
+ * read with the migration token, which needs `acl:read`.
  */
 export class SourceTokens implements TokenStore {
   readonly #consul: Consul;

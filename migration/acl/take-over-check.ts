@@ -29,7 +29,7 @@ export async function checkTakeOver(
       { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
       { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
     ],
-    // After the comparison, in which every token had its chance to show it.
+    // This is asked after the comparison, during which any token may have revealed the setting.
     keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),
   };
 }

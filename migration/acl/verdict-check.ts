@@ -48,7 +48,7 @@ export const checkMsMax = 120_000;
 const refreshMsMax = 3000;
 /** For so long an earlier result stands in for a token that a check has no time for. */
 const resultMsMax = 10 * 60_000;
-/** A disagreement is looked at again after this, whatever age the caller accepts: somebody may have fixed it. */
+/** A disagreement is checked again after this time, whatever age the caller accepts, because an operator may have fixed it. */
 const disagreementMsMax = 10_000;
 const tokensAtOnce = 4;
 const disagreementsMax = 100;

@@ -43,7 +43,7 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
   return { state: 'green', detail: [agreed, ...notes(fact)].join('. '), unchecked };
 }
 
-/** One wrong rule shows in many questions and at every gateway. */
+/** One wrong rule causes many disagreements at every gateway, so only one is shown for each token. */
 function onePerToken(all: Compared['disagreements']): Compared['disagreements'] {
   return all.filter((each, i) => all.findIndex(({ accessorId }) => accessorId === each.accessorId) === i);
 }

@@ -1,3 +1,12 @@
+// `grapevine assess`, which tells whether Grapevine suits a Consul cluster.
+//
+// Promise: it needs no gateway, and names whatever its token could not see.
+//
+// Mechanism: it runs the readers of `migrate plan` over a command's connections, counts changes for a while (changes.ts), and
+// estimates write latencies from Consul's coordinates (distances.ts).
+//
+// Invariant: it changes nothing at Consul. Its connections refuse every request that could write.
+
 import { setMaxListeners } from 'node:events';
 import type { z } from 'zod';
 import { planMigration } from '../operators/plan.ts';

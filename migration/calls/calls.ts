@@ -55,7 +55,7 @@ export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
   return call.reply.parse(reply);
 }
 
-/** Calls several gateways at once, and returns an answer for each, in their order. Never rejects. */
+/** Calls several gateways at once, and returns a response for each, in their order. Never rejects. */
 export function askAll<Request extends z.ZodType, Reply extends z.ZodType>(
   gateway: CallingGateway,
   members: readonly GatewayMember[],

@@ -1,25 +1,25 @@
 import { z } from 'zod';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
-// Calls of another gateway that may take minutes. That gateway may end or start again meanwhile, and would then never
-// answer. So the caller asks it now and then whether it still works on the call. A missing answer to that proves nothing,
-// since the gateway may be busy. It is gone if membership says so, or if it answers as another process than before.
+// Calls that may take minutes. The called gateway may stop or restart meanwhile, and would then never reply. So the caller
+// regularly asks it whether it is still working on the call. A missing reply to that question proves nothing, since the gateway
+// may be busy. The call fails early only if membership reports the gateway as gone, or if another process of the gateway replies.
 
 const askEveryMs = 1000;
 /** A busy gateway may need a while to answer. */
 const answerMsMax = 5000;
-/** How often in a row membership must have the gateway as failed or gone: a busy one can refute that. */
+/** How many times in a row membership must report the gateway as failed or gone. A busy gateway can refute a single report. */
 const goneMax = 2;
-/** How often in a row the gateway may say that it never heard of the call, which may be on its way. */
+/** How many times in a row the gateway may reply that it does not know the call, which may still be in transit. */
 const unheardMax = 10;
-/** Calls that have ended and are remembered, since their answers may be on their way. */
+/** How many finished calls are remembered, since their replies may still be in transit. */
 const endedMax = 1000;
 
 const callSchema = z.object({ id: z.string().max(128), body: z.unknown() });
 const stateCallSchema = callSchema.pick({ id: true });
 const stateSchema = z.object({
   state: z.enum(['open', 'ended', 'unheard']),
-  /** Another one for each process of the gateway. */
+  /** Identifies the gateway's process. It changes with every restart. */
   run: z.string().max(64),
 });
 
@@ -28,7 +28,7 @@ type Caller = Pick<GatewayPort, 'call' | 'clock' | 'gateways' | 'nodeId' | 'rand
 /** The called gateway ended, or is another process by now: the caller may turn to another gateway. */
 export class CalleeEnded extends Error {}
 
-/** Answers `callLong`. */
+/** Serves the calls of `callLong`. */
 export function serveLong(
   gateway: Pick<GatewayPort, 'serve' | 'clock' | 'random'>,
   topic: string,

@@ -30,15 +30,15 @@ function isDelete(verb: string): boolean {
   return verb === 'delete' || verb === 'delete-cas';
 }
 
-/** How the keys stand that a transaction named one by one; what it deleted as a tree is not among them. */
+/** The state of the keys that a transaction named singly. Keys that it deleted as part of a tree are not included. */
 export interface TxnEffects {
   readonly entries: readonly KvEntry[];
   readonly deleted: readonly string[];
-  /** Keys that were set, and whose entry is not in the answer. */
+  /** Keys that were set, and whose entry is not in the response. */
   readonly unclear: readonly string[];
 }
 
-/** All operations of a transaction have one index, and the last result of a key is the key as it stands. */
+/** All operations of a transaction share one index, and the last result for a key is its final state. */
 export function effectsOf(ops: readonly TxnOp[], results: readonly JsonObject[]): TxnEffects {
   /** The value that was set last; null: the key was deleted last. */
   const last = new Map<string, Uint8Array | null>();
@@ -92,7 +92,7 @@ export function withSourceIndexes(
   });
 }
 
-/** The answer to a client's transaction, as Consul would give it to the client's operations alone. */
+/** The response to a client's transaction, as Consul would give it to the client's operations alone. */
 export function txnReply(results: readonly JsonObject[], pretty: boolean): Reply {
   return reply(200, `{"Results":${renderJson(results)},"Errors":null}`, pretty);
 }

@@ -7,8 +7,8 @@ import type { WritePauses } from '../routing/write-pauses.ts';
 import { ask, serve, type ServingGateway } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 
-// Where the gateways' token may not use the term keys at Consul, the other gateways tell whether this one missed a step. No
-// authority moves then, since that needs the term keys. So all that matters is what was decided before.
+// If the migration token may not use the term keys at Consul, a gateway asks the other gateways whether it has missed a step. No
+// cutover can be under way in that case, since a cutover needs the term keys. So only earlier steps matter.
 
 /** Lets other gateways ask for the term of a rule here. */
 export function serveRuleTerms(
@@ -26,7 +26,7 @@ export function serveRuleTerms(
 }
 
 /**
- * - `present`: no gateway knows a later term of the rule, and none holds its writes for a step;
+ * - `present`: no gateway knows a later term of the rule, and none has paused its writes for a step;
  * - `stale`: a gateway knows this later one;
  * - `trouble`: not every gateway answered so.
  */

@@ -31,12 +31,12 @@ interface StoredEntry {
 /** Repairs that may wait. Guess. */
 const repairsMax = 100_000;
 
-/** With more repairs than this Consul is in trouble anyway, and `isOpen` does not look for trees among them. Guess. */
+/** `isOpen` searches the repairs for trees only up to this number. With more repairs, Consul is failing anyway. Guess. */
 const treesLookedAt = 256;
 
 /**
- * How long an intent may stay in memory where clients read at Consul, milliseconds: most writes are stored by then. After a
- * crash before that a write is a change at Consul like those of others, which the live tail finds. Guess.
+ * Before `local-reads`, how long an intent may stay in memory only, milliseconds. Most writes are stored by then. After an
+ * earlier crash, replication finds the write like any other change at Consul. Guess.
  */
 const unwrittenMsMax = 50;
 
@@ -135,7 +135,7 @@ export class IntentLog {
     });
   }
 
-  /** Answers why it could not; undefined: the intents are durable. */
+  /** Returns why it could not; undefined: the intents are durable. */
   #write(targets: readonly WriteTarget[]): Promise<string | undefined> {
     for (const target of targets) this.#intents.set(target, true);
     const sinceMs = this.#gateway.clock.now();
@@ -164,7 +164,7 @@ export class IntentLog {
       if (!this.#repairs.has(target)) this.#repairs.set(target, { cause, sinceMs });
       added.push(target);
     }
-    // The live tail finds what these repairs would have found, later.
+    // Replication finds the changes of these dropped repairs later.
     this.#dropped += dropped.length;
     if (dropped.length > 0) this.#countDropped(dropped.length);
     this.#storeRepairs(added);
@@ -191,7 +191,7 @@ export class IntentLog {
     void this.#propose({ deletes: targets.map((key) => ({ kind: Kind.openDualWrite, key })) });
   }
 
-  /** Answers why the change was refused; undefined: it is durable. */
+  /** Returns why the change was refused; undefined: it is durable. */
   async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<string | undefined> {
     try {
       const outcome = await this.#gateway.propose({

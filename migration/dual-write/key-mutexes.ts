@@ -3,7 +3,7 @@ import type { WriteTarget } from './write-target.ts';
 /** Writes of one target that may wait for each other. Guess. */
 const waitingMax = 256;
 
-/** One mutex for each target of a write, given to those who wait in the order in which they came. */
+/** One mutex for each target of a write. Waiters get it in the order of their arrival. */
 export class KeyMutexes {
   readonly #queues = new Map<WriteTarget, { waiting: number; tail: Promise<void> }>();
 
@@ -18,8 +18,8 @@ export class KeyMutexes {
   }
 
   /**
-   * Resolves once all of the targets are free; answers how to release them. Undefined: too many wait for one of them. All
-   * places in the queues are taken at once, so two who want the same targets cannot wait for each other.
+   * Resolves to a release function once all targets are free. Undefined: too many writes wait for one of them. A caller joins the
+   * queues of all its targets at once, so two callers cannot deadlock.
    */
   take(targets: readonly WriteTarget[]): Promise<() => void> | undefined {
     const all = [...new Set(targets)];

@@ -13,10 +13,10 @@ const togetherMax = 256;
 const partMax = 64;
 
 /**
- * Stores in one command what Consul decided. Answers why it could not; undefined: all of it is durable.
+ * Stores Consul's records in one command. Returns the reason for a failure, or undefined once everything is durable.
  *
- * `asked`: the rules when Consul was asked. If authority went away and came back since, the answer is out of date, and
- * would count as the newest under the later term: it is not stored.
+ * `asked`: the rules at the time of the request to Consul. If a cutover and a rollback have happened since, the response is
+ * outdated, and would wrongly count as the newest under the later term. It is then not stored.
  */
 export async function relay(
   gateway: GatewayPort,
@@ -60,8 +60,8 @@ export interface DeletedTrees {
 }
 
 /**
- * Has `store` delete the keys that are here of these trees, one part after the other: other writes wait for one part at most.
- * Answers the last part, which is left to the caller, and the first problem that `store` answered.
+ * Deletes this replica's keys of these trees through `store`, in parts, so that other writes wait for at most one part. Returns
+ * the last part, which the caller stores, and the first problem that `store` returned.
  */
 export async function deleteInParts(
   { gateway, phases }: Pick<PartContext, 'gateway' | 'phases'>,
@@ -78,7 +78,7 @@ export async function deleteInParts(
         const found = await store(last.splice(0, partMax));
         problem ??= found;
       }
-      // The index means nothing in another history.
+      // An index of one timeline has no meaning in another.
       if (phases.source?.timeline !== timeline)
         return { last: [], problem: 'Consul was restored or replaced' };
     }

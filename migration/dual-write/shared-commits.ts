@@ -1,6 +1,6 @@
 import type { Clock } from '../ports/clock.ts';
 
-/** Holds back work that nobody waits for, so that much of it shares one commit: each commit stops all else for a moment. */
+/** Delays writes that no client waits for, so that many share one commit. Each commit briefly blocks the event loop. */
 export class SharedCommits {
   readonly #clock: Clock;
   readonly #msMax: number;
@@ -11,13 +11,13 @@ export class SharedCommits {
     this.#msMax = msMax;
   }
 
-  /** Resolves after `msMax` at most, for all who came meanwhile at once. */
+  /** Resolves after at most `msMax`, for all waiting callers at once. */
   next(): Promise<void> {
     if (this.#waiting.length === 0) void this.#clock.sleep(this.#msMax).then(() => this.now());
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** Somebody waits after all. */
+  /** Ends the delay now, because a client has started to wait for one of the writes. */
   now(): void {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }

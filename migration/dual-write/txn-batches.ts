@@ -7,9 +7,9 @@ const opsMax = 60;
 /** Bytes of the operations in one batch; a larger write goes alone. Guess. */
 const bytesMax = 128 * 1024;
 /**
- * How long a write waits for the transaction before it, to share the next one, milliseconds. That is longer than a
- * transaction takes at a source nearby, where two at a time make each slower, and little beside the way to a distant
- * one. Guess.
+ * How long a write waits for the previous transaction in order to share the next one, milliseconds. A nearby Consul finishes
+ * within this time, and is slower with two transactions at once. For a distant Consul the wait is small beside the round trip.
+ * Guess.
  */
 const waitMsMax = 4;
 /** Transactions of one group that are under way at a time. Guess. */
@@ -24,14 +24,14 @@ interface Waiting {
 interface Group {
   underWay: number;
   waiting: Waiting[];
-  /** A timer will send those who wait, whatever becomes of what is under way. */
+  /** A timer will send the waiting writes, even if the running transactions have not finished. */
   isTimed: boolean;
 }
 
 /**
- * Puts writes that cannot fail into shared transactions while many come at once: one entry of Consul's log, one check
- * of the term key and one round trip for all. A batch that fails is sent again write by write, so that no client is
- * answered for the fault of another.
+ * Combines writes that cannot fail into shared transactions under load. They then need one entry of Consul's log, one check of
+ * the term key and one round trip. If a batch fails, its writes are sent again one by one, so that no client gets an error that
+ * another client caused.
  */
 export class TxnBatches {
   readonly #clock: Clock;
@@ -79,7 +79,7 @@ export class TxnBatches {
     if (isIdle && this.#groups.get(name) === group) this.#groups.delete(name);
   }
 
-  /** Never rejects: those who wait are told. */
+  /** Never rejects. Errors go to the waiting callers. */
   async #sendBatch(batch: readonly Waiting[]): Promise<void> {
     const [first] = batch;
     if (first === undefined) return;

@@ -5,8 +5,9 @@ import type { Copier } from '../ports/parts.ts';
 type HasSource = (nodeId: string) => boolean | undefined;
 
 /**
- * Chooses the gateway that copies from Consul: the owner of the root zone (or its leader) if it lives and has `migration.source`, else the first
- * by name that does. Gateways choose without agreement: two that copy at once do no harm.
+ * Chooses the *copier*, the gateway that replicates from Consul. It is the owner of the root zone (or its leader) if that is
+ * alive and has `migration.source`, and otherwise the first such gateway by name. Gateways choose without agreement, because two
+ * copiers at once do no harm.
  */
 export class CopierChoice implements Copier {
   readonly #gateway: GatewayPort;

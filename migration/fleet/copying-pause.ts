@@ -4,7 +4,7 @@ import { NewestValue } from './newest-value.ts';
 import type { ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 
-/** Whether copying is paused. Every gateway holds it, since any of them may be the next copier. */
+/** Whether replication from Consul is paused. Every gateway stores this, since any of them may be the next copier. */
 export class CopyingPause {
   readonly #gateway: GatewayPort;
   readonly #tail: Pick<TailControl, 'pause' | 'resume'> | undefined;
@@ -20,7 +20,7 @@ export class CopyingPause {
     });
   }
 
-  /** `reason`: null ends the pause. Answers the names of living gateways that could not be told. */
+  /** `reason`: null ends the pause. Returns the names of live gateways that could not be told. */
   set(reason: string | null): Promise<readonly string[]> {
     // The clock of the gateway that set the value before may be ahead.
     const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);

@@ -8,13 +8,13 @@ import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
 import { Task } from '../ports/task.ts';
 
-/** How often the configured source is looked at until the fleet has agreed on one, and afterwards, milliseconds. */
+/** How often Consul's identity is checked: until the fleet has agreed on a cluster, and afterwards. Milliseconds. */
 const foundEveryMs = 2000;
 const checkEveryMs = 15_000;
 
 /**
- * Writes which source a fleet migrates from, and its first rules: everything is passthrough. The copier does it once, and
- * goes on to check that Consul which it has configured is the one that the fleet agreed on.
+ * Starts a migration: the copier records which cluster the fleet migrates, and writes the first rules, in `passthrough`.
+ * Afterwards it keeps Consul's default ACL policy up to date, and reports if its `migration.source` names another cluster.
  */
 export function openFounding(context: ConsulContext): MigrationPart {
   const { gateway, phases, copier, consul, identity } = context;

@@ -1,6 +1,6 @@
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 
-/** When the authority over a rule last moved, by the wall clock. 0: it never did. */
+/** The wall-clock time of the rule's last cutover or rollback. 0: there was none. */
 export function lastMoveMs(rule: PhaseRule): number {
   const steps = [rule, ...rule.history];
   for (const [i, { phase, sinceMs }] of steps.entries()) {

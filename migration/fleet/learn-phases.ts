@@ -7,9 +7,9 @@ const waitMsMax = 5000;
 const lookMs = 200;
 
 /**
- * Lets `phases` become known after a start, once this replica has every step that the other gateways act on: until then the
- * gateway answers for no rule. One that reaches no other gateway goes on with what it has, since Consul refuses the
- * writes of a gateway that missed a step. Returns a function that stops it.
+ * After a start, marks `phases` as known once this replica has every step that the other gateways have applied. Until then the
+ * gateway serves no rule. A gateway that reaches no other continues with its own state, since Consul refuses the writes of a
+ * gateway that missed a step. Returns a function that stops the wait.
  */
 export function learnPhases(
   gateway: GatewayPort,
@@ -21,8 +21,8 @@ export function learnPhases(
     isLate,
   }: { readonly hasSource: boolean; readonly awaitsRules: () => boolean; readonly isLate: boolean },
 ): () => void {
-  // A gateway that already answers clients has nothing to catch up on: it heard of the first rule just now. One that starts
-  // without `migration.source` and without rules has no migration, as far as it knows.
+  // There is nothing to wait for in two cases. A gateway that already serves clients has just received the first rule. And a
+  // gateway without `migration.source` and without rules knows of no migration.
   if (isLate || (!hasSource && phases.rules.length === 0)) {
     phases.becameKnown();
     return () => {};

@@ -10,8 +10,8 @@ const key = 'panicked';
 const schema = z.record(z.string(), z.number());
 
 /**
- * Rules that an operator put into passthrough at this gateway at once, whatever the others say. The store has them, so that
- * they count after a restart. With the next step of a rule its register counts again.
+ * Rules that an operator's panic has put into `passthrough` at this gateway, without waiting for the zone's owner. They are
+ * stored, so they survive a restart. After the rule's next step, its register applies again.
  */
 export class PanickedRules {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
@@ -23,7 +23,7 @@ export class PanickedRules {
     this.#steps = value === null || value === undefined ? {} : schema.parse(decode(value));
   }
 
-  /** Counts at once; resolves when it is stored. */
+  /** Takes effect at once. Resolves when it is stored. */
   async add(rules: readonly PhaseRule[]): Promise<void> {
     this.#steps = { ...this.#steps, ...Object.fromEntries(rules.map((rule) => [nameOf(rule), rule.step])) };
     const puts = [{ kind: Kind.sharedValue, key, value: encode(this.#steps) }];
@@ -45,7 +45,7 @@ export class PanickedRules {
   }
 }
 
-/** The phase that the rule was in is part of its history: it says whether there is a term key at Consul. */
+/** The previous phase is added to the rule's history, because the history tells whether Consul has a term key. */
 function panicked(rule: PhaseRule): PhaseRule {
   const { phase, step, sinceMs, byNode, reason, overridden } = rule;
   const past = { phase, step, sinceMs, byNode, reason, overridden };

@@ -26,7 +26,7 @@ export interface PeersOptions {
 /** Gateways are also asked whenever a rule or the membership changes. Guess. */
 const everyMs = 2000;
 
-/** The migrations of all gateways of the fleet, as they last told. */
+/** What each gateway of the fleet last reported about its migration. */
 export class Peers {
   readonly #options: PeersOptions;
   /** By node id; without this gateway. */
@@ -77,7 +77,7 @@ export class Peers {
     return known === undefined ? undefined : known.facts?.hasSource === true;
   }
 
-  /** Calls after each round of answers. Returns a function that stops it. */
+  /** Calls after each round of responses. Returns a function that stops it. */
   onHeard(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -104,7 +104,7 @@ export class Peers {
     this.#again = this.#round !== undefined;
     this.#round ??= this.#askAll().finally(() => {
       this.#round = undefined;
-      // Nobody waits for that round: while a gateway is silent, one follows the other without end.
+      // Callers do not wait for this further round. While a gateway is silent, rounds follow each other without end.
       if (this.#again) void this.ask();
     });
     return this.#round;

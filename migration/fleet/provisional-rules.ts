@@ -7,8 +7,8 @@ import { ruleAt, type PhaseFacts } from './replica-phases.ts';
 const rowsMax = 10_000;
 
 /**
- * The rules of a fleet with `migration.source` until its first rules are written: everything is passthrough, so that no client finds
- * keys missing. A fleet that has data of its own has no such rules while it has no other.
+ * The rules that a fleet with `migration.source` uses until its first rules are written. Everything is in `passthrough`, so that
+ * no client finds keys missing. A fleet that already has data of its own gets no provisional rules until it has a stored one.
  */
 export class ProvisionalRules {
   readonly #gateway: GatewayPort;
@@ -20,7 +20,7 @@ export class ProvisionalRules {
     this.#hasSource = hasSource;
   }
 
-  /** Whether this fleet had keys of its own before it was given a source: passthrough would hide them. */
+  /** Whether this fleet had keys of its own before it was given a Consul: passthrough would hide them. */
   get hasOwnData(): boolean {
     this.#ownData ??= this.#findOwnData();
     return this.#ownData;
@@ -29,17 +29,17 @@ export class ProvisionalRules {
   over(facts: PhaseFacts): PhaseFacts {
     if (facts.rules.length === 0) {
       if (!this.#hasSource || this.hasOwnData) return facts;
-      // The owner of the root zone writes the first rules: it may have, and they are not here yet.
+      // The owner of the root zone writes the first rules. They may exist already, and not have arrived yet.
       if (this.#gateway.ownerOf('') !== this.#gateway.nodeId) return facts;
     }
-    // An operator's step may come before them.
+    // An operator's step may be stored before the first rules.
     const missing = (['kv', 'catalog'] as const).filter((of) => ruleAt(facts, of, '') === undefined);
     return { ...facts, rules: [...missing.map(provisional), ...facts.rules] };
   }
 
   #findOwnData(): boolean {
     for (const row of this.#gateway.view.range(Kind.kv, '', undefined, rowsMax)) {
-      // What was copied from a source has term 0.
+      // Rows that were copied from Consul have term 0.
       if (row.value !== null && row.term > 0) return true;
     }
     return false;

@@ -1,3 +1,14 @@
+// What the gateways of a migration know in common: the rules, the copier, and each other's state.
+//
+// Promise: a gateway routes by the newest rules that it can know.
+//
+// Mechanism: rules are replicated registers, which this file reads. A panic (panicked-rules.ts) and a fleet's first start
+// (provisional-rules.ts) are laid over them. peers.ts polls what the other gateways have applied, and copier.ts chooses the
+// copier from that.
+//
+// Invariant: after a start, a gateway serves no rule until it has the steps that the reachable gateways have applied, or a short
+// time limit has passed (learn-phases.ts).
+
 import { PhaseTable } from '../../src/state/migration/rules.ts';
 import { clientRules, type MigrationSource, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isOver } from '../ports/is-over.ts';
@@ -51,7 +62,7 @@ export class ReplicaPhases implements Phases {
 
   under(prefix: string): readonly PhaseRule[] {
     const rules = this.#table.under(prefix);
-    // A failed rehearsal leaves its rule behind. After the migration that must not send a list to Consul.
+    // A failed rehearsal leaves its rule behind. After the migration, that rule must not cause lists to be forwarded to Consul.
     return rules.length > 1 && isOver(this) ? clientRules(rules) : rules;
   }
 

@@ -20,7 +20,7 @@ export function openTrialSteps({ gateway, phases }: PartContext, tail: TailContr
     if (phase === undefined) return;
     const { of, prefix, step: expectStep } = rule;
     const order = { of, prefix, phase, expectStep, reason: 'a trial', overridden: [], fences: [] };
-    // A refused step is made again at the next look.
+    // A refused step is tried again in the next round.
     await gateway.propose({ kind: 'migration-step', ...order });
   };
   const { start, stop } = new Task(gateway, {

@@ -6,10 +6,10 @@ import type { Peers } from './peers.ts';
 const skewUs = 60_000_000;
 
 /**
- * After the cutover of the catalog its tombstones tell Consul what was deregistered. Each gateway may be the next copier, so
- * all of them keep the tombstones that Consul was not told of, however long it is away.
+ * After the catalog's cutover, tombstones are the only record of deregistrations that Consul still needs. Any gateway may be the
+ * next copier, so all gateways keep those tombstones, however long Consul is down.
  *
- * Answers the index from which tombstones are needed; undefined: none is.
+ * Returns the index from which tombstones are needed, or undefined if none is.
  */
 export function untoldRemovalsFrom(
   { phases, copier }: { readonly phases: Phases; readonly copier: Copier },

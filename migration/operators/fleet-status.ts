@@ -14,7 +14,7 @@ export interface FleetStatusParts extends GateFactParts {
   readonly named: Readonly<Record<string, Pick<MigrationPart, 'status'>>>;
 }
 
-/** Serves the status of this gateway to the others. Answers how to read the status of the fleet, as `migrate status` shows it. */
+/** Serves the status of this gateway to the others. Returns how to read the status of the fleet, as `migrate status` shows it. */
 export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<object> {
   const { gateway, phases, copier } = context;
 
@@ -55,7 +55,7 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
     }));
     return {
       source: phases.source ?? null,
-      /** The fleet has taken Consul's ACLs over: its own count. */
+      /** The gateways have imported Consul's ACLs, and enforce their own copy. */
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
       /** Gateways that answer everybody though Consul has ACLs. */
       openGateways: context.openGateways?.names() ?? [],

@@ -16,7 +16,7 @@ export interface HostCounts {
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
 const keptMsPerHost = 1;
-/** `status` must not hang with Consul. */
+/** `migrate status` must respond even if Consul hangs. */
 const answerMsMax = 1000;
 
 /** Serves the copier's count to other gateways. Returns how to read the counts. */
@@ -34,7 +34,7 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
     return ask(gateway, copier.nodeName, calls.hostsLeft, {}).catch(() => null);
   };
 
-  // One question at a time: those that a silent Consul leaves open must not take the connections of clients.
+  // Only one request runs at a time. Otherwise requests that a silent Consul leaves open would use up the connections.
   let asking: Promise<HostCounts['left']> | undefined;
   let kept: { readonly counts: HostCounts; readonly untilMs: number } | undefined;
   return async () => {

@@ -1,3 +1,15 @@
+// What operators ask and command, below `/v1/grapevine/migration/`.
+//
+// Promise: any gateway accepts any command.
+//
+// Mechanism: the gateway validates the body, and forwards the request to the gateway that is responsible: the owner of the
+// prefix's zone for a step, or the copier for anything that reads all of Consul. The response is filtered by the caller's token
+// (acl/shown-to.ts).
+//
+// Rules:
+// O1. A request is forwarded at most once.
+// O2. A request is repeated only if the receiver has reported that it did nothing.
+
 import type { z } from 'zod';
 import { unrestricted, type Caller } from '../../compat/acl/access-control.ts';
 import type {
@@ -48,7 +60,7 @@ export interface OperatorPortParts extends FleetStatusParts {
   readonly phases: ReplicaPhases;
   readonly panicked: PanickedRules;
   readonly pause: CopyingPause;
-  /** Takes another cluster that answers at Consul's address as the Consul to migrate. False: none does. */
+  /** Takes another cluster that responds at Consul's address as the Consul to migrate. False: none does. */
   readonly acceptSource: () => boolean;
   readonly checkTakeOver: (context: ConsulContext) => Promise<TakeOverCheck>;
   readonly report: FleetReport;
@@ -59,7 +71,7 @@ type Query = Readonly<Record<string, string>>;
 
 interface Asked {
   readonly body: unknown;
-  /** Another gateway handed the order on to this one. */
+  /** Another gateway has forwarded the request to this one. */
   readonly handedOn: boolean;
 }
 
@@ -94,7 +106,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     (work: (context: ConsulContext) => Promise<unknown>) => async (): Promise<MigrationAnswer> =>
       hasConsul(context) ? done(await work(context)) : noSource;
 
-  /** Lets the gateway of this name do what is asked. `here`: does it at this one. */
+  /** Runs a request at the named gateway. `here` runs it at this gateway. */
   const doAt = async (
     nodeName: string | undefined,
     what: MigrationOrder | MigrationQuestion,
@@ -104,8 +116,8 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     if (nodeName === undefined) return noSource;
     if (nodeName === gateway.nodeName) return here();
     if (handedOn) {
-      // Two gateways that each take the other for the right one must not hand an order to and fro. Any gateway with `migration.source`
-      // may do what only reads.
+      // A request is forwarded only once, because two gateways may each consider the other responsible (rule O1). Any gateway
+      // with `migration.source` may serve a request that only reads.
       if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
       return { status: 409, body: `${nodeName} ${takenOver}`, isMisdirected: true };
     }
@@ -115,7 +127,10 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return { status: 500, body: errorText(error) };
     }
   };
-  /** As `doAt`, at the owner of a prefix. An election only delays the order: until a leader takes it, nothing of it is done. */
+  /**
+   * As `doAt`, at the owner of a prefix. During an election the request is repeated, which is safe because it had no effect (rule
+   * O2).
+   */
   const atOwner = async (
     prefix: string,
     what: MigrationOrder | MigrationQuestion,
@@ -225,7 +240,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   > = {
     status: async () => done(await fleetStatus()),
     gates: async () => done(await overview.read()),
-    // With `progress` it answers how far a plan is that somebody else waits for.
+    // With `progress`, it returns the progress of a plan that another request is waiting for.
     plan: async (query, handedOn, caller) => {
       const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
         if (query['progress'] !== undefined) return done(planned ?? null);

@@ -11,8 +11,8 @@ import { calls } from '../calls/table.ts';
 const retryMs = 5000;
 
 /**
- * Puts every rule below a prefix that Consul decides into passthrough: here at once, then at all other gateways, then
- * in the registers.
+ * Puts every rule below a prefix that Consul owns into `passthrough`: at this gateway at once, then at all other gateways, and
+ * then in the replicated registers.
  */
 export async function panic(
   gateway: GatewayPort,
@@ -42,7 +42,7 @@ export async function panic(
   };
 }
 
-/** Puts the rules below a prefix that Consul decides into passthrough at this gateway, at once. Answers those rules. */
+/** Puts the rules below a prefix that Consul decides into passthrough at this gateway, at once. Returns those rules. */
 export function panicHere(
   phases: ReplicaPhases,
   panicked: PanickedRules,
@@ -55,15 +55,15 @@ export function panicHere(
       rule.phase !== 'passthrough' &&
       authorityOf(rule.phase) === 'source',
   );
-  // It counts already while it is stored.
+  // The panic takes effect before it is stored.
   void panicked.add(rules);
   phases.refresh();
   return rules;
 }
 
 /**
- * Makes the steps that a panic could not make, as soon as the owners of their zones can be reached. Until then gateways that were
- * not told answer from a copy that a copier in passthrough does not keep up. Returns a function that stops it.
+ * Makes the steps that a panic could not store, as soon as the owners of their zones are reachable. Until then, gateways that
+ * missed the panic serve a copy that the copier no longer updates. Returns a function that stops it.
  */
 export function finishPanics(
   gateway: GatewayPort,
@@ -73,7 +73,7 @@ export function finishPanics(
   let due: readonly PhaseRule[] = [];
   const timer = setInterval(() => {
     const open = phases.rules.filter((rule) => panicked.has(rule));
-    // The gateway that got the order has one period to make the step, with the operator's reason.
+    // The gateway that received the command gets one period to make the step, so that the operator's reason is stored.
     for (const rule of open) {
       if (ruleAt({ rules: due }, rule.of, rule.prefix)?.step !== rule.step) continue;
       void storePassthrough(gateway, rule, 'a panic that could not be stored at once');
@@ -83,7 +83,7 @@ export function finishPanics(
   return () => clearInterval(timer);
 }
 
-/** Answers why the step could not be made; undefined: it is made, or the rule has no register yet. */
+/** Returns why the step could not be made; undefined: it is made, or the rule has no register yet. */
 async function storePassthrough(
   gateway: GatewayPort,
   { of, prefix, step }: PhaseRule,
@@ -105,7 +105,7 @@ async function storePassthrough(
   return `${of} ${JSON.stringify(prefix)}: ${why}`;
 }
 
-/** What to order in place of PHASE. A final rule is not copied back: it has to go to cutover first. */
+/** The phases to name in the advice. A rule in `final` has no reverse replication, so it must go to `cutover` first. */
 function wayBack(rules: readonly PhaseRule[]): string {
   return rules.some(({ phase }) => phase === 'final')
     ? 'cutover" (from final), then "… local-reads'

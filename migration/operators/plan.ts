@@ -75,7 +75,7 @@ export interface Plan {
   readonly blind: readonly string[];
 }
 
-/** What an answer should come to, and the most keys in one. Guesses: a cluster in use can bear them, one after the other. */
+/** What a response should come to, and the most keys in one. Guesses: a cluster in use can bear them, one after the other. */
 const bytesAim = 1024 * 1024;
 const namesMax = 4096;
 const prefixesShown = 20;
@@ -280,7 +280,7 @@ async function countServices({ consul }: SourceContext, blind: string[]): Promis
     : 0;
 }
 
-/** Adds to `blind` which of them the token may not see: a source may not say so. */
+/** Adds to `blind` which of them the token may not see: a Consul may not say so. */
 async function readQueries({ consul }: SourceContext, blind: string[]): Promise<readonly JsonObject[]> {
   const { requests } = consul;
   const answer = await requests.getWhole(queriesPath, defaultBounds.other);

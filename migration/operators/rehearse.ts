@@ -34,7 +34,10 @@ const forgetMsMax = 5000;
 const stepAttemptsMax = 6;
 const cleanupMs = 2000;
 
-/** Walks a prefix of its own to a cutover and back, with the code that walks every other, and compares both ends. */
+/**
+ * Takes a prefix of its own through a cutover and a rollback, with the same code as for any other prefix, and compares both sides
+ * after each.
+ */
 export async function rehearse(context: ConsulContext, parts: RehearsalParts): Promise<RehearsalReport> {
   const { gateway, phases } = context;
   const { coordinator, rehearsals } = parts;
@@ -127,7 +130,7 @@ async function makeStep(
       order,
       ({ name }) => !name.startsWith('gateways-') && !name.startsWith('source-'),
     );
-    // A gate may be red for a moment: the copying of a new prefix has to begin first.
+    // A gate may be red for a moment: replication of a new prefix has to begin first.
     const isOpen = !('refused' in result) && ['blocked', 'called-off'].includes(result.result);
     if (!isOpen || attempt >= stepAttemptsMax) return result;
     await gateway.clock.sleep(500);
@@ -210,6 +213,6 @@ async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
   const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
   await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
   const heads = [gateway.ownHead(), ...(gateway.leaderships?.() ?? []).map((each) => each.head())];
-  // A gateway that still had the rule would take the first step of the next rehearsal for one that it acts on already.
+  // A gateway that still had the rule would mistake the first step of the next rehearsal for one that it has already applied.
   await askAll(gateway, otherLiveGateways(gateway), calls.untilSeen, { heads, waitMs: forgetMsMax });
 }

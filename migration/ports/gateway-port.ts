@@ -6,7 +6,8 @@ import type { ReadView } from '../../src/state/store.ts';
 import type { Clock } from './clock.ts';
 import type { TlsSettings } from '../consul/http/address.ts';
 
-// The gateway around a migration, and the Consul cluster that it has configured.
+// The interface between a migration and the gateway that it runs in. Everything below `migration/` reaches state, time, other
+// gateways and metrics through `GatewayPort`, so tests and the simulator can run a migration without a process.
 
 export type ReadScope = NonNullable<Read['scope']>;
 
@@ -27,9 +28,9 @@ export interface GatewayPort {
   onGatewaysChanged(listener: () => void): () => void;
   /** The gateways of other datacenters. Left out: there are none. */
   readonly wan?: WanPort;
-  /** Asks the migration of a gateway, which may be this one. Rejects with an Error whose message is for people. */
+  /** The transport for calls/calls.ts. Use `ask`, which validates the reply. */
   call(nodeName: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
-  /** Answers calls; one handler for each topic. The handler must validate the body, which came over the network. */
+  /** The transport for calls/calls.ts. Use `serve`, which validates the request. */
   serve(topic: string, handler: (body: unknown, from: string) => Promise<unknown>): void;
   /** The node id of the gateway that owns the zone of a prefix, or leads its group; undefined: no zone yet, or no leader. */
   ownerOf(prefix: string): string | undefined;
@@ -45,7 +46,7 @@ export interface GatewayPort {
   readonly confirm?: (scope: ReadScope) => Promise<string | undefined>;
   /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
   readonly backlog?: () => { readonly messages: number; readonly bytes: number };
-  /** Keeps the body of an answer, in a file where memory has no room. */
+  /** Keeps the body of a response, in a file where memory has no room. */
   readonly keepBody: KeepBody;
   readonly clock: Clock;
   /** Monotonic milliseconds. */
@@ -102,9 +103,15 @@ export interface SourceSettings {
 export interface Leadership {
   readonly groupId: string;
   readonly ballot: number;
-  /** The command is never forwarded. After `not-owned`, the next leader may still have it, and then applies it first of all. */
+  /**
+   * The command is never forwarded. After `not-owned`, the next leader may still have the command, and then applies it before any
+   * other.
+   */
   propose(command: Command): Promise<CommandOutcome>;
-  /** Resolves to true once a later write of this ballot is chosen: all earlier ones are decided then. False: it is over. */
+  /**
+   * Resolves to true once a later write of this ballot is chosen, which means that all earlier writes are decided. False: the
+   * ballot is over.
+   */
   settle(): Promise<boolean>;
   /** The origin of the group's log, and how far this gateway has it. */
   head(): { readonly origin: string; readonly seq: number };

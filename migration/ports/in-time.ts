@@ -1,6 +1,6 @@
 import type { GatewayPort } from './gateway-port.ts';
 
-/** What `work` resolves to. Undefined: it took longer than `ms`, and goes on by itself. */
+/** Resolves to the result of `work`, or to undefined after `ms`. The work is not cancelled. */
 export async function inTime<T>(
   { clock }: Pick<GatewayPort, 'clock'>,
   ms: number,

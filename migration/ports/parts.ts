@@ -12,10 +12,10 @@ import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
 
 /** The rules by which this gateway acts. */
 export interface Phases {
-  /** False: this gateway has just started, may have missed steps, and answers for no rule yet. */
+  /** False: this gateway has just started and may have missed steps, so it serves no rule yet. */
   readonly known: boolean;
   readonly rules: readonly PhaseRule[];
-  /** Undefined: the fleet has not agreed on a source. */
+  /** Undefined: the fleet has not agreed on a Consul. */
   readonly source: MigrationSource | undefined;
   /** The rule of a key; undefined: no rule is about it. */
   ofKey(key: string): PhaseRule | undefined;
@@ -28,20 +28,20 @@ export interface Phases {
 }
 
 export interface MigrationSettings {
-  /** Undefined: this gateway has no Consul configured, and refuses requests that Consul would answer. */
+  /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would answer. */
   readonly source: SourceSettings | undefined;
   /** The identity of Consul, in place of one that is made of its servers. */
   readonly sourceId: string | undefined;
-  /** How long a move of authority may hold writes. */
+  /** The longest write pause of a cutover or rollback. */
   readonly holdMsMax: number;
-  /** How far copying may be behind Consul at a step. */
+  /** How far replication may be behind Consul at a step. */
   readonly lagMsMax: number;
-  /** Keys that may wait to be copied back; with more the way back needs a new copy. */
+  /** How many keys may wait for reverse replication. With more, a rollback first needs a full comparison. */
   readonly reverseKeysMax: number;
   /** The share of keys whose reads are compared, 0 to 100. */
   readonly shadowPercent: number;
   readonly shadowRequestsPerSecondMax: number;
-  /** How long what Consul's tokens may do is believed, and the tokens of those who name none. */
+  /** How long the permissions of Consul's tokens are cached, and the default tokens. */
   readonly acl: AclSettings;
   /** How much time the evidence for a cutover must cover. */
   readonly reportWindowMs: number;
@@ -51,17 +51,17 @@ export interface MigrationSettings {
 export interface Copier {
   /** Whether it is this one. */
   readonly isHere: boolean;
-  /** A gateway that would come first has not been asked yet whether it has `migration.source`. So it is right after a join. */
+  /** A gateway that has priority has not yet told whether it has `migration.source`. This is the case right after a join. */
   readonly isProvisional?: boolean;
-  /** Undefined: no gateway that lives has `migration.source`. */
+  /** Undefined: no gateway that is alive has `migration.source`. */
   readonly nodeName: string | undefined;
   /** Returns a function that stops it. */
   onChange(listener: () => void): () => void;
 }
 
 /**
- * Gateways whose own answers are open to everybody though Consul has ACLs. While there are any, nothing that was written to
- * the fleet is copied to Consul: anybody may have written it.
+ * The gateways that enforce no ACLs although Consul has them. While there are any, reverse replication waits, because anybody may
+ * have written to the fleet.
  */
 export interface OpenGateways {
   names(): readonly string[];
@@ -69,13 +69,13 @@ export interface OpenGateways {
   onChange(listener: () => void): () => void;
 }
 
-/** What every part is made with. Nothing of a part runs before its `start()`. */
+/** What every part of a migration is created with. Nothing of a part runs before its `start()`. */
 export interface PartContext {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
   readonly settings: MigrationSettings;
   readonly copier: Copier;
-  /** For this gateway's own requests. Undefined, as the next two: it has no `migration.source`. */
+  /** For this gateway's own requests. Undefined, as are `proxy` and `datacenters`, if it has no `migration.source`. */
   readonly consul: Consul | undefined;
   /** Forwards the requests of clients. */
   readonly proxy: SourceProxy | undefined;
@@ -89,7 +89,7 @@ export interface PartContext {
   readonly openGateways?: OpenGateways;
 }
 
-/** What the parts are made with that only a gateway with `migration.source` has. */
+/** The context of the parts that exist only at a gateway with `migration.source`. */
 export interface ConsulContext extends PartContext {
   readonly settings: MigrationSettings & { readonly source: SourceSettings };
   readonly consul: Consul;
@@ -105,7 +105,7 @@ export function writesToConsul(context: PartContext): context is ConsulContext {
   return hasConsul(context) && !isTrial(context);
 }
 
-/** What reading Consul's inventory takes of a gateway. `grapevine assess` has this much without one. */
+/** The part of a context that reading Consul's inventory needs. `grapevine assess` provides it without a gateway. */
 export interface SourceContext {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'monoMs' | 'wan'>;
   readonly phases: Pick<Phases, 'rules' | 'source'>;
@@ -121,19 +121,19 @@ export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean 
   return settings.source?.isReadOnly === true;
 }
 
-/** What steps and operators ask of the copying from Consul. Only the copier has anything to tell. */
+/** What steps and operators need from the replication from Consul. Only the copier has any progress to report. */
 export interface TailControl {
-  /** How far the copying of a rule is; undefined: it has not begun. */
+  /** How far replication of a rule is; undefined: it has not begun. */
   progress(of: MigrationKind, prefix: string): TailProgress | undefined;
   pause(reason: string): void;
   resume(): void;
-  /** Why an operator paused copying; undefined: it is not paused. */
+  /** Why an operator paused replication; undefined: it is not paused. */
   readonly paused: string | undefined;
   /** Allows or forbids the deletions that the breaker holds back below a prefix. False: there are none. */
   answerBreaker(prefix: string, allow: boolean): boolean;
   /**
-   * Reads everything below a prefix consistently, and stores here what differs. Answers how much that was. `isHeld`: writes are
-   * held, so keys are left out that are proved unchanged on both sides since the last call.
+   * Reads everything below a prefix consistently, stores what differs, and returns the counts. `isPaused`: writes are paused, so
+   * keys are skipped that are proved unchanged on both sides since the last call.
    */
   compareNow(
     of: MigrationKind,
@@ -154,7 +154,7 @@ export interface TailProgress {
   /** How far this replica may be behind Consul. Infinity: that is not known. */
   readonly lagMs: number;
   readonly etaMs: number | undefined;
-  /** Why copying is slowed down, in words. Empty: it is not. */
+  /** Why replication is slowed down, in words. Empty: it is not. */
   readonly throttledBy: readonly string[];
   /** What the mass-delete breaker asks; undefined: nothing. */
   readonly breaker: string | undefined;
@@ -162,7 +162,7 @@ export interface TailProgress {
   readonly verifiedThroughIndex: number;
   /** Left out for the catalog, and by a copier of an earlier release. */
   readonly uncopied?: UncopiedKeys | undefined;
-  /** Why copying does not go on; undefined: it does. */
+  /** Why replication does not go on; undefined: it does. */
   readonly problem: string | undefined;
 }
 

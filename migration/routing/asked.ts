@@ -8,7 +8,7 @@ export function isBlocking({ query }: ApiRequest): boolean {
   return query.has('index') && query.get('index') !== '0';
 }
 
-/** While a caller's rights cannot be told here, Consul answers what it decides. */
+/** Whether this gateway knows the caller's permissions. If not, Consul serves the requests for the data that it owns. */
 export function hasKnownRights({ caller }: ApiRequest): boolean {
   return caller.refusal?.status !== 500;
 }

@@ -25,7 +25,7 @@ import type { WritePauses } from './write-pauses.ts';
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
 const registration = /^\/v1\/catalog\/(register|deregister)$/;
 
-/** How long the answer to a registration waits until this gateway has stored it, milliseconds. The copying brings it anyway. */
+/** How long the response to a registration waits until this gateway has stored it, milliseconds. Replication brings it anyway. */
 const relayMsMax = 250;
 
 /** Routes requests about nodes, services and checks: one rule is about all of them. */
@@ -77,7 +77,7 @@ export class CatalogRouter {
     const written = async (): Promise<Reply> => {
       const reply = result.reply(await gateway.propose(result.command));
       if (reply.status !== 200) return reply;
-      // If it fails, the copying back to Consul repeats it.
+      // If it fails, reverse replication to Consul repeats it.
       const passed = proxy.pass(upstreamRequest(atSource, proxy.highWater), new AbortController().signal);
       await inTime(
         gateway,
@@ -114,7 +114,10 @@ export class CatalogRouter {
     return { ...passed, reply: relayed };
   }
 
-  /** Stores here what a client registered at Consul. Trouble with that is not the client's: never rejects. */
+  /**
+   * Stores a client's registration at this gateway after Consul has accepted it. Never rejects, since the client's write has
+   * succeeded.
+   */
   async #relayInTime(request: ApiRequest): Promise<void> {
     const { gateway } = this.#context;
     const relayed = this.#relay(request).catch((error: unknown) =>

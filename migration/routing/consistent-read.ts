@@ -5,23 +5,23 @@ import type { GatewayPort, ReadScope } from '../ports/gateway-port.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 
 export interface StepCheck {
-  /** Resolves when the hold on its keys is over; undefined: there is none. */
+  /** Resolves when the write pause on its keys is over; undefined: there is none. */
   readonly pause: () => Promise<void> | undefined;
   /** The refusal of a gateway that missed a step; undefined: nothing says that this one did. */
   readonly missedStep: () => Promise<Reply | undefined>;
 }
 
 export interface ConsistentRead extends StepCheck {
-  /** This gateway's own answer; undefined: Consul still decides, as far as this gateway knows. */
+  /** This gateway's own response; undefined: Consul still decides, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
 }
 
-/** Whether an answer says something about keys. 409: an operation of a transaction failed. */
+/** Whether a response says something about keys. 409: an operation of a transaction failed. */
 export function showsState({ status }: { readonly status: number }): boolean {
   return status === 200 || status === 404 || status === 409;
 }
 
-/** Waits until this replica has all that the owners had. Answers the refusal if one of them cannot be asked. */
+/** Waits until this replica has all that the owners had. Returns the refusal if one of them cannot be asked. */
 export async function askOwners(
   { confirm }: GatewayPort,
   scopes: readonly ReadScope[],
@@ -31,7 +31,7 @@ export async function askOwners(
   return problem === undefined ? undefined : failure(500, problem);
 }
 
-/** Under a hold the term key says nothing: the cutover for which it was raised may be called off. */
+/** During a write pause the term key proves nothing, because the cutover that raised it may still be aborted. */
 export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Promise<Reply | undefined> {
   let refusal: Reply | undefined;
   do {
@@ -42,8 +42,8 @@ export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Pr
 }
 
 /**
- * Gives Consul's answer to a consistent read only if Consul still decided when it answered. After a cutover it has
- * old values and no locks.
+ * Returns Consul's response to a consistent read only if Consul still owned the keys when it responded. After a cutover it has
+ * outdated values and locks.
  */
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
   const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {

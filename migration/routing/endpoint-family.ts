@@ -3,7 +3,7 @@ import type { Route } from '../../compat/routes/route.ts';
 /**
  * What an endpoint is about. A migration routes each family in its own way:
  *
- * - `own`: this gateway itself, its agent and its fleet: never passed on;
+ * - `own`: this gateway itself, its agent and its fleet: never forwarded;
  * - `locks`: sessions with their keys, for the UI;
  * - `snapshot`: an archive of the whole datacenter;
  * - `query`: prepared queries, which move with the catalog;

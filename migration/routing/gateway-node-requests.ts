@@ -15,8 +15,8 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import { ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
 
-// The services of a gateway's own agent are decided by that gateway, also while Consul decides the catalog.
-// Consul shows them under a node of another name (see gateway-nodes.ts). Clients may name either node.
+// A gateway owns the services of its own agent, even while Consul owns the catalog. Consul shows them under a node with another
+// name (see gateway-nodes.ts). Clients may use either name.
 
 type Gateway = Pick<GatewayPort, 'view' | 'nodeName' | 'gateways'>;
 
@@ -48,7 +48,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   const isKnown =
     serviceIds.some((id) => id && getService(gateway.view, found, id) !== undefined) ||
     checkIds.some((id) => id !== '' && getCheck(gateway.view, found, id) !== undefined);
-  // An agent of Consul may have the same name as this gateway's: what is not known here is its own.
+  // A Consul agent may have the same name as this gateway. An entry that this gateway does not know belongs to that agent.
   if (!isKnown) return undefined;
   return {
     here: withBody(request, renamed(parsed.value, found)),

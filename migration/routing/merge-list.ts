@@ -34,7 +34,7 @@ export class ListMerge {
     this.#list = new ListBody(request);
   }
 
-  /** A slice in each turn of the event loop, with the keys here as they were at the first. Empty: there are no keys. */
+  /** Yields one slice per turn of the event loop, with this replica's keys as of the first slice. Empty: there are no keys. */
   async *body(
     source: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
     here: ReadView,

@@ -57,7 +57,7 @@ export class MergedLists {
     const request = known === undefined ? asked : await renewed(asked);
     const lost = refusalOf(request.caller);
     if (lost !== undefined) return lost;
-    // Consul's list is kept before it is merged: Consul cuts off an answer that is read slowly.
+    // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
       sourceRequest(request),
       signal,
@@ -135,7 +135,7 @@ export class MergedLists {
       };
       look().catch(reject);
     });
-    // The read that follows meets trouble with Consul again.
+    // A failure is ignored, because the read that follows reports it.
     const source = this.#proxy.pass(sourceRequest(request, known.source), done.signal);
     try {
       await Promise.race([here, source]);
@@ -147,8 +147,8 @@ export class MergedLists {
   }
 
   /**
-   * Tells of each key of a list whether this gateway answers for it. Keys in local-reads are Consul's in a consistent list,
-   * and in one that is merged only because Consul may have something newer of them.
+   * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
+   * in a list that is merged only because Consul may have a newer state of them.
    */
   #keysHere({ query, rest: prefix }: ApiRequest): (key: string) => boolean {
     const { phases } = this.#context;

@@ -86,7 +86,7 @@ export class QueryRouter {
     return { ...passed, reply: relayed };
   }
 
-  /** Creates a query at Consul first, which chooses ids itself. So the query keeps its id on the way back. */
+  /** Creates a query at Consul first, which chooses ids itself. So the query keeps its id in a rollback. */
   #create(asked: Asked, result: RouteResult): RouteResult {
     const { gateway } = this.#context;
     const consul = this.#context.consul?.forClient;
@@ -113,7 +113,9 @@ export class QueryRouter {
     return { kind: 'deferred', reply: create() };
   }
 
-  /** Stores here what a client changed at Consul. Trouble with that is not the client's: never rejects. */
+  /**
+   * Stores a client's change at this gateway after Consul has accepted it. Never rejects, since the client's write has succeeded.
+   */
   async #relayInTime(request: ApiRequest, reply: ProxiedReply): Promise<void> {
     const { gateway } = this.#context;
     const isNew = request.method === 'POST' && reply.body instanceof Uint8Array;

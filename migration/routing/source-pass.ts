@@ -14,13 +14,13 @@ import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { UnsupportedEndpoints } from './unsupported-endpoints.ts';
 
-/** Passes requests of clients on to Consul. */
+/** Forwards requests of clients to Consul. */
 export class SourcePass {
   readonly unsupported = new UnsupportedEndpoints();
   readonly #context: PartContext;
   readonly #underWay: RequestsUnderWay;
   readonly #observer: SourceReplyObserver;
-  /** Each looks whether a query that waits at Consul is to be answered here now. */
+  /** Each function checks whether a blocking query that waits at Consul must now be served by this gateway. */
   readonly #waits = new Set<() => void>();
   #decidesAny = false;
 
@@ -77,7 +77,7 @@ export class SourcePass {
     if (request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }
-    // No step waits for a query that waits.
+    // A step does not wait for blocking queries, so they do not count as under way.
     const waits = upstream.blocksMs !== undefined;
     const reply =
       waits && isHere !== undefined
@@ -86,7 +86,7 @@ export class SourcePass {
     return { kind: 'proxied', reply, cancel };
   }
 
-  /** Answers a read here, by the rights that the client's token has by now: it may have waited for minutes. */
+  /** Serves a read at this gateway after it has waited at Consul. The token is resolved again, because minutes may have passed. */
   async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
     const request = await renewed(asked.request);
     const { gateway } = this.#context;

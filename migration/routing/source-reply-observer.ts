@@ -19,7 +19,7 @@ export class SourceReplyObserver {
     this.#context = context;
   }
 
-  /** Reports the answer to a read under compared `rules` that was passed on at `startedMs` (monotonic). */
+  /** Reports the response to a read under compared `rules` that was forwarded at `startedMs` (monotonic). */
   follow(
     request: ApiRequest,
     rules: readonly PhaseRule[],
@@ -34,7 +34,7 @@ export class SourceReplyObserver {
   }
 
   #note(request: ApiRequest, startedMs: number, reply: ProxiedReply): void {
-    // The client's answer is sent before the event loop comes to it.
+    // The shadow reads run in a later turn of the event loop, after the client's response is sent.
     if (this.#passed.length === 0) setImmediate(() => this.#report());
     this.#passed.push({ request, startedMs, endedMs: this.#context.gateway.monoMs(), reply });
   }

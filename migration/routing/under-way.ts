@@ -10,7 +10,7 @@ interface Request {
 export class RequestsUnderWay {
   readonly #requests = new Set<Request>();
 
-  /** Answers how to say that the request is answered. */
+  /** Returns how to say that the request is answered. */
   begin(rules: readonly PhaseRule[], targets: readonly WriteTarget[] = []): () => void {
     const request = { rules, targets };
     this.#requests.add(request);

@@ -2,7 +2,7 @@ import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 
-/** Paths that are no endpoints here and are counted, at most: clients choose them. */
+/** How many unknown paths are counted at most. The bound is needed because clients choose the paths. */
 const unknownMax = 64;
 
 /** Counts, by endpoint, requests that Consul answers and that this fleet would refuse. */

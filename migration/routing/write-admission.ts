@@ -6,7 +6,7 @@ import { type Asked } from '../../compat/routes/answer-here.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 
 export interface AdmittedWrite {
-  /** Resolves when a hold on what is written is over; undefined: there is none. */
+  /** Resolves when a write pause on what is written is over; undefined: there is none. */
   readonly pause: Promise<void> | undefined;
   readonly rules: readonly PhaseRule[];
   readonly targets: readonly WriteTarget[];
@@ -26,7 +26,7 @@ export class WriteAdmission {
   }
 
   admit(asked: Asked, { pause, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
-    // The other side may decide when the hold is over.
+    // After the pause the other side may own the keys, so the request is routed again.
     if (pause !== undefined) return { kind: 'deferred', reply: pause.then(() => this.#answer(asked)) };
     const end = this.#underWay.begin(rules, targets);
     let result: RouteResult | ProxiedRequest;

@@ -2,42 +2,54 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { LogPosition, PauseReply } from '../calls/schemas.ts';
 
-// How authority moves: no gateway writes for a moment, every gateway gets everything, the term key at Consul rises, and
-// the step is made. Every hold ends by itself, so the coordinator may die at any point: then writes go on as before.
+// A cutover or a rollback, which moves the authority over a prefix between Consul and the gateways.
+//
+// Promise: at any time only one side accepts writes of a key, and the new owner has every write that the old one has
+// acknowledged.
+//
+// Mechanism: the owner of the zone coordinates (step-coordinator.ts), and every gateway takes part (step-participant.ts). All
+// gateways pause writes and report the heads of their logs. The sides are made equal, and every gateway receives all logs. For a
+// cutover the term key at Consul is then raised. Finally the step is logged, with the heads as fences.
+//
+// Rules:
+// S1. Every write pause ends by itself. So the coordinator may die at any point, and writes then continue as before.
+// S2. The step is made only after every participant has confirmed that its pause was never interrupted.
+// S3. In a cutover of keys the term key rises before the step, so Consul refuses a gateway that misses the step.
+// S4. An aborted move is undone, unless a new leader of the group may still make its step.
 
 export interface Move {
   readonly of: MigrationKind;
   readonly prefix: string;
   readonly from: PhaseRule;
   readonly to: Phase;
-  /** How long writes may be held, milliseconds. */
+  /** How long writes may be paused, milliseconds. */
   readonly holdMsMax: number;
-  /** On the way back: the operator accepts that Consul's word stands for keys that were written there past the gateways. */
+  /** For a rollback: the operator accepts that Consul's values win for keys that were written directly at Consul. */
   readonly acceptsContested?: boolean;
 }
 
 /** What a move does. Gateways are named by their node names; waits are in milliseconds. */
 export interface MoveActions {
-  /** All gateways that live, without those that the operator left out. */
+  /** All live gateways, without those that the operator left out. */
   readonly participants: readonly string[];
   /** Undefined: no gateway copies. */
   readonly copier: string | undefined;
-  /** Lets a gateway hold writes, or prolongs the hold that it has under this id. */
+  /** Pauses writes at a gateway, or extends the pause that has this id. */
   hold(name: string, id: string, forMs: number): Promise<PauseReply>;
   release(name: string, id: string): Promise<void>;
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
   /**
-   * Lets the copier store what differs from Consul below the prefix. Before the hold it reads everything, and under it what
-   * changed since.
+   * Has the copier store what differs from Consul below the prefix. Before the write pause it reads everything, and during the
+   * pause only what has changed since.
    */
   compare(
     waitMs: number,
     isHeld: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
   /**
-   * Copies to Consul what was written here. Before the hold both sides are compared, too; under it Consul takes over
-   * the locks that are held here. `contested`: keys that somebody wrote at Consul past the gateways.
+   * Replicates the gateways' writes to Consul. Before the write pause it also compares both sides, and during the pause Consul
+   * takes over the locks. `contested`: the number of keys that were written directly at Consul.
    */
   copyBack(
     waitMs: number,
@@ -45,11 +57,11 @@ export interface MoveActions {
   ): Promise<{ readonly drained: boolean; readonly contested: number }>;
   /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. */
   pairHolders(): Promise<boolean>;
-  /** Returns the locks that Consul took over to the keeper, where the move is called off. */
+  /** After an aborted rollback, gives the keeper the locks that Consul had taken over. */
   keepLocks(): Promise<void>;
-  /** From then on Consul refuses writes of gateways that have not heard of the step. */
+  /** From then on Consul refuses the writes of gateways that have missed the step (rule S3). */
   raiseTermKey(waitMs: number): Promise<void>;
-  /** Takes that back where the move is called off. */
+  /** Undoes `raiseTermKey` after an aborted cutover (rule S4). */
   restoreTermKey(): Promise<void>;
   /**
    * Resolves once gateways that do not take part cannot write at Consul any more, after the term key has risen.
@@ -80,7 +92,7 @@ export type MoveOutcome =
   | {
       readonly kind: 'moved';
       readonly rule: PhaseRule;
-      /** How long writes were held. */
+      /** How long writes were paused. */
       readonly heldMs: number;
       readonly entries: number;
     }
@@ -93,13 +105,13 @@ export type MoveOutcome =
 
 /** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
 export const learnMs = 1000;
-/** How long the work before the hold may take, milliseconds. A million keys take more than a minute. */
+/** How long the work before the write pause may take, milliseconds. A million keys take more than a minute. */
 const prepareMs = 300_000;
-/** The part of a hold that is kept for the step itself, milliseconds. Guess. */
+/** The part of a write pause that is kept for the step itself, milliseconds. Guess. */
 const stepMs = 100;
-/** The longest hold that gateways accept, milliseconds. */
+/** The longest write pause that gateways accept, milliseconds. */
 const holdMsLimit = 10_000;
-/** No gateway is started again and takes writes in less than this, milliseconds. Guess, below what was seen. */
+/** No gateway restarts and accepts writes in less than this time, milliseconds. Guess, below the times that were observed. */
 const restartMs = 500;
 
 class CalledOff extends Error {}
@@ -118,7 +130,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     actions.stage(stage);
   };
   const heldMs = (): number => (heldFromMs === undefined ? 0 : actions.monoMs() - heldFromMs);
-  /** What is left of the hold; throws when nothing is. */
+  /** The time that is left of the write pause. Throws when none is left. */
   const leftMs = (): number => {
     const ms = move.holdMsMax - stepMs - heldMs();
     if (ms <= 0)
@@ -135,14 +147,15 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
   const untilAllSee = async (heads: readonly LogPosition[], waitMs: number): Promise<void> => {
     await Promise.all(participants.map((name) => actions.untilSeen(name, heads, waitMs)));
   };
-  /** A gateway that was started again, or whose hold expired, may have let writes through. */
+  /** Rule S2. A gateway that has restarted, or whose pause has expired, may have accepted writes. */
   const proveHolds = async (mayRepeat = true): Promise<void> => {
     const forMs = Math.min(holdMsLimit, leftMs() + stepMs + learnMs);
     const askedMs = actions.monoMs();
     const holds = await Promise.all(participants.map((name) => actions.hold(name, id, forMs)));
     const restarted = participants.find((_, i) => holds[i]?.isNew === true);
     if (restarted !== undefined) throw new CalledOff(`${restarted} did not keep writes paused`);
-    // Where no term key refuses late writes, the answers must be too fresh for a restart since.
+    // In a rollback and for the catalog, no term key refuses late writes. So the confirmations must be too recent for a restart
+    // to have happened since.
     if (!(isBack || move.of === 'catalog') || actions.monoMs() - askedMs <= restartMs) return;
     if (!mayRepeat) throw new CalledOff('gateways took too long to confirm that writes are still paused');
     await proveHolds(false);
@@ -171,13 +184,14 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     }
 
     if (!isBack && actions.untilLeasesExpire !== undefined) {
-      // What gateways that were left out still write is then part of what is compared.
+      // The term key rises early, so that the comparison includes the last writes of gateways that were left out.
       await raiseTermKey();
       await actions.untilLeasesExpire(leftMs());
     }
 
     if (!isBack && copier !== undefined) {
-      // An entry that came after the comparison could bring back a key that Consul has deleted.
+      // The copier gets all logs first. An entry that arrived after the comparison could bring back a key that Consul has
+      // deleted.
       enter('heads');
       await actions.untilSeen(copier, [...heads.values()], leftMs());
     }
@@ -199,7 +213,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
 
     enter('heads');
     await untilAllSee([...heads.values()], leftMs());
-    // A lock whose session has no twin would stay held for ever. The end of the hold bounds the attempts.
+    // A lock whose session has no twin would never be released. The end of the write pause limits the attempts.
     const pairHolders = async (): Promise<void> => {
       if (await actions.pairHolders()) return;
       await compare();
@@ -216,7 +230,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const outcome = await actions.step([...heads.values()]);
     isInDoubt = 'refused' in outcome && outcome.isInDoubt === true;
     if ('refused' in outcome) throw new CalledOff(outcome.refused);
-    // Until all gateways have heard of the step, some read at the side that decided before.
+    // Until all gateways have received the step, some still read from the previous owner. So writes stay paused.
     await untilAllSee([outcome.head], learnMs).catch(() => {});
     const result = { kind: 'moved', rule: outcome.rule, heldMs: heldMs(), entries } as const;
     enter('done');
@@ -225,7 +239,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const why = errorText(error);
     const outcome = { kind: 'called-off', at, why, heldMs: heldMs() } as const;
     actions.stage('called-off');
-    // Only the next leader knows whether anything is to be undone. The holds end by themselves.
+    // Only the next leader knows whether anything must be undone (rule S4). The write pauses end by themselves (rule S1).
     if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
     if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
     if (isBack && heldFromMs !== undefined) await actions.keepLocks().catch(() => {});

@@ -35,7 +35,7 @@ export async function readFederation(context: SourceContext): Promise<Federation
   const { gateway, consul } = context;
   const all = await readDatacenters(consul);
   if (!all.ok) return all;
-  // A single datacenter of another name is the business of the gate `source-datacenter`.
+  // If there is only one datacenter and it has another name, the gate `source-datacenter` reports that.
   const others = all.value.length > 1 ? all.value.filter((name) => name !== gateway.datacenter) : [];
   return ok(await Promise.all(others.toSorted().map((name) => readDatacenter(context, name))));
 }

@@ -7,7 +7,10 @@ import {
 } from '../../src/state/migration/phases.ts';
 import type { RuleBefore } from '../gates/gate-facts.ts';
 
-/** Why a phase cannot follow on another; undefined: it can. The state machine has the same rule: this is said before. */
+/**
+ * Why one phase cannot follow another; undefined: it can. The state machine enforces the same rule, but this check comes before
+ * any work.
+ */
 export function orderProblem(what: string, { phase: from, rule }: RuleBefore, to: Phase): string | undefined {
   if (rule !== undefined && from === to) return `${what} is in phase ${to} already`;
   const distance = Math.abs(phases.indexOf(to) - phases.indexOf(from));

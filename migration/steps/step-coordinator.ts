@@ -55,7 +55,7 @@ export interface StepReport {
   /** Gateways that do not act on the step yet, and why. */
   readonly waitingFor: readonly LateGateway[];
   readonly message: string;
-  /** How long writes were held; null: they were not. */
+  /** How long writes were paused; null: they were not. */
   readonly heldMs: number | null;
 }
 
@@ -79,7 +79,7 @@ const stageTexts: Readonly<Record<MoveStage, string>> = {
 
 /** How long a step waits for the keeper, milliseconds. Consul may be down. */
 const keeperMs = 2000;
-/** How much faster the clock of one machine may go than that of another. Guess, far above what they do. */
+/** How much faster one machine's clock may run than another's. Guess, far above real drift. */
 const clockDrift = 0.1;
 
 export interface StepCoordinatorParts extends GateFactParts {
@@ -221,7 +221,7 @@ export class StepCoordinator {
     return { ...report, rule, heldMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
   }
 
-  /** Makes the step; where it moves authority, under a hold. */
+  /** Makes the step. A cutover or rollback runs in a write pause. */
   async #change(order: StepOrder, before: RuleBefore, overridden: readonly string[]): Promise<Change> {
     const { phase: to, without } = order;
     const step = before.rule?.step ?? 0;
@@ -233,7 +233,7 @@ export class StepCoordinator {
     }
     let { rule } = before;
     if (rule === undefined) {
-      // Gateways hold writes by the step of a rule: the prefix first gets one, in the phase that it is in.
+      // A write pause refers to the step of a rule. So a prefix without a rule first gets one, in its present phase.
       const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
       if ('refused' in proposed) return { calledOff: proposed.refused, heldMs: null };
       ({ rule } = proposed);
@@ -261,7 +261,7 @@ export class StepCoordinator {
     const isKv = of === 'kv';
     const consul = this.#context.consul?.with({ priority: 'step' });
     const zone = (isKv ? this.#parts.zones().ofKey(prefix) : this.#parts.zones().ofExternalNodes())?.value;
-    // The whole move belongs to one ballot: after a failover, what the holds have proved is of no use.
+    // The whole move belongs to one ballot, because the confirmations of the write pause prove nothing after a failover.
     const leadership = leadershipOf(gateway, zone?.ownerId);
     const owner = { zoneTerm: zone?.term ?? 0, ballot: leadership?.ballot ?? 0 };
     if (isKv && leadership === undefined && gateway.serversOf?.(zone?.ownerId ?? '') !== undefined)
@@ -272,7 +272,7 @@ export class StepCoordinator {
         heldMs: 0,
       };
     const participants = this.#participants(order.without);
-    // An override passes over gates that were red when the operator looked. It does not leave out who failed since.
+    // `-override` skips the gates that were red when the operator looked. It does not leave out gateways that have failed since.
     const missing = gateway
       .gateways()
       .filter(({ alive, nodeName }) => !alive && !order.without.includes(nodeName))
@@ -282,7 +282,7 @@ export class StepCoordinator {
       return { kind: 'called-off', at: 'prepare', why, heldMs: 0 };
     }
     const isComplete = gateway.gateways().every(({ nodeName }) => participants.includes(nodeName));
-    // One gateway for the whole move: what it has of the logs is what it compares.
+    // One copier serves the whole move, because the gateway that compares must be the one that has received all logs.
     const copierNow = copier.nodeName;
     const copierName = (): string => {
       if (copierNow === undefined) throw new Error('no live gateway has migration.source');
@@ -313,7 +313,7 @@ export class StepCoordinator {
       keepLocks: async () => {
         if (isKv) await ask(gateway, gateway.nodeName, calls.keepAuthority, { prefix });
       },
-      // Consul checks nothing when it takes a registration: a gateway that is left out still registers (docs/migration.md).
+      // Consul cannot check a term key for a registration. So a gateway that is left out can still register (docs/migration.md).
       raiseTermKey: async (waitMs) => {
         if (!isKv) return;
         if (consul !== undefined) await claimCutover(consul, { prefix, ...owner });
@@ -349,7 +349,7 @@ export class StepCoordinator {
     const holdMsMax = holdMsOf(order.hold ?? '') ?? settings.holdMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
     const outcome = await moveAuthority({ of, prefix, from, to, holdMsMax, acceptsContested }, actions);
-    // Of keys that were written at Consul past the gateways Consul's word stands from now on.
+    // Consul's values of contested keys now win, so they are copied to the gateways.
     if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
     return outcome;
   }

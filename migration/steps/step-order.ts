@@ -6,7 +6,7 @@ import { kindSchema, prefixSchema, reasonSchema } from '../calls/schemas.ts';
 
 // An operator's command to make a step.
 
-/** Milliseconds; undefined: no duration that a hold may have. */
+/** Milliseconds; undefined: no duration that a write pause may have. */
 export function holdMsOf(text: string): number | undefined {
   const parsed = parseGoDuration(text);
   const ms = parsed.ok ? parsed.value / 1e6 : 0;
@@ -30,7 +30,7 @@ export const stepOrder = z.strictObject({
     .optional(),
   /** Names of gateways that the step does not wait for. */
   without: z.array(z.string().max(256)).max(1000).default([]),
-  /** How long writes may be held, as `limits.hold`, in place of it. */
+  /** How long writes may be paused, as `limits.hold`, in place of it. */
   hold: z
     .string()
     .max(64)

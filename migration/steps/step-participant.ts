@@ -13,7 +13,7 @@ import { learnMs } from './authority-move.ts';
 import { serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 
-/** The part of a hold in which writes that are under way may end. */
+/** The share of a write pause in which writes that are under way may finish. */
 const drainShare = 0.6;
 
 export interface ParticipantParts {
@@ -22,9 +22,9 @@ export interface ParticipantParts {
   /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
-  /** Undefined: this gateway has no Consul configured. */
+  /** Undefined: this gateway has no `migration.source`. */
   readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
-  /** Copies the catalog back; undefined: this gateway has no Consul configured. */
+  /** Copies the catalog back; undefined: this gateway has no `migration.source`. */
   readonly exported: Pick<CatalogExportPart, 'drained'> | undefined;
 }
 
@@ -32,7 +32,7 @@ export interface ParticipantParts {
 export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
   const { gateway, phases } = context;
   const { pauses, interceptor, tail, reverse, exported, sessions } = parts;
-  /** The rules, at the steps at which they were held. */
+  /** By id of a write pause: the rule, and its step when the pause began. */
   const pausedRules = new Map<
     string,
     { readonly of: MigrationKind; readonly prefix: string; readonly step: number }
@@ -65,7 +65,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     const open = (): number =>
       interceptor.openWrites(of, prefix) + (of === 'kv' ? (sessions?.ending ?? 0) : 0);
     await until(gateway, () => open() === 0, forMs * drainShare);
-    // Commands are taken in order: after this one all that were proposed before are in the log.
+    // Commands are applied in order. So after this empty command, all earlier ones are in the log.
     await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
     return {
       open: open(),
@@ -104,7 +104,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     let drained = await reverse.drained(prefix, waitMs);
     if (drained && isHeld) await reverse.handOver(prefix, mayLoseLocks, leftMs());
     else if (drained) {
-      // Whatever changes from here on is copied by a write that fails if anybody else wrote the key.
+      // Later changes are replicated by conditional writes, which fail if another client has written the key.
       await reverse.sweep(prefix);
       drained = await reverse.prepareLocks(prefix, leftMs());
     }
@@ -122,8 +122,8 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     for (const [id, { of, prefix, step }] of pausedRules) {
       if (stepOf(of, prefix) <= step) continue;
       pausedRules.delete(id);
-      // A gateway that has not heard of the step yet reads at the side that decided before. So nothing is written at the other
-      // one until all have heard, when the coordinator ends the hold. It may be gone, too.
+      // A gateway that has not received the step still reads from the previous owner. So writes stay paused until the coordinator
+      // confirms that all gateways have the step. The pause has a time limit, since the coordinator may have failed (rule S1).
       pauses.begin(id, of, prefix, learnMs, () => {});
     }
   });

@@ -14,7 +14,9 @@ import { Task } from '../ports/task.ts';
 export interface Ownership {
   /** The term of the zone's grant. A gateway that takes the zone over gets a higher one. */
   readonly zoneTerm: number;
-  /** In which it leads the zone's group, since a failover does not raise the term. 0: the zone is its own. */
+  /**
+   * The ballot in which it leads the zone's group, since a failover does not raise the term. 0: the gateway owns the zone itself.
+   */
   readonly ballot: number;
 }
 
@@ -47,10 +49,9 @@ export async function claimCutover(
 }
 
 /**
- * Sets a term key back to the term of its rule, where it was raised for a cutover that was called off: until then Consul
- * refuses the writes of every gateway. Only the owner of the zone may do it: it makes the steps, and knows that none comes. An
- * earlier owner that has not heard of a takeover leaves the key as it is.
- * `isCalledOff` is asked last, and only if the key is raised.
+ * Resets a term key to the term of its rule after an aborted cutover. Until then Consul refuses the writes of every gateway. Only
+ * the zone's owner may do this, because only it knows that the step will not be made. An earlier owner that has missed a takeover
+ * leaves the key unchanged. `isCalledOff` is asked last, and only if the key is raised.
  */
 export async function restoreTermKey(
   consul: Consul,
@@ -68,10 +69,10 @@ export async function restoreTermKey(
   }
 }
 
-/** Longer than any hold: steps of a cutover that this gateway coordinated before it crashed have come by then. */
+/** Longer than any write pause. By then a step that this gateway coordinated before a crash has arrived, or never will. */
 const afterStartMs = 12_000;
 const againMs = 2000;
-/** A deposed leader may raise a term key at any time, and cannot set it back. So its successor looks again and again. */
+/** A deposed leader may raise a term key at any time, and cannot reset it. So its successor checks regularly. */
 const leaderLooksMs = 10_000;
 
 /** Restores the term keys of cutovers that were cut short by a crash of this gateway, or by a failover of its group. */

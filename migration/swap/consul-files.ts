@@ -69,7 +69,7 @@ export function readConsulFiles(config: Config): ConsulFiles {
       if (!decoded.ok) unmovable.push({ what, id, file, why: decoded.error });
       return decoded.ok ? [decoded.value] : [];
     });
-  // In this order: Consul writes a service after its checks, so none is seen without them.
+  // Services are read before checks. Consul writes a service after its checks, so no service is seen without them.
   const services = movable('service', servicesDir, decodeService);
   const checks = movable('check', checksDir, decodeCheck);
   const ttls = filesIn(config, statesDir).flatMap(({ content = null }) => {

@@ -88,7 +88,7 @@ export class Gateways {
     if (this.#gateway === undefined) await this.choose();
     const gateway = this.#gateway;
     if (gateway === undefined) return err('no gateway is ready');
-    // Without a token the gateway's default one would count.
+    // A request without a token would get the gateway's default token.
     const headers = { 'x-consul-token': token || 'anonymous' };
     const request = {
       method,

@@ -41,7 +41,7 @@ export class RunningAgent {
   readonly address: string;
   readonly #listener: Listener;
   readonly #tls: ClientFlags;
-  /** Those that may make it leave, as far as is known. */
+  /** The tokens that may be allowed to make the agent leave. */
   #tokens: readonly string[];
 
   /** @throws StartupError if the configuration has no HTTP API */
@@ -78,7 +78,7 @@ export class RunningAgent {
     };
   }
 
-  /** Only a refused connection counts as nobody. */
+  /** Only a refused connection proves that no agent listens. */
   isListening(): Promise<boolean> {
     return new Promise((resolve) => {
       const socket = connect(this.#listener);

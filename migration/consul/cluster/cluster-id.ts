@@ -5,14 +5,14 @@ import type { ConsulReader, SourceSelf } from '../read/consul-reader.ts';
 
 /**
  * An id for a cluster: its datacenter and a hash of its servers' ids, which the catalog has under the service `consul`. It
- * needs no operator's rights. It stays the same when the leader, an address or a process changes, and differs between two
+ * needs no operator's permissions. It stays the same when the leader, an address or a process changes, and differs between two
  * clusters of the same datacenter. It changes when a server is replaced; then `-source-id` carries the old one on.
  */
 export async function sourceIdentity(
   reader: Pick<ConsulReader, 'address' | 'servers'>,
   self: SourceSelf,
 ): Promise<string> {
-  // A server without an id is told by the name of its node.
+  // A server without an id is identified by the name of its node.
   const ids = (await reader.servers()).map(({ id, node }) => (id === '' ? node : id));
   if (ids.length === 0 && self.aclsEnabled) {
     const missing =

@@ -1,34 +1,34 @@
 import { setMaxListeners } from 'node:events';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 
-// A link that is cut says nothing: a request over it would wait until its time limit. So when an address stays silent for a
-// while, it is probed with a question that is answered at once. If the probe is not answered either, requests go to another
-// address.
+// A cut link returns no error, so a request over it would wait until its time limit. When an address stays silent for a while, it
+// is therefore probed with a request that Consul responds to at once. If the probe gets no response either, requests move to
+// another address.
 
 /** Guess. */
 const noticeMsDefault = 750;
 /** How long a probe may take: twice what the slowest links need, and the pauses of a busy machine. Guess. */
 const probeMsMax = 750;
 const probeTicks = 10;
-/** The same as `noticeMs` for a blocking query, which is silent in good times, too. */
+/** As `noticeMs`, for a blocking query. It is longer, because such a query is also silent when all is well. */
 const blockingNoticeMs = 4000;
 /** Least and greatest time until an address in trouble is probed again. */
 const probeBackoff = { firstMs: 1000, ceilingMs: 10_000 };
 
 export interface AddressHealthOptions {
-  /** How many addresses there are. Everywhere else an address is its place among them. */
+  /** The number of addresses. All other methods identify an address by its position. */
   readonly count: number;
   readonly monoMs: () => number;
   /** How long an address that was sent a request may be silent before it is probed. */
   readonly noticeMs?: number | undefined;
-  /** Resolves to true where the address answers, and knows a leader. */
+  /** Resolves to true where the address responds, and knows a leader. */
   readonly probe: (at: number, signal: AbortSignal) => Promise<boolean>;
   readonly onChange?: (at: number, isInTrouble: boolean) => void;
 }
 
 /** A request that is under way. */
 export interface WatchedRequest {
-  /** Aborted when the address does not answer, and another one does. Undefined: there is no other. */
+  /** Aborted when the address does not respond, and another one does. Undefined: there is no other. */
   readonly signal: AbortSignal | undefined;
   /** To be called when the request is over. */
   end(): void;
@@ -47,7 +47,7 @@ interface Address {
   retry: NodeJS.Timeout | undefined;
 }
 
-/** Which addresses of one source answer. A single address is never probed, and never in trouble. */
+/** Tracks which of Consul's addresses respond. If there is only one address, it is never probed. */
 export class AddressHealth {
   readonly #options: AddressHealthOptions;
   readonly #addresses: readonly Address[];
@@ -93,7 +93,7 @@ export class AddressHealth {
     this.#moveRequests();
   }
 
-  /** To be called when nobody can be there: a refused connection, say. */
+  /** To be called when the address is certainly unreachable, for example after a refused connection. */
   failed(at: number): void {
     const address = this.#addresses[at] as Address;
     if (this.#addresses.length < 2 || address.isInTrouble || this.#stopping.signal.aborted) return;
@@ -121,7 +121,10 @@ export class AddressHealth {
     for (const { retry } of this.#addresses) clearTimeout(retry);
   }
 
-  /** As soon as any address answers, requests to those in trouble are aborted, so that they are sent to it. */
+  /**
+   * As soon as any address responds, requests to failing addresses are aborted, so that they are sent again to the one that
+   * works.
+   */
   #moveRequests(): void {
     const healthy = this.order.find((at) => !this.isInTrouble(at));
     if (healthy === undefined) return;
@@ -141,7 +144,7 @@ export class AddressHealth {
     address.isProbed = true;
     const startedMs = this.#options.monoMs();
     const late = new AbortController();
-    // Ticks of this process are counted, not time: while the process stood still it could not hear an answer.
+    // The limit is counted in ticks of this process, not in elapsed time, because a stalled process cannot read a response.
     let ticks = 0;
     const timer = setInterval(() => {
       ticks += 1;
@@ -175,10 +178,10 @@ function sharedController(): AbortController {
   return control;
 }
 
-/** What a probe asks. It needs no rights, and the agent answers it from memory. */
+/** What a probe asks. It needs no permissions, and the agent answers it from memory. */
 export const probePath = '/v1/status/leader';
 
-/** Whether the answer to a probe comes from an agent that can serve. Without a leader it cannot. */
+/** Whether the response to a probe comes from an agent that can serve. Without a leader it cannot. */
 export function isServing(status: number, body: string): boolean {
   return status !== 200 || !/^\s*(""|null)?\s*$/.test(body);
 }

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 
-/** Options of node:tls, as far as they can be set for a source. */
+/** Options of node:tls, as far as they can be set for a Consul. */
 export type TlsSettings = {
   readonly ca?: string;
   readonly cert?: string;

@@ -12,7 +12,7 @@ import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { backoffs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
 
-/** A request got no answer, or none that the caller can use. `message` is one line for people. */
+/** A request got no response, or none that the caller can use. `message` is one line for people. */
 export class ConnectionError extends Error {
   override readonly name = 'ConnectionError';
   readonly kind: ConnectionTrouble;
@@ -29,7 +29,7 @@ export type ConnectionTrouble =
   | 'refused'
   | 'bad-answer'
   | 'bad-address'
-  /** Consul takes no request that names a key, or what is below a prefix. */
+  /** Consul refuses every request that names this key or prefix. */
   | 'unnameable'
   | 'aborted';
 
@@ -52,7 +52,7 @@ export type ConnectionOptions = {
     readonly reason: string;
     readonly waitMs: number;
     readonly attempt: number;
-    /** The likely cause and the next step, where no answer came. */
+    /** The likely cause and the next step, where no response came. */
     readonly hint?: string;
   }) => void;
 
@@ -65,9 +65,9 @@ export type WireRequest = {
   /** Path, percent-encoded, with its query: `/v1/kv/a?recurse`. */
   readonly path: string;
   readonly body?: string;
-  /** An answer above this is not read to its end. */
+  /** A response above this is not read to its end. */
   readonly bytesMax: number;
-  /** How long the request may block at the far side, beyond the time that an answer may take. */
+  /** How long the request may block at the far side, beyond the time that a response may take. */
   readonly blocksMs?: number;
   /** Aborts this request alone. */
   readonly signal?: AbortSignal;
@@ -129,7 +129,7 @@ export class Connection implements Requester {
       ...(target.value.socketPath === undefined ? {} : { socketPath: target.value.socketPath }),
       httpAgent,
       httpsAgent,
-      // The address alone says where to ask, not a proxy from the environment.
+      // Proxy variables of the environment are ignored, so that requests go to the configured address only.
       proxy: false,
       timeout: options.timeoutMs,
       maxRedirects: 0,
@@ -145,7 +145,7 @@ export class Connection implements Requester {
     };
   }
 
-  /** Resolves to the last answer, whatever its status. */
+  /** Resolves to the last response, whatever its status. */
   async request(request: WireRequest): Promise<WireAnswer> {
     if (this.#options.isReadOnly === true && !changesNothing(request)) return refusedAsReadOnly;
     for (let attempt = 0; ; attempt += 1) {
@@ -243,7 +243,7 @@ export class Connection implements Requester {
   }
 }
 
-/** With the code that axios has for an answer that does not begin in time. */
+/** With the code that axios has for a response that does not begin in time. */
 function silence(): Error {
   return Object.assign(new Error('the answer does not go on'), { code: 'ECONNABORTED' });
 }

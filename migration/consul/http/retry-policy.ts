@@ -7,12 +7,12 @@ export type Attempt =
       readonly body: Buffer;
     }
   | { readonly kind: 'too-large' }
-  /** No answer. `code` is what Node calls the failure (`ECONNREFUSED`, `ECONNABORTED`, …). */
+  /** No response. `code` is what Node calls the failure (`ECONNREFUSED`, `ECONNABORTED`, …). */
   | { readonly kind: 'none'; readonly code: string };
 
 export type RetryVerdict =
   | { readonly retry: false }
-  /** `reason` is for people. `notBeforeMs` is the answer's Retry-After. `limited`: the request was refused for its rate. */
+  /** `reason` is for people. `notBeforeMs` is the response's Retry-After. `limited`: the request was refused for its rate. */
   | {
       readonly retry: true;
       readonly reason: string;
@@ -20,7 +20,10 @@ export type RetryVerdict =
       readonly limited?: boolean;
     };
 
-/** A request that is refused for its rate is sent so often at least: the far side has done nothing, and asks for patience. */
+/**
+ * The minimum number of attempts for a request that is refused for its rate. Such a request had no effect, so it is safe to
+ * repeat.
+ */
 export const limitedAttempts = 7;
 
 /** Whether Consul refused a request for its rate: with 429 where another server might take it, else with 503. */
@@ -28,7 +31,7 @@ export function isRateLimit(status: number, text: string): boolean {
   return status === 429 || (status === 503 && /rate limit/i.test(text));
 }
 
-/** How long to wait before the next attempt. It is shorter where a client of the gateway waits for the answer. */
+/** How long to wait before the next attempt. It is shorter where a client of the gateway waits for the response. */
 export const backoffs = {
   background: { firstMs: 100, ceilingMs: 5000 },
   forClient: { firstMs: 50, ceilingMs: 2000 },
@@ -65,7 +68,7 @@ const fatalCodes: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Whether a request that may be repeated is worth another attempt. It is after no answer at all, 429, 5xx, and an answer
+ * Whether a request that may be repeated is worth another attempt. It is after no response at all, 429, 5xx, and a response
  * that was given without a known leader.
  */
 export function judgeAttempt(attempt: Attempt): RetryVerdict {
@@ -81,7 +84,7 @@ export function judgeAttempt(attempt: Attempt): RetryVerdict {
     return { retry: true, reason, notBeforeMs: retryAfterMs(header), limited: true };
   }
   if (status >= 500) {
-    // Consul also answers some wrong requests with 500: they stay wrong.
+    // Consul also responds to some invalid requests with 500. Repeating those would not help.
     if (/must be enabled|invalid key name|strconv\.Parse|^Missing /.test(line)) return { retry: false };
     const reason = /no cluster leader|leader/i.test(line) ? 'no cluster leader' : `${status} ${line}`.trim();
     return { retry: true, reason, notBeforeMs: retryAfterMs(header) };

@@ -10,11 +10,11 @@ export type PollOutcome =
   | {
       readonly kind: 'answer';
       readonly status: number;
-      /** Undefined: the answer has none. */
+      /** Undefined: the response has none. */
       readonly index: bigint | undefined;
       readonly reply: ProxiedReply;
     }
-  /** The answer is too long to be shared. */
+  /** The response is too long to be shared. */
   | { readonly kind: 'large'; readonly status: number; readonly index: bigint | undefined }
   | { readonly kind: 'failed'; readonly reply: ProxiedReply };
 
@@ -23,7 +23,7 @@ export interface SharedWaitsOptions {
   /** Blocking queries that may wait at Consul at once. */
   readonly placesMax: number;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
-  /** Passes a request on for one client. */
+  /** Forwards a request for one client. */
   readonly alone: (request: UpstreamRequest, signal: AbortSignal) => Promise<ProxiedReply>;
 }
 
@@ -42,7 +42,7 @@ interface Poll {
   readonly index: bigint;
   readonly startedMs: number;
   readonly waitMs: number;
-  /** Other watches wait for its place, so it ends soon. */
+  /** Other watches are waiting for a connection, so this query ends after its turn. */
   readonly isTurn: boolean;
   readonly control: AbortController;
 }
@@ -55,7 +55,7 @@ interface Watch {
   poll: Poll | undefined;
 }
 
-/** An answer that comes this soon after a client's request may have left Consul before it. Guess. */
+/** A response that arrives this soon after a client's request may have left Consul before that request. Guess. */
 const underWayMs = 500;
 
 /** With more watches than places: how long it may take until each watch has had a turn. Guess. */
@@ -67,7 +67,9 @@ const turnsPerSecondMax = 200;
 /** How late the end of a wait may arrive, beside what Consul adds: the time to Consul and back. Guess. */
 const lateMs = 250;
 const waitMsMin = 10;
-/** The longest query. Some versions of Consul cut answers after 30 s, and wait up to a sixteenth longer than they are asked to. */
+/**
+ * The longest query. Some versions of Consul cut responses after 30 s, and wait up to a sixteenth longer than they are asked to.
+ */
 const waitMsMax = 25_000;
 
 /**
@@ -78,7 +80,7 @@ const waitMsMax = 25_000;
 export class SharedWaits {
   readonly #options: SharedWaitsOptions;
   readonly #watches = new Map<string, Watch>();
-  /** Watches that wait for a place, and watches that have one. The oldest come first. */
+  /** The watches that wait for a connection, and those that have one. The oldest come first. */
   readonly #queue = new Set<Watch>();
   readonly #polling = new Set<Watch>();
   readonly #count: Readonly<Record<'polls' | 'turns' | 'shared' | 'alone', (by?: number) => void>>;
@@ -141,10 +143,10 @@ export class SharedWaits {
       const gone = (): void => end('gone');
       const waiter: Waiter = { index, joinedMs, dueMs, unblocked, end };
       const over = (): void => {
-        // The query at Consul ends at about the same time. Its answer will do.
+        // The shared query at Consul ends at about the same time as the client's wait, so the client gets its response.
         const endsMs = joined.poll === undefined ? Infinity : latestEndMs(joined.poll);
         const latestMs = dueMs + waitMs / jitterFraction + lateMs;
-        // After a pause of this process that answer may be here already, and unread.
+        // After a stall of this process, that response may have arrived already and not been read yet.
         const leftMs = Math.max(lateMs, latestMs - gateway.monoMs());
         if (endsMs < latestMs) timer = setTimeout(() => end('alone'), leftMs);
         else end('alone');
@@ -155,7 +157,7 @@ export class SharedWaits {
       if (signal.aborted) return gone();
       signal.addEventListener('abort', gone, { once: true });
       if (joined.poll === undefined) this.#queue.add(joined);
-      // This client knows less than the query under way waits for: the query begins again with its index.
+      // This client's index is below that of the running query, so the query restarts with the client's index.
       else if (isNewer(question, joined.poll.index, index)) this.#again(joined);
       this.#pump();
     });
@@ -200,7 +202,7 @@ export class SharedWaits {
     if (this.#queue.size > 0) this.#takeTurns();
   }
 
-  /** Ends the oldest query that had its turn; where none had, waits for the end of the oldest. */
+  /** Ends the oldest query whose turn is over. If there is none, sets a timer for the end of the oldest turn. */
   #takeTurns(): void {
     const nowMs = this.#options.gateway.monoMs();
     const turnMs = this.#turnMs();
@@ -257,7 +259,7 @@ export class SharedWaits {
     if (watch.poll !== poll) return;
     watch.poll = undefined;
     this.#polling.delete(watch);
-    // First into the queue: when its last client ends below, the watch is also dropped from there.
+    // The watch is queued first, because it is removed from the queue when its last client ends below.
     this.#queue.add(watch);
     const nowMs = this.#options.gateway.monoMs();
     for (const waiter of [...watch.waiters]) {
@@ -275,7 +277,7 @@ function latestEndMs({ startedMs, waitMs }: Poll): number {
   return startedMs + waitMs * (1 + 1 / jitterFraction);
 }
 
-/** Whether Consul's answer to the query also answers this client. */
+/** Whether Consul's response to the query also answers this client. */
 function isAnswer(
   question: WatchQuestion,
   poll: Poll,
@@ -284,13 +286,14 @@ function isAnswer(
   nowMs: number,
 ): boolean {
   if (index === undefined || (status !== 200 && status !== 404)) return true;
-  // The answer may have left Consul before the client's request, and lack what this client wrote before it.
+  // The response may have left Consul before the client's request, and lack what this client wrote before it.
   const isFresh =
     waiter.joinedMs <= poll.startedMs ||
     question.reads === 'stale' ||
     (question.reads === 'default' && nowMs - waiter.joinedMs >= underWayMs);
   if (!isFresh) return false;
   if (isNewer(question, index, waiter.index) || waiter.dueMs <= nowMs) return true;
-  // Consul ended the wait early without a change: a snapshot was restored, or a server stops. All clients hear it.
+  // Consul ended the query early without a change, because a snapshot was restored or a server is stopping. All clients get that
+  // response.
   return nowMs - poll.startedMs < poll.waitMs && !isNewer(question, index, poll.index);
 }

@@ -14,7 +14,7 @@ import { SharedWaits, type PollOutcome } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 
-/** Consul's answer to a question of this gateway, with its whole body. */
+/** Consul's response to a question of this gateway, with its whole body. */
 export interface SourceAnswer {
   readonly kind: 'answer';
   readonly status: number;
@@ -43,7 +43,7 @@ export interface SourceQuestion {
   readonly clientIp?: string;
   /** How long Consul may wait before it answers. Missing: the question is no blocking query. */
   readonly blocksMs?: number;
-  /** A longer answer is not read to its end. */
+  /** A longer response is not read to its end. */
   readonly bytesMax?: number;
   readonly signal?: AbortSignal;
   /** No client waits for the request. It uses the gateway's own connections, and `Consul` repeats it if need be. */
@@ -61,13 +61,13 @@ export interface SourceAsker {
   onClientLimited?(listener: () => void): void;
 }
 
-/** Longer answers are passed on piece by piece: no shadow read needs them. */
+/** Longer responses are forwarded piece by piece: no shadow read needs them. */
 const wholeBytesMax = observedBytesMax;
 
-/** No answer to a question of this gateway is longer. Guess. */
+/** No response to a question of this gateway is longer. Guess. */
 const answerBytesMax = 32 * 1024 * 1024;
 
-/** An answer up to this size is shared by all clients that wait for it. Each client asks for a longer one itself. Guess. */
+/** A response up to this size is shared by all clients that wait for it. Each client asks for a longer one itself. Guess. */
 const sharedBytesMax = 8 * 1024 * 1024;
 
 /** The share of the connections that blocking queries never take. */
@@ -174,8 +174,8 @@ export class SourceProxy {
   }
 
   /**
-   * Passes a client's request on. Clients that wait for the same thing share one query. Never rejects: trouble is answered
-   * in Consul's words.
+   * Forwards a client's request. Clients with the same blocking query share one query at Consul. Never rejects: a failure becomes
+   * an error response in Consul's wording.
    */
   pass(request: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
     return (
@@ -217,7 +217,7 @@ export class SourceProxy {
     stream.once('close', sent.release);
     if (length > wholeBytesMax) return { status, headers, body: stream };
     try {
-      // Consul does not announce the length of an answer above a few kilobytes.
+      // Consul does not announce the length of a response above a few kilobytes.
       return { status, headers, body: await beginning(stream, wholeBytesMax) };
     } catch (error) {
       return ownReply(unreachable(codeOf(error)));
@@ -273,8 +273,8 @@ export class SourceProxy {
   }
 
   /**
-   * Passes a client's request on, and answers what Consul said to this gateway. One that Consul refuses for its rate is sent
-   * again after a pause. Never rejects.
+   * Forwards a client's request, and returns Consul's whole response. A request that Consul refuses for its rate is sent again
+   * after a pause. Never rejects.
    */
   passWhole(
     request: UpstreamRequest,

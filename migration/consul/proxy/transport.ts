@@ -14,7 +14,7 @@ import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts'
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;
 
-/** The most that an answer to a probe may have. */
+/** The most that a response to a probe may have. */
 const probeBytesMax = 4096;
 
 const aborted = 'ABORT_ERR';
@@ -60,7 +60,7 @@ export class Transport {
     gateway: GatewayPort,
     settings: SourceSettings,
     stopping: AbortSignal,
-    /** Called with the X-Consul-Index of each answer. */
+    /** Called with the X-Consul-Index of each response. */
     onIndex: (header: string | string[] | undefined) => void,
   ) {
     this.#gateway = gateway;
@@ -84,12 +84,12 @@ export class Transport {
     return this.#targets[this.health.current]?.shown;
   }
 
-  /** Addresses that do not answer, while others do. */
+  /** Addresses that do not respond, while others do. */
   get inTrouble(): readonly string[] {
     return this.#targets.flatMap(({ shown }, at) => (this.health.isInTrouble(at) ? [shown] : []));
   }
 
-  /** Why the last request had no answer. Undefined: it had one. */
+  /** Why the last request had no response. Undefined: it had one. */
   get trouble(): string | undefined {
     return this.#trouble;
   }
@@ -133,7 +133,8 @@ export class Transport {
 
   async #once(at: number, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
     const target = this.#targets[at] as Target;
-    // A signal of its own would cost each request much time. No error is given: Node throws one that reaches a freed connection.
+    // An AbortSignal for each request would be slow. `destroy` is called without an error, because Node throws an error that
+    // reaches a freed connection.
     let underWay: { destroy(): void } | undefined;
     const abort = (): void => endWith(aborted);
     let why: string | undefined;
@@ -185,7 +186,7 @@ export class Transport {
       body: undefined,
       blocksMs: undefined,
     } as const;
-    // On a new connection, since the kept ones may be what is wrong.
+    // The probe uses a new connection, since the kept connections may be the cause of the silence.
     const target = { ...(this.#targets[at] as Target) };
     const options = { ...target.options, agent: false, signal };
     const stream = await answered(begin({ ...target, options }, request), undefined);
@@ -200,7 +201,7 @@ export class Transport {
       return;
     }
     this.#gateway.log.warn(fields, 'an address of Consul does not respond: trying the others');
-    // A request over one of its kept connections would not be heard.
+    // The address is silent, so its kept connections are closed. A request over them would get no response.
     for (const sockets of Object.values(agent.freeSockets))
       for (const socket of sockets ?? []) socket.destroy();
   }
@@ -222,8 +223,8 @@ export class Transport {
 }
 
 /**
- * Begins one request. It uses `node:http` alone: a library would add a third to the time that passing a request takes here,
- * and headers that the client did not send.
+ * Starts one request. It uses plain `node:http`, because a library would add a third to the time of forwarding, and headers that
+ * the client did not send.
  */
 function begin(
   { options, request, basePath }: Target,
@@ -235,7 +236,7 @@ function begin(
   return request({ ...options, method, path: `${basePath}${path}`, headers: { ...headers, ...length } });
 }
 
-/** Sends the body, and resolves with the beginning of the answer. */
+/** Sends the body, and resolves with the beginning of the response. */
 function answered(
   sent: http.ClientRequest,
   body: UpstreamRequest['body'],
@@ -248,7 +249,7 @@ function answered(
       else socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', onConnected);
     });
     sent.once('response', resolve);
-    // Stays for errors after the response, which would otherwise end the process.
+    // The listener stays after the response, because a later error would otherwise end the process.
     sent.on('error', reject);
     if (body === undefined || body instanceof Uint8Array) sent.end(body);
     else

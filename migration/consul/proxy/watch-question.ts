@@ -5,7 +5,7 @@ import {
   type UpstreamRequest,
 } from '../../../compat/proxy/upstream-request.ts';
 
-/** A blocking query without its index and wait. Clients with equal questions can share an answer. */
+/** A blocking query without its index and wait. Clients with equal questions can share a response. */
 export interface WatchQuestion {
   /** Without its query. */
   readonly path: string;
@@ -63,7 +63,7 @@ export function pollOf(question: WatchQuestion, index: bigint, waitMs: number): 
   };
 }
 
-/** Whether an answer with `index` has something that a client with the index `than` has not seen. */
+/** Whether a response with `index` has something that a client with the index `than` has not seen. */
 export function isNewer({ ordered }: WatchQuestion, index: bigint, than: bigint): boolean {
   return ordered ? index > than : index !== than;
 }

@@ -26,7 +26,7 @@ export interface ConsulReader {
 /** A server of the cluster. `id` is the id of its node; empty where the node has none. */
 export type Server = { readonly id: string; readonly node: string };
 
-/** What the headers of an answer say about it. */
+/** What the headers of a response say about it. */
 export type ReadMeta = {
   /** X-Consul-Index; null when missing. */
   readonly index: number | null;
@@ -57,7 +57,7 @@ export type ListAnswer =
       /** True when `meta.index` is the index of all keys, not the prefix's own. */
       readonly indexIsTable: boolean;
       readonly entries: readonly KvEntry[];
-      /** Size of the answer's body. */
+      /** Size of the response's body. */
       readonly bytes: number;
     }
   | { readonly kind: 'too-large' };
@@ -87,7 +87,7 @@ export type NodeReading = {
   readonly checksMeta: ReadMeta;
 };
 
-/** The agent that answers. */
+/** The agent that responds. */
 export type SourceSelf = {
   readonly datacenter: string;
   readonly nodeName: string;

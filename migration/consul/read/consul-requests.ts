@@ -21,7 +21,7 @@ export class ConsulRequests {
     return this.#requester.address;
   }
 
-  /** `path` has a query already. An answer of any status. */
+  /** `path` has a query already. A response of any status. */
   get(path: string, bytesMax: number, { waiting, signal }: ReadOptions = {}): Promise<WireAnswer> {
     const blocks = waiting !== undefined && waiting.index > 0;
     return this.#requester.request({
@@ -33,7 +33,7 @@ export class ConsulRequests {
     });
   }
 
-  /** As `get`, and the answer must be 200 and within the bound. */
+  /** As `get`, and the response must be 200 and within the bound. */
   async getWhole(path: string, bytesMax: number, options?: ReadOptions): Promise<Answer> {
     const answer = this.expectWhole(await this.get(path, bytesMax, options), path);
     this.expect200(answer, path);

@@ -11,7 +11,7 @@ export async function decodeInSlices<T>(
   body: Buffer,
   decode: Decode<T>,
 ): Promise<Result<readonly T[], string>> {
-  // Several long answers may arrive at once.
+  // Several long responses may arrive at once.
   if (body.length > textBytes / 2) await scheduler.pause();
   const items: T[] = [];
   for await (const slice of decodedSlices([body], decode)) {

@@ -2,7 +2,7 @@ import { isJsonObject, parseJson, type JsonObject, type JsonValue } from '../../
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { CatalogEntry } from './consul-reader.ts';
 
-/** Decoders of Consul's answers. Errors are one line that names the field. */
+/** Decoders of Consul's responses. Errors are one line that names the field. */
 
 export function decodeNames(text: string): Result<readonly string[], string> {
   const json = parseJson(text);

@@ -23,7 +23,7 @@ import { decodeInSlices } from './decode-in-slices.ts';
 import { gatewayKey } from '../rules/gateway-keys.ts';
 import { readTxnAnswer } from '../write/consul-txn.ts';
 
-/** Bounds of one answer, in bytes. */
+/** Bounds of one response, in bytes. */
 export type AnswerBounds = {
   readonly list: number;
   readonly keys: number;
@@ -125,7 +125,7 @@ export class HttpConsulReader implements ConsulReader {
     return reads;
   };
 
-  /** A key that no request may name counts as denied: in both cases nobody can tell what became of it. */
+  /** A key that no request may name counts as denied, because in both cases its state is unknown. */
   async #getOne(key: string, options: ReadOptions): Promise<PointRead> {
     try {
       return await this.get(key, options);
@@ -271,7 +271,7 @@ export class HttpConsulReader implements ConsulReader {
   }
 
   /**
-   * Keys below a prefix that no URL can name, by a transaction that only reads. Its answer has no index. So the index of
+   * Keys below a prefix that no URL can name, by a transaction that only reads. Its response has no index. So the index of
    * all keys is read first: the transaction is later, and shows nothing older.
    */
   async #txnTree(prefix: string, signal?: AbortSignal): Promise<ListAnswer> {
@@ -315,8 +315,8 @@ export class HttpConsulReader implements ConsulReader {
   }
 
   /**
-   * What is below a prefix that neither a URL nor a transaction may name, by a list of what is around it.
-   * @throws ConnectionError of kind `unnameable` where that would be all keys, or too many
+   * Reads the keys below a prefix that neither a URL nor a transaction may name, by listing a shorter prefix.
+   * @throws ConnectionError of kind `unnameable` if that list would have all keys, or too many
    */
   async #fromAround(prefix: string): Promise<Extract<ListAnswer, { kind: 'list' }>> {
     const around = this.#names.longestPrefix(prefix);
@@ -327,7 +327,7 @@ export class HttpConsulReader implements ConsulReader {
     return { ...list, entries: list.entries.filter(({ key }) => key.startsWith(prefix)) };
   }
 
-  /** The index of all keys: a key that is not there is answered with it. */
+  /** The index of all keys. Consul returns it for a missing key. */
   async #tableMeta(near: string, signal?: AbortSignal): Promise<ReadMeta> {
     const absent = `${this.#names.longestPrefix(near)}grapevine-absent-${randomUUID()}`;
     const read = await this.get(absent, signal === undefined ? {} : { signal });

@@ -11,7 +11,7 @@ export async function* inOrder<T, R>(
   try {
     for await (const item of items) {
       const result = work(item);
-      // A failure is thrown when its turn comes. Until then it must not count as unhandled.
+      // A failure is thrown when its result is due. Until then it must not count as an unhandled rejection.
       result.catch(() => undefined);
       running.push(result);
       if (running.length >= ahead) yield await (running.shift() as Promise<R>);

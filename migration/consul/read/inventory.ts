@@ -4,7 +4,7 @@ import { decodeInSlices } from './decode-in-slices.ts';
 import { decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
 import type { Consul } from '../consul.ts';
 
-// What Consul has that no step of a migration moves. Each reader fails with a line that says why it could not look.
+// Reads what Consul has that no step of a migration takes over. Each reader fails with one line that says why.
 
 /** Node names of the Consul agents that are alive. */
 export interface Agents {

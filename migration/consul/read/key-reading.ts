@@ -27,12 +27,12 @@ export function troubleOf(error: unknown): Extract<KeyReading, { readonly kind: 
   return { kind: 'trouble', why: error.message, denied: error.kind === 'denied' };
 }
 
-/** The names below a prefix, and an index at which there were no others. Undefined: no such answer was to be had. */
+/** The names below a prefix, and an index at which there were no others. Undefined: Consul gave no complete response. */
 export async function readNames(
   reader: ConsulReader,
   prefix: string,
 ): Promise<{ readonly names: ReadonlySet<string>; readonly index: number } | undefined> {
-  // A transaction, which such a prefix needs, does not tell that ACLs hide keys.
+  // Such a prefix can be read only by a transaction, which does not tell whether ACLs hide keys.
   if (!isPathSafe(prefix)) return undefined;
   try {
     const answer = await reader.keys(prefix);

@@ -6,7 +6,7 @@ import { branchesOf, splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { ConsulReader } from './consul-reader.ts';
 
-/** The key names of Consul, or of a target. Null: they are too many for one answer. */
+/** The key names of Consul, or of a target. Null: they are too many for one response. */
 export type NameSource = {
   /** All names below a prefix. */
   readonly names: (prefix: string) => Promise<readonly string[] | null>;
@@ -16,7 +16,7 @@ export type NameSource = {
 
 /**
  * Plans the leaves below a prefix from the names of all `sides`, so that a key that only one side has is in a leaf, too. Names
- * are read in pieces that fit into one answer. `onNames` is called with the number of names in each piece.
+ * are read in pieces that fit into one response. `onNames` is called with the number of names in each piece.
  */
 export async function* planLeaves(
   prefix: string,
@@ -96,7 +96,7 @@ export function namesOfReader(reader: ConsulReader): NameSource {
   return { names: (prefix) => ask(prefix), children: (prefix) => ask(prefix, '/') };
 }
 
-/** Learns how large entries are, and so how many names a leaf may have for an answer of about `bytesAim`. */
+/** Learns how large entries are, and so how many names a leaf may have for a response of about `bytesAim`. */
 export class LeafSizer {
   readonly #bytesAim: number;
   readonly #namesCeiling: number;

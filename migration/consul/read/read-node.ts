@@ -10,10 +10,13 @@ export interface SourceNode extends NodeReading {
   readonly index: number;
 }
 
-/** No node matches: the answer is short, and has the index of all nodes. A missing node is answered with index 1. */
+/**
+ * The filter matches no node, so the response is short and has the index of all nodes. A read of a missing node would return
+ * index 1.
+ */
 const nodesIndexPath = '/v1/catalog/nodes?consistent&filter=Node==%22%22';
 
-/** Undefined: the node could not be read, or the answers do not show everything. */
+/** Undefined: the node could not be read, or the responses do not show everything. */
 export async function readSourceNode(consul: Consul, name: string): Promise<SourceNode | undefined> {
   try {
     const nodes = metaOf(await consul.requests.getWhole(nodesIndexPath, defaultBounds.other));

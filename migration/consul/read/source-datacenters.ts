@@ -7,7 +7,7 @@ import { decodeNames } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
 import type { Consul } from '../consul.ts';
 
-/** How long the list of datacenters is believed. Guess: they seldom change. */
+/** How long the list of datacenters is cached. Guess: it seldom changes. */
 const keptMs = 30_000;
 
 /** How long the first list may take. */
@@ -16,8 +16,8 @@ const firstMsMax = 1000;
 type Gateway = Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock' | 'wan'>;
 
 /**
- * Whether requests for a datacenter go through Consul. One that has gateways is reached only through these, also while
- * they are down: its Consul may be abandoned, and would acknowledge writes that nobody reads.
+ * Whether requests for a datacenter go through Consul. A datacenter that has gateways is reached only through them, even while
+ * they are down. Its Consul may be abandoned, and would acknowledge writes that nobody reads.
  */
 export function isBehindSource({ wan }: Pick<GatewayPort, 'wan'>, datacenter: string): boolean {
   return wan?.datacenters().includes(datacenter) !== true;
@@ -46,7 +46,7 @@ export class SourceDatacenters {
     return this.#known ?? (await inTime(this.#gateway, firstMsMax, this.#reading)) ?? [];
   }
 
-  /** @throws Error when Consul does not answer */
+  /** @throws Error when Consul does not respond */
   async ask(
     datacenter: string,
     path: string,

@@ -1,14 +1,14 @@
 import { isPathSafe, keyOddities } from '../rules/key-rules.ts';
 
 const refusal = /invalid key name/i;
-/** What Consul 1.21.5 says. It takes few characters; later versions refuse a space at either end, and little else. */
+/** The error text of Consul 1.21.5, which accepts few characters. Later versions refuse a space at either end, and little else. */
 const strictRefusal = /keys should respect/;
 
 /** Names that were refused for a reason that is not known here. */
 const othersMax = 10_000;
 
 /**
- * Which keys and prefixes the URLs of one source can name. That depends on its version, and operators may switch the check off. So
+ * Which keys and prefixes the URLs of one Consul can name. That depends on its version, and operators may switch the check off. So
  * it is learned from what Consul refuses.
  */
 export class UrlNames {
@@ -26,7 +26,7 @@ export class UrlNames {
     );
   }
 
-  /** Whether an answer refuses the name that was asked for. Such names are not taken from then on. */
+  /** Whether a response refuses the name that was asked for. Such names are not taken from then on. */
   isRefusal(name: string, status: number, text: string): boolean {
     if (!isNameRefusal(status, text)) return false;
     if (strictRefusal.test(text)) this.#refusesMost = true;

@@ -50,8 +50,8 @@ const fields: Readonly<Record<CatalogKind, readonly string[]>> = {
 };
 
 /**
- * Fields that are copied, but are in no digest and no comparison. Copies by older gateways lack them, and another digest under
- * the same index would look like a source that contradicts itself.
+ * Fields that are copied, but left out of digests and comparisons. Copies by older gateways lack them, and another digest under
+ * the same index would look like a restored Consul.
  */
 const uncompared: Readonly<Record<CatalogKind, readonly string[]>> = {
   node: ['Locality'],

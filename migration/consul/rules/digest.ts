@@ -11,7 +11,7 @@ import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } 
  *   catalog  SHA-256 of `<kind>\n` and the canonical text of the record's Value (`canonical.ts`)
  */
 export function digestKv(value: Uint8Array, flags: bigint): string {
-  // In one call: an object of `createHash` for each key would lengthen every collection of garbage.
+  // A single call is used, because a `createHash` object for each key would lengthen every garbage collection.
   return hash('sha256', Buffer.concat([Buffer.from(`kv\n${flags}\n`), value]));
 }
 

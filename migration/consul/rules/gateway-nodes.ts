@@ -15,7 +15,7 @@ export interface OwnNodeFacts {
   gateways(): readonly { readonly nodeName: string }[];
 }
 
-/** Each name is looked up once, so that a comparison gets one answer for a host that is swapped meanwhile. */
+/** Each name is looked up only once, so that a comparison sees one consistent result for a host that is swapped meanwhile. */
 export function ownNodes(fleet: OwnNodeFacts): NodeNames {
   const known = new Map(fleet.gateways().map(({ nodeName }) => [nodeName.toLowerCase(), true]));
   return {

@@ -33,8 +33,8 @@ export function keyOddities(key: string): readonly KeyOddity[] {
 }
 
 /**
- * Whether a listed name is the key's true name. U+FFFD stands for bytes that the list did not tell: no read of such a name, or
- * of a prefix that ends in it, finds the key. So finding nothing there proves nothing.
+ * Whether a listed name is the key's true name. U+FFFD replaces bytes that are not UTF-8, and no read of such a name finds the
+ * key. So an empty result for that name proves nothing.
  */
 export function hasTrueName(key: string): boolean {
   return !key.includes(replacementCharacter) && !loneSurrogate.test(key);

@@ -2,7 +2,7 @@ import { countLeading } from '../../../src/kernel/binary-search.ts';
 import { commonPrefix, compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 
 /**
- * A piece of the key space that one answer of Consul covers. With `tree` it has all keys that start with `prefix`, else the
+ * A piece of the key space that one response of Consul covers. With `tree` it has all keys that start with `prefix`, else the
  * one key. The leaves of a plan are disjoint, and in bytewise order.
  */
 export type Leaf = { readonly prefix: string; readonly tree: boolean };

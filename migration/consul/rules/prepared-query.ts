@@ -55,7 +55,7 @@ export function goneQueryRecord(key: string, stamp: number): MirrorRecord {
   return { kind: Kind.preparedQuery, key, stamp, born: 0, value: null, ix: null };
 }
 
-/** The id in the answer to a creation. */
+/** The id in the response to a creation. */
 export function idOfCreated(body: Uint8Array): string | undefined {
   const { ID: id } = JSON.parse(Buffer.from(body).toString('utf8')) as { readonly ID?: unknown };
   return typeof id === 'string' ? id : undefined;

@@ -3,8 +3,9 @@ import { base64 } from '../../../compat/wire/kv-json.ts';
 import type { KvDelete, KvPut } from '../../../src/state/kv/kv.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 
-// A write at Consul is a transaction: checks of term keys first, then the operations, then keys that are set with them.
-// Consul does not answer the index of a deletion, but that of a key set in the same transaction, which is the same.
+// Every write at Consul is a transaction: first the checks of term keys, then the operations, then keys that are set along with
+// them. Consul does not return the index of a deletion. It does return the index of a key that is set in the same transaction,
+// which is the same index.
 
 /** The longest transaction that Consul takes by default: `txn_max_req_len`, or `kv_max_value_size` where that is more. */
 export const txnBytesMax = 512 * 1024;
@@ -72,7 +73,7 @@ export type TxnAnswer =
   | { readonly kind: 'failed'; readonly errors: readonly TxnError[] }
   | { readonly kind: 'other' };
 
-/** `other`: the answer is none to a transaction: an error of the agent, say. */
+/** `other`: the response is not the result of a transaction, but for example an error of the agent. */
 export function readTxnAnswer(status: number, text: string): TxnAnswer {
   if (status !== 200 && status !== 409) return { kind: 'other' };
   const parsed = parseJson(text);
@@ -118,7 +119,7 @@ export function entryOf(result: JsonObject | undefined, value: Uint8Array): KvEn
   };
 }
 
-/** Whether the text of an error, or of an answer, says that the token may not do this. */
+/** Whether the text of an error, or of a response, says that the token may not do this. */
 export function isDenied(what: string): boolean {
   return what.includes('Permission denied') || what.includes('ACL not found');
 }

@@ -7,7 +7,7 @@ const retryMs = 1000;
 const stepWaitMs = 10_000;
 
 /**
- * The rules under which writes past the gateways are looked for, while this gateway copies. Each has the index that
+ * The rules under which writes that bypass the gateways are looked for, while this gateway copies. Each has the index that
  * Consul had when all gateways were known to write to both sides: a later write is a gateway's, or past them.
  */
 export class WatchedRules {

@@ -48,7 +48,7 @@ export class SideReader {
     return read.entry === null ? undefined : (await this.#sideOf([read.entry]))(read.entry);
   }
 
-  /** Null: too large for one answer. `sizer` learns from the size of the answer. */
+  /** Null: too large for one response. `sizer` learns from the size of the response. */
   async leaf(leaf: PlannedLeaf, sizer?: LeafSizer): Promise<Entries | null> {
     if (!leaf.tree) return this.#keys([leaf.prefix]);
     const list = await this.#options.reader.list(leaf.prefix);
@@ -60,7 +60,7 @@ export class SideReader {
     return new Map(await scheduler.run('comparing keys', sides));
   }
 
-  /** Key by key where the leaf is too large for one answer. */
+  /** Key by key where the leaf is too large for one response. */
   async wholeLeaf(leaf: PlannedLeaf): Promise<Entries> {
     return (await this.leaf(leaf)) ?? this.#keys(leaf.names);
   }

@@ -101,7 +101,7 @@ export class Sweep {
     };
   }
 
-  /** Rejects with a ConnectionError when a side does not answer, or the signal aborts. */
+  /** Rejects with a ConnectionError when a side does not respond, or the signal aborts. */
   async run(): Promise<SweepResult> {
     if (this.#options.kv) await this.#sweepKv();
     if (this.#options.catalog) await this.#sweepCatalog();

@@ -4,7 +4,7 @@ export function emptySnapshot(): EvidenceSnapshot {
   return { schema: evidenceSchema, parts: [], absent: [] };
 }
 
-/** A snapshot of parts as gateways gave them. `absent`: names of those that did not answer. */
+/** A snapshot of parts as gateways gave them. `absent`: names of those that did not respond. */
 export function snapshotOf(parts: readonly EvidencePart[], absent: readonly string[]): EvidenceSnapshot {
   return mergeSnapshots({ schema: evidenceSchema, parts, absent }, emptySnapshot());
 }

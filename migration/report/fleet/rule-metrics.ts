@@ -6,7 +6,7 @@ import type { OwnGateFacts } from '../../calls/schemas.ts';
 
 /**
  * Shows each rule in metrics: its phase, how far copying is, and the gates of its next step. Gates are facts of the whole
- * fleet and of Consul: only the copier asks for them, when its metrics are read, and shows the last answer.
+ * fleet and of Consul: only the copier asks for them, when its metrics are read, and shows the last response.
  */
 export function showRules(
   context: PartContext,

@@ -47,7 +47,7 @@ export type LeftOut = IgnoreRuleName | 'unnameable-keys';
 /** For comparisons of all keys and catalog entries. */
 export const entryIgnoreRules = hashed(2, ofEntries);
 
-/** For comparisons of the answers that clients get. */
+/** For comparisons of the responses that clients get. */
 export const answerIgnoreRules = hashed(1, ofAnswers);
 
 function hashed(version: number, rules: readonly Rule[]): IgnoreRules {

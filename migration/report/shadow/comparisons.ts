@@ -16,7 +16,7 @@ import type { BackgroundQueue } from './load/background-queue.ts';
 import { sampleSide } from './sample-side.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
 
-/** An answer that a client got, to be compared with the other side's. Times are monotonic milliseconds. */
+/** A response that a client got, to be compared with the other side's. Times are monotonic milliseconds. */
 export interface ClientAnswer {
   readonly question: Question;
   readonly at: CellKey;
@@ -51,7 +51,7 @@ export interface ComparisonsOptions {
   readonly noisePercent: number;
 }
 
-/** A comparison that differed, until it is known what became of the difference. Its answers have only the entry of its sample. */
+/** A comparison that differed, until it is known what became of the difference. Its responses have only the entry of its sample. */
 interface Open {
   readonly client: ClientAnswer;
   /** Consul's version of the key when the difference was seen. */
@@ -59,7 +59,7 @@ interface Open {
   difference: OpenDifference;
   source: NormalizedAnswer;
   here: NormalizedAnswer;
-  /** Looks for which a side did not answer. */
+  /** Looks for which a side did not respond. */
   failures: number;
 }
 
@@ -93,7 +93,7 @@ export class Comparisons {
     return [...this.#open].some(({ client }) => client.readMs < atMs);
   }
 
-  /** Never waits, never throws. `onDone`: called when the answer is not needed any more. */
+  /** Never waits, never throws. `onDone`: called when the response is not needed any more. */
   offer(client: ClientAnswer, onDone: () => void): void {
     const { queue, evidence, clock, monoMs } = this.#options;
     this.#offeredMs = monoMs();
@@ -141,7 +141,7 @@ export class Comparisons {
     return look;
   }
 
-  /** Undefined: a side did not answer, or the difference is counted already. */
+  /** Undefined: a side did not respond, or the difference is counted already. */
   async #compareGatewayAnswer(client: ClientAnswer): Promise<Look | undefined> {
     const { question, at, answer, startMs, readMs } = client;
     const { evidence, redactor, bothSides } = this.#options;

@@ -15,7 +15,7 @@ export interface DifferenceWatchOptions {
   readonly queue: BackgroundQueue;
   readonly clock: Clock;
   readonly ownToken: string;
-  /** Compares both sides without counting it. Undefined: a side did not answer. */
+  /** Compares both sides without counting it. Undefined: a side did not respond. */
   readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly isCompared: (question: Question) => boolean;
 }
@@ -23,7 +23,7 @@ export interface DifferenceWatchOptions {
 interface Watched {
   readonly difference: DifferenceRef;
   readonly question: Question;
-  /** The entry of the answer that differs. Undefined: the answer differs as a whole. */
+  /** The entry of the response that differs. Undefined: the response differs as a whole. */
   readonly entryId: string | undefined;
   /** Wall clock. */
   dueMs: number;
@@ -49,7 +49,7 @@ export class DifferenceWatch {
     this.#options = options;
   }
 
-  /** An answer that was first read at `atMs` differed through all re-checks. `client`: left out for a probe. */
+  /** A response that was first read at `atMs` differed through all re-checks. `client`: left out for a probe. */
   found(rule: Rule, question: Question, entries: Differences, atMs: number, client?: ClientRef): void {
     const { ownToken } = this.#options;
     for (const [id, { kind }] of [...entries].slice(0, entriesMax)) {
@@ -133,7 +133,7 @@ export class DifferenceWatch {
   }
 }
 
-/** The key; in the catalog the endpoint and the entry of its answer. */
+/** The key; in the catalog the endpoint and the entry of its response. */
 function nameOf({ of, subject }: Question, entryId: string | undefined): string {
   if (entryId === undefined) return subject;
   return of === 'kv' ? entryId : `${subject} ${entryId}`;

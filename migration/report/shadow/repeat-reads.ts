@@ -9,7 +9,7 @@ export interface RepeatOptions {
   readonly monoMs: () => number;
   readonly signal: AbortSignal;
   readonly recheckDelaysMs: readonly number[];
-  /** Compares both sides without counting it. Undefined: a side did not answer. */
+  /** Compares both sides without counting it. Undefined: a side did not respond. */
   readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly onCompared: (question: Question) => void;
   /** `atMs`: wall clock of the first look. */
@@ -19,7 +19,7 @@ export interface RepeatOptions {
 export interface Repeated {
   readonly repeated: number;
   readonly differed: number;
-  /** Reads for which time ran out, a side did not answer, or the answers kept changing. */
+  /** Reads for which time ran out, a side did not respond, or the responses kept changing. */
   readonly undecided: number;
 }
 

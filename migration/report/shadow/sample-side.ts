@@ -4,7 +4,7 @@ import type { NormalizedAnswer } from './answers/normalize.ts';
 
 const textLengthMax = 256;
 
-/** One entry of an answer as a sample shows it, or what the answer tells without such an entry. */
+/** One entry of a response as a sample shows it, or what the response tells without such an entry. */
 export function sampleSide(redactor: Redactor, answer: NormalizedAnswer, entryId: string): SampleSide {
   const { status, index, entries } = answer;
   const entry = entries.get(entryId);

@@ -41,8 +41,8 @@ export interface Look {
 }
 
 /**
- * Asks both sides a client's question again and compares their answers. What the answers tell beside their content is
- * counted, too: latencies, errors, and which versions Consul has. Undefined: a side did not answer, or at too great a length.
+ * Asks both sides a client's question again and compares their answers. What the responses tell beside their content is
+ * counted, too: latencies, errors, and which versions Consul has. Undefined: a side did not respond, or at too great a length.
  */
 export class BothSides {
   readonly #options: BothSidesOptions;
@@ -146,7 +146,7 @@ export class BothSides {
     );
   }
 
-  /** `before`: Consul's answer, where it is known already. */
+  /** `before`: Consul's response, where it is known already. */
   async look(question: Question, at: CellKey, before?: NormalizedAnswer): Promise<Look | undefined> {
     const first = before ?? (await this.readSource(question, at));
     const caller = await this.#options.callerOf(question.token);
@@ -176,7 +176,7 @@ export class BothSides {
     return verdict.kind === 'differs' ? verdict.difference : null;
   }
 
-  /** How long an answer of the gateway, given at `readMs`, was behind Consul. Undefined: not known. */
+  /** How long a response of the gateway, given at `readMs`, was behind Consul. Undefined: not known. */
   staleness(question: Question, shown: NormalizedAnswer, readMs: number): Staleness | undefined {
     const { key } = question;
     if (key === undefined) return undefined;

@@ -8,7 +8,7 @@ import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 
 export type AnswerComparison =
   | { readonly kind: 'matched' }
-  /** The answers differ only in what the rules leave out. */
+  /** The responses differ only in what the rules leave out. */
   | { readonly kind: 'ignored' }
   /** Consul changed between its two answers. */
   | { readonly kind: 'undecided' }
@@ -45,7 +45,7 @@ export function isEntryId(id: string): boolean {
   return id !== '' && !id.startsWith('\u0000');
 }
 
-/** An answer with several kinds of differences counts under the first of these. */
+/** A response with several kinds of differences counts under the first of these. */
 const severity: readonly MismatchKind[] = [
   ...([
     'access',

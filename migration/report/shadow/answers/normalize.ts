@@ -11,7 +11,7 @@ import { ArraySlicer } from '../../../consul/read/decode-in-slices.ts';
 import { isGatewayKey } from '../../../consul/rules/gateway-keys.ts';
 import type { Question } from './question.ts';
 
-/** An answer as one side gave it. */
+/** A response as one side gave it. */
 export interface SideAnswer {
   readonly status: number;
   /** X-Consul-Index; 0 when there was none. */
@@ -20,7 +20,7 @@ export interface SideAnswer {
   readonly contentType: string | undefined;
 }
 
-/** One entry of an answer: a key, a node, a service or a check. */
+/** One entry of a response: a key, a node, a service or a check. */
 export interface NormalizedEntry {
   /** Without what the ignore rules leave out. */
   readonly content: string;
@@ -28,7 +28,7 @@ export interface NormalizedEntry {
   readonly strict: string;
   /** As `content`, without the Status of a check. Left out where there is none. */
   readonly withoutStatus?: string;
-  /** Empty: the answer does not show flags. */
+  /** Empty: the response does not show flags. */
   readonly flags: string;
   readonly session: string;
   readonly lockIndex: number;
@@ -37,7 +37,7 @@ export interface NormalizedEntry {
   readonly length: number;
 }
 
-/** An answer in a form in which equal content is equal text, whichever side gave it. */
+/** A response in a form in which equal content is equal text, whichever side gave it. */
 export interface NormalizedAnswer {
   readonly status: number;
   readonly index: number;
@@ -45,7 +45,7 @@ export interface NormalizedAnswer {
   readonly entries: ReadonlyMap<string, NormalizedEntry>;
   /** Whether the order of the entries means something. */
   readonly isOrdered: boolean;
-  /** Entries that the ignore rules leave out as a whole. Where both sides differ in them, the answer counts as ignored. */
+  /** Entries that the ignore rules leave out as a whole. Where both sides differ in them, the response counts as ignored. */
   readonly leftOut: string;
 }
 
@@ -79,7 +79,7 @@ export function* normalizeAnswer(
   return content && { ...none, ...content };
 }
 
-/** The answer with one of its entries at most: what is worth keeping of a long one. */
+/** The response with one of its entries at most: what is worth keeping of a long one. */
 export function withEntry(answer: NormalizedAnswer, id: string): NormalizedAnswer {
   const entry = answer.entries.get(id);
   return { ...answer, entries: new Map(entry === undefined ? [] : [[id, entry]]), leftOut: '' };

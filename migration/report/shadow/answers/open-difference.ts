@@ -8,7 +8,7 @@ import {
 } from '../../rules/recheck.ts';
 import { differs, mayBePartial, type Differences, type AnswerComparison } from './compare-answers.ts';
 
-/** An answer that differed and is looked at again. */
+/** A response that differed and is looked at again. */
 export interface OpenDifference {
   readonly kind: MismatchKind;
   /** Entries that have differed ever since, without a change on either side. */

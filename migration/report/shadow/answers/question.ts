@@ -5,7 +5,7 @@ import { encodeKeyPath } from '../../../../compat/wire/key-path.ts';
 import { isPathSafe } from '../../../consul/rules/key-rules.ts';
 import { isGatewayKey } from '../../../consul/rules/gateway-keys.ts';
 
-/** How the body of an answer is taken apart for comparing. */
+/** How the body of a response is taken apart for comparing. */
 export type AnswerForm =
   | 'kv-entries'
   | 'kv-raw'
@@ -41,7 +41,7 @@ export interface Question extends ReadKind {
   readonly near: boolean;
 }
 
-/** Parameters that say how to read, not what: the content of the answer does not depend on them. */
+/** Parameters that say how to read, not what: the content of the response does not depend on them. */
 const readModes: ReadonlySet<string> = new Set([
   'index',
   'wait',
@@ -163,7 +163,7 @@ function isBlocking(query: ApiRequest['query']): boolean {
   return index !== '' && index !== '0';
 }
 
-/** The parameters that the content of the answer depends on, sorted and percent-encoded. */
+/** The parameters that the content of the response depends on, sorted and percent-encoded. */
 function parametersOf({ query }: ApiRequest): readonly string[] {
   if (query.raw === '') return [];
   const parameters: string[] = [];

@@ -13,13 +13,13 @@ interface Seen {
 }
 
 /**
- * Finds changes of an answer that would not wake a blocking query. Such a query waits for an index above the one that its
+ * Finds changes of a response that would not wake a blocking query. Such a query waits for an index above the one that its
  * client knows, so the index has to grow whenever the content changes.
  */
 export class MissedWakes {
   readonly #seen = new LruMap<Seen>(questionsMax);
 
-  /** Whether a change since the last answer to this question was missed; undefined: nothing changed, or that answer is newer. */
+  /** Whether a change since the last response to this question was missed; undefined: nothing changed, or that answer is newer. */
   *check(questionId: string, answer: NormalizedAnswer, readMs: number): Steps<boolean | undefined> {
     const fingerprint = yield* fingerprintOf(answer);
     const before = this.#seen.get(questionId);

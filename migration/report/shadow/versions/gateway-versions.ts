@@ -63,7 +63,7 @@ export class GatewayVersions {
     }
   }
 
-  /** Undefined: what is held was not written by Consul. A key that was never held is deleted at version 0. */
+  /** Undefined: what is stored was not written by Consul. A key that was never held is deleted at version 0. */
   current(key: string): Pick<HeldVersion, 'version' | 'deleted'> | undefined {
     if (this.#options.view.get(Kind.kv, key) === undefined) return { version: 0, deleted: true };
     return this.#held(key);

@@ -13,7 +13,7 @@ interface SeenVersion {
   acknowledged: boolean;
 }
 
-/** How long an answer was behind Consul, between two bounds that are equal where it is known exactly. */
+/** How long a response was behind Consul, between two bounds that are equal where it is known exactly. */
 export interface Staleness {
   readonly lowMs: number;
   readonly highMs: number;
@@ -93,7 +93,7 @@ export class SourceVersions {
 
 const writeTimesMax = 4_096;
 
-/** When writes cannot have happened yet, by their index. A source's index only grows. */
+/** When writes cannot have happened yet, by their index. A Consul's index only grows. */
 class WriteTimes {
   /** Both fields ascend. */
   readonly #entries: { index: number; ms: number }[] = [];
