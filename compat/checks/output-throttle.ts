@@ -21,7 +21,7 @@ export type ThrottleState = {
  * - `keep`: only the output changed; call `publishDue` at `state.dueMs`;
  * - `publish`: publish it now.
  */
-export type ThrottleVerdict = 'same' | 'keep' | 'publish';
+export type ThrottleDecision = 'same' | 'keep' | 'publish';
 
 export function startThrottle(shown: CheckResult): ThrottleState {
   return { published: shown, local: shown, dueMs: undefined };
@@ -37,7 +37,7 @@ export function observeResult(
   nowMs: number,
   chance: number,
   intervalMs: number,
-): { readonly state: ThrottleState; readonly verdict: ThrottleVerdict } {
+): { readonly state: ThrottleState; readonly verdict: ThrottleDecision } {
   const { local, published } = state;
   if (local.status === result.status && local.output === result.output) return { state, verdict: 'same' };
   if (result.status !== published.status || intervalMs <= 0) {

@@ -25,14 +25,14 @@ export class KeyMutexes {
     const all = [...new Set(targets)];
     if (all.some((target) => (this.#queues.get(target)?.waiting ?? 0) > waitingMax)) return undefined;
     let release: () => void = () => undefined;
-    const held = new Promise<void>((resolve) => {
+    const released = new Promise<void>((resolve) => {
       release = resolve;
     });
     const before = all.map((target) => {
       const queue = this.#queues.get(target) ?? { waiting: 0, tail: Promise.resolve() };
       const ahead = queue.tail;
       queue.waiting += 1;
-      queue.tail = ahead.then(() => held);
+      queue.tail = ahead.then(() => released);
       this.#queues.set(target, queue);
       return ahead;
     });

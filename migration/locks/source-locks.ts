@@ -4,7 +4,7 @@ import { getSession } from '../../src/state/sessions/sessions.ts';
 import { decodeKv, type KvValue } from '../../src/state/values.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
-import { sameContent, type Content } from '../reverse/rules/verdict.ts';
+import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { Keeper } from './keeper.ts';
 import { isAtSource, locksBelow } from './held-locks.ts';
 import { Trouble, type SourceContinuityOptions } from '../reverse/keys/source-continuity.ts';

@@ -93,14 +93,14 @@ async function copyNode(
     const evidence: ForkEvidence[] = [];
     plan = kinds.map((kind) => {
       const seen = { items: items.items[kind], index: items.index[kind] };
-      const verdict = atOnce(
+      const decision = atOnce(
         agreeOnCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), differences[kind], seen),
       );
-      if (verdict.kind === 'fork') {
-        evidence.push(...verdict.evidence);
+      if (decision.kind === 'fork') {
+        evidence.push(...decision.evidence);
         return { kind, difference: differences[kind], tombstones: [] };
       }
-      return { kind, difference: verdict.difference, tombstones: [...verdict.tombstones] };
+      return { kind, difference: decision.difference, tombstones: [...decision.tombstones] };
     });
     if (evidence.length > 0) return { kind: 'fork', evidence };
   }
@@ -135,10 +135,12 @@ async function deleteGoneNodes(
     const stored = storedByNode.get(name) ?? noneStored();
     for (const kind of kinds) {
       const difference = atOnce(compareCatalog(run.timeline, 0, stored[kind], []));
-      const verdict = atOnce(agreeOnCatalog(run.timeline, 0, stored[kind], difference, { items: [], index }));
+      const decision = atOnce(
+        agreeOnCatalog(run.timeline, 0, stored[kind], difference, { items: [], index }),
+      );
       absent.push(...difference.absent.map((key) => ({ kind, key })));
-      if (verdict.kind === 'fork') evidence.push(...verdict.evidence);
-      else deletes.push(...verdict.tombstones.map((tombstone) => ({ kind, ...tombstone })));
+      if (decision.kind === 'fork') evidence.push(...decision.evidence);
+      else deletes.push(...decision.tombstones.map((tombstone) => ({ kind, ...tombstone })));
     }
   }
   if (evidence.length > 0) return { kind: 'fork', evidence };

@@ -14,7 +14,7 @@ import type { Stored } from '../replication/rules/stored.ts';
 import { screenKv } from '../replication/rules/screening.ts';
 import { valueBytesMax } from './batch.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../consul/read/consul-reader.ts';
-import { storedUnder, type HeldEntry, type MirrorTarget } from './target.ts';
+import { storedUnder, type TargetEntry, type MirrorTarget } from './target.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
 import { inOrder } from '../consul/read/in-order.ts';
 import { LeafSizer, namesOfReader, type NameSource } from '../consul/read/plan-leaves.ts';
@@ -216,18 +216,17 @@ async function proveAbsences(
     }
     const { entry } = read;
     const item = entry === null ? null : itemOf(entry);
-    const verdict = decideProof(run.timeline, 0, known, {
+    const proof = decideProof(run.timeline, 0, known, {
       ...read.meta,
       timeline: run.timeline,
       askedAt: 1,
       item,
     });
-    if (verdict.kind === 'fork') return { kind: 'fork', evidence: [verdict.evidence] };
-    if (verdict.kind === 'tombstone') outcomes.push({ key, kind: 'tombstone', stamp: verdict.stamp });
-    else if (verdict.kind === 'kept') outcomes.push({ key, kind: 'kept' });
-    else if (verdict.kind === 'unproved') unproved('the response proves nothing');
-    else if (entry !== null)
-      outcomes.push({ key, kind: 'present', entry, changed: verdict.kind === 'upsert' });
+    if (proof.kind === 'fork') return { kind: 'fork', evidence: [proof.evidence] };
+    if (proof.kind === 'tombstone') outcomes.push({ key, kind: 'tombstone', stamp: proof.stamp });
+    else if (proof.kind === 'kept') outcomes.push({ key, kind: 'kept' });
+    else if (proof.kind === 'unproved') unproved('the response proves nothing');
+    else if (entry !== null) outcomes.push({ key, kind: 'present', entry, changed: proof.kind === 'upsert' });
   }
   return { kind: 'outcomes', outcomes };
 }
@@ -276,7 +275,7 @@ function itemOf(entry: KvEntry): { key: string; stamp: number; digest: string } 
   return { key: entry.key, stamp: entry.modifyIndex, digest: digestKv(entry.value, entry.flags) };
 }
 
-export function asStored(entry: HeldEntry): Stored {
+export function asStored(entry: TargetEntry): Stored {
   return { ...entry, storedAt: 0 };
 }
 

@@ -3,8 +3,8 @@ import { Connection, ConnectionError } from '../consul/http/connection.ts';
 import { addressHint } from '../../compat/cli/terminal/hints.ts';
 import {
   type ApplyOutcome,
-  type HeldEntry,
-  type HeldPage,
+  type TargetEntry,
+  type TargetPage,
   type StoredQuery,
   type MirrorBatch,
   type MirrorRecord,
@@ -41,7 +41,7 @@ export class HttpTarget implements MirrorTarget {
     return state;
   };
 
-  readonly stored = async (query: StoredQuery): Promise<HeldPage> => {
+  readonly stored = async (query: StoredQuery): Promise<TargetPage> => {
     const parameters = new URLSearchParams({
       source: query.source,
       kind: query.kind,
@@ -85,7 +85,7 @@ export class HttpTarget implements MirrorTarget {
     return outcome;
   };
 
-  #storedEntry(entry: JsonValue, path: string): HeldEntry {
+  #storedEntry(entry: JsonValue, path: string): TargetEntry {
     const fields = new GoFields(entry, 'HeldEntry');
     const stored = {
       key: fields.string('Key'),

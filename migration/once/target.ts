@@ -10,7 +10,7 @@ import type { CatalogKind, MirrorKind } from '../consul/rules/canonical.ts';
 export interface MirrorTarget {
   readonly address: string;
   readonly state: (source: string) => Promise<MirrorState>;
-  readonly stored: (query: StoredQuery) => Promise<HeldPage>;
+  readonly stored: (query: StoredQuery) => Promise<TargetPage>;
   readonly apply: (batch: MirrorBatch) => Promise<ApplyOutcome>;
 }
 
@@ -37,7 +37,7 @@ export type StoredQuery = {
   readonly limit: number;
 };
 
-export type HeldEntry = {
+export type TargetEntry = {
   readonly key: string;
   readonly term: number;
   readonly timeline: number;
@@ -47,7 +47,7 @@ export type HeldEntry = {
 };
 
 /** A page in bytewise order of keys, tombstones included. */
-export type HeldPage = { readonly entries: readonly HeldEntry[]; readonly more: boolean };
+export type TargetPage = { readonly entries: readonly TargetEntry[]; readonly more: boolean };
 
 export type MirrorRecord =
   | {
@@ -95,7 +95,7 @@ export const heldPageLimit = 1000;
 export async function* storedUnder(
   target: MirrorTarget,
   query: { readonly source: string; readonly kind: MirrorKind; readonly prefix: string },
-): AsyncGenerator<HeldEntry, void, undefined> {
+): AsyncGenerator<TargetEntry, void, undefined> {
   let after = '';
   for (;;) {
     const page = await target.stored({ ...query, after, limit: heldPageLimit });

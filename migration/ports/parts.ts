@@ -139,7 +139,7 @@ export interface TailControl {
     of: MigrationKind,
     prefix: string,
     waitMs: number,
-    isHeld?: boolean,
+    isPaused?: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number }>;
 }
 

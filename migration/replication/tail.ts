@@ -209,7 +209,7 @@ class LiveTail implements Tail {
     const questions = leaves.flatMap((leaf) => (leaf.question === undefined ? [] : [leaf.question]));
     const problem = trouble ?? tail.trouble ?? tail.uncertainty ?? run.canary.uncertainty;
     const lags = leaves.map((leaf) => {
-      if (leaf.problem !== undefined || leaf.lastHeldBack !== undefined || !leaf.hot)
+      if (leaf.problem !== undefined || leaf.lastDelayed !== undefined || !leaf.hot)
         return now - leaf.heardAtMs;
       return leaf.pendingSinceMs === undefined ? 0 : now - leaf.pendingSinceMs;
     });

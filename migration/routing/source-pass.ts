@@ -1,6 +1,6 @@
 import { readScopes } from '../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
-import type { Reply } from '../../compat/wire/http.ts';
+import type { Reply, ApiRequest } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
@@ -12,7 +12,8 @@ import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
-import { UnsupportedEndpoints } from './unsupported-endpoints.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
+import type { Route } from '../../compat/routes/route.ts';
 
 /** Forwards requests of clients to Consul. */
 export class SourcePass {
@@ -112,4 +113,33 @@ export class SourcePass {
       passed.then(resolve, reject).finally(() => this.#waits.delete(look));
     });
   }
+}
+
+/** How many unknown paths are counted at most. The bound is needed because clients choose the paths. */
+const unknownMax = 64;
+
+/** Counts, by endpoint, requests that Consul answers and that this fleet would refuse. */
+class UnsupportedEndpoints {
+  readonly #counts = new Map<string, number>();
+  #unknown = 0;
+
+  note(request: ApiRequest, route: Route): void {
+    if (route.state !== 'refused' && route.state !== 'later') return;
+    const name = `${request.method} ${route.path === '' ? shortened(request.path) : route.path}`;
+    const stored = this.#counts.get(name);
+    if (stored === undefined && route.path === '') {
+      if (this.#unknown >= unknownMax) return;
+      this.#unknown += 1;
+    }
+    this.#counts.set(name, (stored ?? 0) + 1);
+  }
+
+  get counts(): Readonly<Record<string, number>> {
+    return Object.fromEntries(this.#counts);
+  }
+}
+
+/** The first three parts of a path: what follows may be anything. */
+function shortened(path: string): string {
+  return flat(path.split('/', 4).join('/').slice(0, 100));
 }

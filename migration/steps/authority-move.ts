@@ -35,8 +35,8 @@ export interface MoveActions {
   /** Undefined: no gateway copies. */
   readonly copier: string | undefined;
   /** Pauses writes at a gateway, or extends the pause that has this id. */
-  hold(name: string, id: string, forMs: number): Promise<PauseReply>;
-  release(name: string, id: string): Promise<void>;
+  pause(name: string, id: string, forMs: number): Promise<PauseReply>;
+  resume(name: string, id: string): Promise<void>;
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
   /**
@@ -45,15 +45,15 @@ export interface MoveActions {
    */
   compare(
     waitMs: number,
-    isHeld: boolean,
+    isPaused: boolean,
   ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
   /**
    * Replicates the gateways' writes to Consul. Before the write pause it also compares both sides, and during the pause Consul
    * takes over the locks. `contested`: the number of keys that were written directly at Consul.
    */
-  copyBack(
+  drainReverse(
     waitMs: number,
-    isHeld: boolean,
+    isPaused: boolean,
   ): Promise<{ readonly drained: boolean; readonly contested: number }>;
   /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. */
   pairHolders(): Promise<boolean>;
@@ -93,14 +93,14 @@ export type MoveOutcome =
       readonly kind: 'moved';
       readonly rule: PhaseRule;
       /** How long writes were paused. */
-      readonly heldMs: number;
+      readonly pausedMs: number;
       readonly entries: number;
     }
   | {
       readonly kind: 'called-off' | 'in-doubt';
       readonly at: MoveStage;
       readonly why: string;
-      readonly heldMs: number;
+      readonly pausedMs: number;
     };
 
 /** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
@@ -110,7 +110,7 @@ const prepareMs = 300_000;
 /** The part of a write pause that is kept for the step itself, milliseconds. Guess. */
 const stepMs = 100;
 /** The longest write pause that gateways accept, milliseconds. */
-const holdMsLimit = 10_000;
+const pauseMsLimit = 10_000;
 /** No gateway restarts and accepts writes in less than this time, milliseconds. Guess, below the times that were observed. */
 const restartMs = 500;
 
@@ -119,20 +119,20 @@ class CalledOff extends Error {}
 /** Moves the authority over a prefix, or leaves everything as it was and says why. Never rejects. */
 export async function moveAuthority(move: Move, actions: MoveActions): Promise<MoveOutcome> {
   const { participants, copier } = actions;
-  const isBack = move.to === 'local-reads';
+  const isRollback = move.to === 'local-reads';
   const id = actions.newId();
   let at: MoveStage = 'prepare';
-  let heldFromMs: number | undefined;
+  let pausedFromMs: number | undefined;
   let isTermKeyRaised = false;
   let isInDoubt = false;
   const enter = (stage: MoveStage): void => {
     at = stage;
     actions.stage(stage);
   };
-  const heldMs = (): number => (heldFromMs === undefined ? 0 : actions.monoMs() - heldFromMs);
+  const pausedMs = (): number => (pausedFromMs === undefined ? 0 : actions.monoMs() - pausedFromMs);
   /** The time that is left of the write pause. Throws when none is left. */
   const leftMs = (): number => {
-    const ms = move.holdMsMax - stepMs - heldMs();
+    const ms = move.holdMsMax - stepMs - pausedMs();
     if (ms <= 0)
       throw new CalledOff(
         `not done within ${move.holdMsMax} ms: repeat it with a longer -hold, or split the prefix`,
@@ -148,48 +148,48 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     await Promise.all(participants.map((name) => actions.untilSeen(name, heads, waitMs)));
   };
   /** Rule S2. A gateway that has restarted, or whose pause has expired, may have accepted writes. */
-  const proveHolds = async (mayRepeat = true): Promise<void> => {
-    const forMs = Math.min(holdMsLimit, leftMs() + stepMs + learnMs);
+  const provePauses = async (mayRepeat = true): Promise<void> => {
+    const forMs = Math.min(pauseMsLimit, leftMs() + stepMs + learnMs);
     const askedMs = actions.monoMs();
-    const holds = await Promise.all(participants.map((name) => actions.hold(name, id, forMs)));
-    const restarted = participants.find((_, i) => holds[i]?.isNew === true);
+    const pauses = await Promise.all(participants.map((name) => actions.pause(name, id, forMs)));
+    const restarted = participants.find((_, i) => pauses[i]?.isNew === true);
     if (restarted !== undefined) throw new CalledOff(`${restarted} did not keep writes paused`);
     // In a rollback and for the catalog, no term key refuses late writes. So the confirmations must be too recent for a restart
     // to have happened since.
-    if (!(isBack || move.of === 'catalog') || actions.monoMs() - askedMs <= restartMs) return;
+    if (!(isRollback || move.of === 'catalog') || actions.monoMs() - askedMs <= restartMs) return;
     if (!mayRepeat) throw new CalledOff('gateways took too long to confirm that writes are still paused');
-    await proveHolds(false);
+    await provePauses(false);
   };
-  const copyBack = async (waitMs: number, isHeld: boolean): Promise<void> => {
-    const { drained, contested } = await actions.copyBack(waitMs, isHeld);
+  const drainReverse = async (waitMs: number, isPaused: boolean): Promise<void> => {
+    const { drained, contested } = await actions.drainReverse(waitMs, isPaused);
     if (!drained) throw new CalledOff('not all writes of the gateways could be replicated to Consul in time');
     if (contested > 0 && move.acceptsContested !== true)
       throw new CalledOff(`${contested} keys were written directly at Consul`);
   };
   try {
     enter('prepare');
-    if (!isBack && (copier === undefined || !participants.includes(copier)))
+    if (!isRollback && (copier === undefined || !participants.includes(copier)))
       throw new CalledOff('no gateway compares with Consul');
-    await (isBack ? copyBack(prepareMs, false) : actions.compare(prepareMs, false));
+    await (isRollback ? drainReverse(prepareMs, false) : actions.compare(prepareMs, false));
 
     enter('hold');
-    heldFromMs = actions.monoMs();
-    const holds = await Promise.all(participants.map((name) => actions.hold(name, id, move.holdMsMax)));
+    pausedFromMs = actions.monoMs();
+    const pauses = await Promise.all(participants.map((name) => actions.pause(name, id, move.holdMsMax)));
     const heads = new Map<string, LogPosition>();
     let lowestIndex = Infinity;
-    for (const [i, { open, head, groupHeads = [], highestIndex }] of holds.entries()) {
+    for (const [i, { open, head, groupHeads = [], highestIndex }] of pauses.entries()) {
       if (open > 0) throw new CalledOff(`${participants[i] ?? ''} still had ${open} writes under way`);
       for (const each of [head, ...groupHeads]) heads.set(each.origin, each);
       lowestIndex = Math.min(lowestIndex, highestIndex);
     }
 
-    if (!isBack && actions.untilLeasesExpire !== undefined) {
+    if (!isRollback && actions.untilLeasesExpire !== undefined) {
       // The term key rises early, so that the comparison includes the last writes of gateways that were left out.
       await raiseTermKey();
       await actions.untilLeasesExpire(leftMs());
     }
 
-    if (!isBack && copier !== undefined) {
+    if (!isRollback && copier !== undefined) {
       // The copier gets all logs first. An entry that arrived after the comparison could bring back a key that Consul has
       // deleted.
       enter('heads');
@@ -209,7 +209,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
         );
       }
     };
-    await (isBack ? copyBack(leftMs(), true) : compare());
+    await (isRollback ? drainReverse(leftMs(), true) : compare());
 
     enter('heads');
     await untilAllSee([...heads.values()], leftMs());
@@ -220,10 +220,10 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
       await untilAllSee([...heads.values()], leftMs());
       await pairHolders();
     };
-    if (!isBack) await pairHolders();
+    if (!isRollback) await pairHolders();
 
-    if (!isBack && !isTermKeyRaised) await raiseTermKey();
-    await proveHolds();
+    if (!isRollback && !isTermKeyRaised) await raiseTermKey();
+    await provePauses();
 
     enter('step');
     leftMs();
@@ -232,21 +232,21 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     if ('refused' in outcome) throw new CalledOff(outcome.refused);
     // Until all gateways have received the step, some still read from the previous owner. So writes stay paused.
     await untilAllSee([outcome.head], learnMs).catch(() => {});
-    const result = { kind: 'moved', rule: outcome.rule, heldMs: heldMs(), entries } as const;
+    const result = { kind: 'moved', rule: outcome.rule, pausedMs: pausedMs(), entries } as const;
     enter('done');
     return result;
   } catch (error) {
     const why = errorText(error);
-    const outcome = { kind: 'called-off', at, why, heldMs: heldMs() } as const;
+    const outcome = { kind: 'called-off', at, why, pausedMs: pausedMs() } as const;
     actions.stage('called-off');
     // Only the next leader knows whether anything must be undone (rule S4). The write pauses end by themselves (rule S1).
     if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
     if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
-    if (isBack && heldFromMs !== undefined) await actions.keepLocks().catch(() => {});
+    if (isRollback && pausedFromMs !== undefined) await actions.keepLocks().catch(() => {});
     return outcome;
   } finally {
-    if (heldFromMs !== undefined && !isInDoubt) {
-      await Promise.all(participants.map((name) => actions.release(name, id).catch(() => {})));
+    if (pausedFromMs !== undefined && !isInDoubt) {
+      await Promise.all(participants.map((name) => actions.resume(name, id).catch(() => {})));
     }
   }
 }

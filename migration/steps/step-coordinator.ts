@@ -63,8 +63,8 @@ export type StepResult = StepReport | { readonly refused: string; readonly statu
 
 /** What came of a change: the new rule, or why everything is as before. */
 type Change =
-  | { readonly rule: PhaseRule; readonly heldMs: number | null }
-  | { readonly calledOff: string; readonly heldMs: number | null };
+  | { readonly rule: PhaseRule; readonly pausedMs: number | null }
+  | { readonly calledOff: string; readonly pausedMs: number | null };
 
 const stageTexts: Readonly<Record<MoveStage, string>> = {
   prepare: 'preparing',
@@ -200,12 +200,19 @@ export class StepCoordinator {
     if (to === 'final') await untilKept();
     const change = await this.#change(order, before, report.overridden);
     const { log } = this.#context.gateway;
-    const logged = { of, prefix, from: before.phase, to, reason: order.reason, writePauseMs: change.heldMs };
+    const logged = {
+      of,
+      prefix,
+      from: before.phase,
+      to,
+      reason: order.reason,
+      writePauseMs: change.pausedMs,
+    };
     if ('calledOff' in change) {
       log.info({ ...logged, why: change.calledOff }, 'a migration step was aborted');
-      return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.heldMs };
+      return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.pausedMs };
     }
-    const { rule, heldMs } = change;
+    const { rule, pausedMs } = change;
     log.info({ ...logged, without }, 'a migration step was made');
     for (const { name, state } of open)
       log.info({ of, prefix, to, gate: name, state, reason: order.reason }, 'a gate was skipped');
@@ -218,7 +225,7 @@ export class StepCoordinator {
       ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway has applied it`
       : `${ruleText(of, prefix)} is in phase ${to}, but not every gateway has applied it yet: restart those, or ` +
         'remove them with "grapevine force-leave"; until then no further step is made';
-    return { ...report, rule, heldMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
+    return { ...report, rule, heldMs: pausedMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
   }
 
   /** Makes the step. A cutover or rollback runs in a write pause. */
@@ -228,31 +235,31 @@ export class StepCoordinator {
     if (authorityOf(before.phase) === authorityOf(to)) {
       const proposed = await this.#propose(order, step, overridden, []);
       return 'refused' in proposed
-        ? { calledOff: proposed.refused, heldMs: null }
-        : { rule: proposed.rule, heldMs: null };
+        ? { calledOff: proposed.refused, pausedMs: null }
+        : { rule: proposed.rule, pausedMs: null };
     }
     let { rule } = before;
     if (rule === undefined) {
       // A write pause refers to the step of a rule. So a prefix without a rule first gets one, in its present phase.
       const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
-      if ('refused' in proposed) return { calledOff: proposed.refused, heldMs: null };
+      if ('refused' in proposed) return { calledOff: proposed.refused, pausedMs: null };
       ({ rule } = proposed);
       const [late] = await untilApplied(this.#context.gateway, rule, without);
-      if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, heldMs: null };
+      if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, pausedMs: null };
     }
     const outcome = await this.#move(order, rule, overridden);
-    const heldMs = Math.round(outcome.heldMs);
+    const pausedMs = Math.round(outcome.pausedMs);
     if (outcome.kind === 'in-doubt') {
       this.#lastMove = `in doubt: ${outcome.why}`;
-      return { calledOff: outcome.why, heldMs };
+      return { calledOff: outcome.why, pausedMs };
     }
     if (outcome.kind !== 'moved') {
       this.#lastMove = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}`;
       const calledOff = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}. Writes continue in phase ${before.phase} as before`;
-      return { calledOff, heldMs };
+      return { calledOff, pausedMs };
     }
-    this.#lastMove = `to ${to}, writes were paused for ${heldMs} ms`;
-    return { rule: outcome.rule, heldMs };
+    this.#lastMove = `to ${to}, writes were paused for ${pausedMs} ms`;
+    return { rule: outcome.rule, pausedMs };
   }
 
   async #move(order: StepOrder, from: PhaseRule, overridden: readonly string[]): Promise<MoveOutcome> {
@@ -269,7 +276,7 @@ export class StepCoordinator {
         kind: 'called-off',
         at: 'prepare',
         why: "the leader of the zone's group has changed: try again",
-        heldMs: 0,
+        pausedMs: 0,
       };
     const participants = this.#participants(order.without);
     // `-override` skips the gates that were red when the operator looked. It does not leave out gateways that have failed since.
@@ -279,7 +286,7 @@ export class StepCoordinator {
       .map(({ nodeName }) => nodeName);
     if (missing.length > 0) {
       const why = `${missing.join(', ')} cannot be reached: start it again, or leave it out with -without and a reason`;
-      return { kind: 'called-off', at: 'prepare', why, heldMs: 0 };
+      return { kind: 'called-off', at: 'prepare', why, pausedMs: 0 };
     }
     const isComplete = gateway.gateways().every(({ nodeName }) => participants.includes(nodeName));
     // One copier serves the whole move, because the gateway that compares must be the one that has received all logs.
@@ -291,22 +298,22 @@ export class StepCoordinator {
     const actions: MoveActions = {
       participants,
       copier: copierNow,
-      hold: (name, id, forMs) =>
+      pause: (name, id, forMs) =>
         ask(gateway, name, calls.pauseWrites, { id, of, prefix, step: from.step, forMs }),
-      release: async (name, id) => {
+      resume: async (name, id) => {
         await ask(gateway, name, calls.resumeWrites, { id });
       },
       untilSeen: async (name, heads, waitMs) => {
         await ask(gateway, name, calls.untilSeen, { heads, waitMs });
       },
-      compare: async (waitMs, isHeld) =>
-        ask(gateway, copierName(), calls.compare, { of, prefix, waitMs, isHeld }),
+      compare: async (waitMs, isPaused) =>
+        ask(gateway, copierName(), calls.compare, { of, prefix, waitMs, isHeld: isPaused }),
       // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
-      copyBack: async (waitMs, isHeld) => {
+      drainReverse: async (waitMs, isPaused) => {
         const heads = isKv ? [] : await this.#heads(order.without);
         const name = isKv ? gateway.nodeName : copierName();
         const mayLoseLocks = overridden.includes(heldLocks);
-        const body = { of, prefix, waitMs, heads, isHeld, mayLoseLocks };
+        const body = { of, prefix, waitMs, heads, isHeld: isPaused, mayLoseLocks };
         return ask(gateway, name, calls.drainReverse, body);
       },
       pairHolders: async () => !isKv || this.#parts.pairHolders(prefix),

@@ -87,29 +87,33 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     return {};
   });
 
-  serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld }) => {
+  serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld: isPaused }) => {
     if (tail === undefined) throw new Error('it has no migration.source');
-    const found = await tail.compareNow(of, prefix, waitMs, isHeld);
+    const found = await tail.compareNow(of, prefix, waitMs, isPaused);
     return { ...found, head: gateway.ownHead() };
   });
 
-  serve(gateway, calls.drainReverse, async ({ of, prefix, waitMs, heads, isHeld, mayLoseLocks }) => {
-    const startMs = gateway.monoMs();
-    const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
-    if (of === 'catalog') {
-      if (exported === undefined) throw new Error('it has no migration.source');
-      await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
-      return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
-    }
-    let drained = await reverse.drained(prefix, waitMs);
-    if (drained && isHeld) await reverse.handOver(prefix, mayLoseLocks, leftMs());
-    else if (drained) {
-      // Later changes are replicated by conditional writes, which fail if another client has written the key.
-      await reverse.sweep(prefix);
-      drained = await reverse.prepareLocks(prefix, leftMs());
-    }
-    return { drained, differing: 0, contested: reverse.state(prefix)?.quarantined ?? 0 };
-  });
+  serve(
+    gateway,
+    calls.drainReverse,
+    async ({ of, prefix, waitMs, heads, isHeld: isPaused, mayLoseLocks }) => {
+      const startMs = gateway.monoMs();
+      const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
+      if (of === 'catalog') {
+        if (exported === undefined) throw new Error('it has no migration.source');
+        await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
+        return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
+      }
+      let drained = await reverse.drained(prefix, waitMs);
+      if (drained && isPaused) await reverse.handOver(prefix, mayLoseLocks, leftMs());
+      else if (drained) {
+        // Later changes are replicated by conditional writes, which fail if another client has written the key.
+        await reverse.sweep(prefix);
+        drained = await reverse.prepareLocks(prefix, leftMs());
+      }
+      return { drained, differing: 0, contested: reverse.state(prefix)?.quarantined ?? 0 };
+    },
+  );
 
   serve(gateway, calls.keepAuthority, ({ prefix }) => {
     reverse.keepAuthority(prefix);

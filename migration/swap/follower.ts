@@ -40,15 +40,17 @@ export class Follower {
   async #register(files: ConsulFiles, known: Results): Promise<void> {
     const local = this.#local;
     const wanted = hostRegistrations(this.#config, files);
-    const held = local.published();
-    const heldChecks = new Map(held.checks.map(({ held: check }) => [check.definition.checkId, check]));
+    const published = local.published();
+    const publishedChecks = new Map(
+      published.checks.map(({ held: check }) => [check.definition.checkId, check]),
+    );
     const checks = wanted.checks.filter((check) => {
-      const before = heldChecks.get(check.definition.checkId);
+      const before = publishedChecks.get(check.definition.checkId);
       return check.source === 'api' && (before === undefined || textOf(before) !== textOf(check));
     });
     const services = wanted.services.filter(
       (service) =>
-        service.source === 'api' && !held.services.some((each) => isDeepStrictEqual(each, service)),
+        service.source === 'api' && !published.services.some((each) => isDeepStrictEqual(each, service)),
     );
     const results = await probeOnce(
       this.#config,
@@ -58,8 +60,10 @@ export class Follower {
     // All in one turn, so that no state in between is published, such as a service without its checks.
     const wantedChecks = new Set(wanted.checks.map(({ definition }) => definition.checkId));
     const outcomes: Promise<AgentOutcome>[] = [
-      ...[...heldChecks.keys()].filter((id) => !wantedChecks.has(id)).map((id) => local.deregisterCheck(id)),
-      ...held.services
+      ...[...publishedChecks.keys()]
+        .filter((id) => !wantedChecks.has(id))
+        .map((id) => local.deregisterCheck(id)),
+      ...published.services
         .filter(({ value }) => !wanted.services.some((each) => each.value.id === value.id))
         .map(({ value }) => local.deregisterService(value.id)),
       ...services.map(({ value, token }) =>

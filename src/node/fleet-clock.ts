@@ -107,15 +107,15 @@ export class FleetClock {
   #judge(nodeId: string, zeroUs: number, { monoMs }: Instant): void {
     const { changed } = this.#options;
     const offsetUs = zeroUs - this.#zeroUs;
-    const held = this.#wrong.get(nodeId);
+    const known = this.#wrong.get(nodeId);
     if (Math.abs(offsetUs) <= toleranceUs) {
       this.#wrong.delete(nodeId);
-      if (held?.offsetMs !== undefined) changed({ nodeId, offsetMs: 0 });
-    } else if (held === undefined) this.#wrong.set(nodeId, { sinceMs: monoMs, offsetMs: undefined });
-    else if (monoMs - held.sinceMs >= wrongForMs) {
+      if (known?.offsetMs !== undefined) changed({ nodeId, offsetMs: 0 });
+    } else if (known === undefined) this.#wrong.set(nodeId, { sinceMs: monoMs, offsetMs: undefined });
+    else if (monoMs - known.sinceMs >= wrongForMs) {
       const offsetMs = Math.round(offsetUs / 1000);
-      if (held.offsetMs === undefined) changed({ nodeId, offsetMs });
-      held.offsetMs = offsetMs;
+      if (known.offsetMs === undefined) changed({ nodeId, offsetMs });
+      known.offsetMs = offsetMs;
     }
   }
 }

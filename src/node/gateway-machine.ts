@@ -346,10 +346,10 @@ export class GatewayMachine {
   }
 
   #withEarlyEffects(work: () => void): void {
-    const held = this.#effects;
+    const pending = this.#effects;
     this.#effects = this.#early;
     work();
-    this.#effects = held;
+    this.#effects = pending;
   }
 
   #forceLeave(name: string, prune: boolean): 'done' | 'unknown' {

@@ -10,7 +10,7 @@ export type Attempt =
   /** No response. `code` is what Node calls the failure (`ECONNREFUSED`, `ECONNABORTED`, …). */
   | { readonly kind: 'none'; readonly code: string };
 
-export type RetryVerdict =
+export type RetryDecision =
   | { readonly retry: false }
   /** `reason` is for people. `notBeforeMs` is the response's Retry-After. `limited`: the request was refused for its rate. */
   | {
@@ -71,7 +71,7 @@ const fatalCodes: ReadonlySet<string> = new Set([
  * Whether a request that may be repeated is worth another attempt. It is after no response at all, 429, 5xx, and a response
  * that was given without a known leader.
  */
-export function judgeAttempt(attempt: Attempt): RetryVerdict {
+export function judgeAttempt(attempt: Attempt): RetryDecision {
   if (attempt.kind === 'too-large') return { retry: false };
   if (attempt.kind === 'none') {
     if (fatalCodes.has(attempt.code)) return { retry: false };

@@ -105,10 +105,10 @@ export function storedCatalog(
       const key = mirrorName(row);
       const node = kind === 'node' ? key : key.slice(0, key.indexOf('/'));
       if (!isCopied(node)) return;
-      const { timeline, stamp, term: heldTerm } = storedVersion(row, term);
+      const { timeline, stamp, term: storedTerm } = storedVersion(row, term);
       const deleted = row.value === null;
       const digest = deleted ? '' : rowDigest(kind, row, mirrorDigest);
-      stored.push({ key, term: heldTerm, timeline, stamp, deleted, digest, storedAt: 0 });
+      stored.push({ key, term: storedTerm, timeline, stamp, deleted, digest, storedAt: 0 });
     });
     return stored;
   }, signal);

@@ -259,9 +259,10 @@ export class CatalogTail {
         const index = first[kind].index === null ? null : second[kind].index;
         const hidden = new Set([...before[kind], ...after[kind]]);
         const seen = { items: second[kind].entries, index, hidden };
-        const verdict = yield* agreeOnCatalog(timeline, term, stored[kind], differences[kind], seen);
-        if (verdict.kind === 'plan') return { difference: verdict.difference, deletes: verdict.tombstones };
-        evidence.push(...verdict.evidence);
+        const decision = yield* agreeOnCatalog(timeline, term, stored[kind], differences[kind], seen);
+        if (decision.kind === 'plan')
+          return { difference: decision.difference, deletes: decision.tombstones };
+        evidence.push(...decision.evidence);
         return { difference: differences[kind], deletes: [] };
       });
       if (evidence.length > 0) {

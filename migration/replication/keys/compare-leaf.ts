@@ -119,11 +119,11 @@ export async function compareLeaf(input: LeafComparisonInput): Promise<LeafCompa
         continue;
       }
       const item = read.entry === null ? null : new ListedEntry(encodeEntry(read.entry));
-      const verdict = decideProof(timeline, termOf(key), known, { ...read.meta, timeline, askedAt, item });
-      if (verdict.kind === 'fork') return { kind: 'fork', evidence: [verdict.evidence] };
-      if (verdict.kind === 'tombstone') deletes.push({ key, stamp: verdict.stamp });
-      else if (verdict.kind === 'upsert' && item !== null) changed.push(item);
-      else if (verdict.kind === 'unproved') unproved += 1;
+      const proof = decideProof(timeline, termOf(key), known, { ...read.meta, timeline, askedAt, item });
+      if (proof.kind === 'fork') return { kind: 'fork', evidence: [proof.evidence] };
+      if (proof.kind === 'tombstone') deletes.push({ key, stamp: proof.stamp });
+      else if (proof.kind === 'upsert' && item !== null) changed.push(item);
+      else if (proof.kind === 'unproved') unproved += 1;
     }
   }
   return {

@@ -77,7 +77,7 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
       await orAborted(paused, host.signal);
       continue;
     }
-    if (holdsDeletesBack(host, leaf)) {
+    if (delaysDeletes(host, leaf)) {
       await gateway.clock.sleep(limits.coldPollMs, signal);
       continue;
     }
@@ -110,12 +110,12 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
  * Whether the breaker still delays the leaf's deletions. If a client deleted the tree through a gateway, this replica loses the
  * keys anyway, and no operator is needed.
  */
-function holdsDeletesBack({ deps }: LeafHost, leaf: LeafState): boolean {
-  const key = leaf.lastHeldBack;
+function delaysDeletes({ deps }: LeafHost, leaf: LeafState): boolean {
+  const key = leaf.lastDelayed;
   if (key === undefined) return false;
   Object.assign(leaf, { cache: undefined, lastList: undefined });
   if (!isLiveHere(deps.gateway.view, key) || (leaf.question === undefined && !deps.isOpen(key))) {
-    Object.assign(leaf, { lastHeldBack: undefined, question: undefined, index: 0 });
+    Object.assign(leaf, { lastDelayed: undefined, question: undefined, index: 0 });
     return false;
   }
   if (leaf.question !== undefined)
@@ -233,7 +233,7 @@ async function compare(
   }
   await cache.load();
   const { meta, decoded } = answer;
-  const isShared = mayHoldOthers(host, leaf);
+  const isShared = mayCoverOthers(host, leaf);
   const entries = isShared ? answer.entries.filter(({ key }) => host.owns(key)) : answer.entries;
   const storedNow = (): ReadonlyMap<string, Stored> => {
     const stored = cache.current();
@@ -336,7 +336,7 @@ async function read(
 }
 
 /** Whether the leaf's prefix may cover keys of another rule, or the gateways' own keys. */
-function mayHoldOthers(host: LeafHost, leaf: LeafState): boolean {
+function mayCoverOthers(host: LeafHost, leaf: LeafState): boolean {
   return (
     host.deps.phases.under(leaf.prefix).length > 1 ||
     gatewayKeys.startsWith(leaf.prefix) ||
@@ -355,8 +355,8 @@ function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDi
   const creates = leaf.compared ? found.upserts.filter(({ same }) => !same).length : 0;
   if (host.breaker.mayDelete(leaf, deletes.length, creates, found.live)) return { ...found, deletes };
   const { gateway, evidence, isOpen } = host.deps;
-  leaf.lastHeldBack = must(deletes.at(-1)).key;
-  if (isOpen(leaf.lastHeldBack)) return undefined;
+  leaf.lastDelayed = must(deletes.at(-1)).key;
+  if (isOpen(leaf.lastDelayed)) return undefined;
   leaf.question = {
     where: leaf.name,
     deletes: deletes.length,

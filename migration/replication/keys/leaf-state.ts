@@ -75,7 +75,7 @@ export class LeafState implements Leaf {
    * The last key of the deletions that the breaker delays. While this gateway is deleting that key itself, the operator is not
    * asked.
    */
-  lastHeldBack: string | undefined;
+  lastDelayed: string | undefined;
   question: BreakerQuestion | undefined;
   /** How many deletes an operator let through, and the keys whose deletion an operator forbade. */
   allowed = 0;
@@ -102,7 +102,7 @@ export class LeafState implements Leaf {
   /** Whether the last comparison decided every key. */
   get isCertain(): boolean {
     const isJudged = this.compared && this.unproved === 0 && this.absenceIgnored === null;
-    return isJudged && this.problem === undefined && this.lastHeldBack === undefined;
+    return isJudged && this.problem === undefined && this.lastDelayed === undefined;
   }
 
   get name(): string {

@@ -56,7 +56,7 @@ export function* compareCatalog(
   return { upserts, unchanged, kept, absent, suspects };
 }
 
-export type CatalogVerdict =
+export type CatalogDecision =
   | {
       readonly kind: 'plan';
       readonly difference: CatalogDifference;
@@ -83,7 +83,7 @@ export function* agreeOnCatalog(
   stored: readonly Stored[],
   first: CatalogDifference,
   second: SecondReading,
-): Steps<CatalogVerdict> {
+): Steps<CatalogDecision> {
   const difference = yield* compareCatalog(timeline, term, stored, second.items);
   const storedByKey = yield* byKey(stored);
   const listed = yield* byKey(second.items);

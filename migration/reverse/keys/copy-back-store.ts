@@ -4,7 +4,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { LocalCommand } from '../../../src/state/local-registers.ts';
 import { rowsOf, scanKeys } from '../../../src/state/scan-rows.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { ContestReason } from '../rules/verdict.ts';
+import type { ContestReason } from '../rules/reverse-action.ts';
 
 /** Bounds the size of a commit that forgets keys. */
 const keysPerCommit = 128;

@@ -174,11 +174,11 @@ export function openKeyCopyBack(
       // Reverse replication waits until all gateways enforce ACLs. The records of single keys stay, because they later show who
       // wrote a key in the meantime.
       if (isSame) continue;
-      const held = store.baseline(prefix);
-      if (held === undefined) continue;
+      const baseline = store.baseline(prefix);
+      if (baseline === undefined) continue;
       const phase = phases.rules.find((each) => each.of === 'kv' && each.prefix === prefix)?.phase;
       // Ownership has changed, so this gateway's records of single keys become outdated.
-      if (phase === 'cutover') await store.write(keepBaseline(prefix, { ...held, over: true }));
+      if (phase === 'cutover') await store.write(keepBaseline(prefix, { ...baseline, over: true }));
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }
     for (const [prefix, { rule, zones: own }] of wanted) {

@@ -8,7 +8,7 @@ import type { KvEntry } from '../../consul/read/consul-reader.ts';
 import type { IndexCheck } from '../../consul/write/consul-txn.ts';
 import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
-import type { ContestReason } from '../rules/verdict.ts';
+import type { ContestReason } from '../rules/reverse-action.ts';
 import {
   dropBatch,
   dropContested,
@@ -18,7 +18,7 @@ import {
   type Change,
 } from './copy-back-store.ts';
 import { KeyQueue } from './key-queue.ts';
-import { contentOf, KeyVerdicts } from './key-verdicts.ts';
+import { contentOf, KeyDecisions } from './key-decisions.ts';
 import { resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
@@ -70,7 +70,7 @@ export interface KeyCopyBackState {
 export class RuleCopyBack {
   readonly #options: RuleCopyBackOptions;
   readonly #continuity: SourceContinuity;
-  readonly #verdicts: KeyVerdicts;
+  readonly #decisions: KeyDecisions;
   readonly #queue: KeyQueue;
   readonly locks: SourceLocks;
   readonly #abort = new AbortController();
@@ -104,7 +104,7 @@ export class RuleCopyBack {
         options.onRestored(why);
       },
     });
-    this.#verdicts = new KeyVerdicts({
+    this.#decisions = new KeyDecisions({
       ...options,
       continuity: this.#continuity,
       signal: this.#abort.signal,
@@ -200,7 +200,7 @@ export class RuleCopyBack {
     this.#overflowed = false;
     const result = await sweepKeys({
       ...this.#options,
-      verdicts: this.#verdicts,
+      decisions: this.#decisions,
       baseline,
       signal,
       isQueued: (key) => this.#queue.has(key),
@@ -275,15 +275,15 @@ export class RuleCopyBack {
     const read = await this.#readThere(await this.locks.take(keysPerBatch));
     const writes: Write[] = [];
     for (const [key, there] of read) {
-      const verdict = this.#verdicts.of(key, there);
-      if (this.#unnameable.has(key) || verdict.kind === 'uncopied') {
+      const action = this.#decisions.of(key, there);
+      if (this.#unnameable.has(key) || action.kind === 'uncopied') {
         this.locks.leaveOut(key);
         continue;
       }
       // After this write, Consul's value counts as replicated. So a write that bypassed the gateways must be recorded first.
-      if (verdict.kind === 'contested' && !store.isContested(key)) {
+      if (action.kind === 'contested' && !store.isContested(key)) {
         await this.#continuity.assertUnbroken();
-        await store.write(this.#verdicts.contested(key, verdict.why, there));
+        await store.write(this.#decisions.contested(key, action.why, there));
       }
       const write = this.locks.writeOf(key, there);
       if (write !== undefined) writes.push(write);
@@ -371,14 +371,14 @@ export class RuleCopyBack {
     for (const [key, there] of await this.#readThere(unwritten)) {
       if (this.#unnameable.has(key)) continue;
       this.locks.saw(key, there ?? undefined);
-      const verdict = this.#verdicts.of(key, there);
-      if (verdict.kind === 'contested') {
+      const action = this.#decisions.of(key, there);
+      if (action.kind === 'contested') {
         await this.#continuity.assertUnbroken();
-        changes.push(this.#verdicts.contested(key, verdict.why, there));
-      } else if (verdict.kind === 'same') changes.push(keepWritten(key, verdict.index));
-      else if (verdict.kind !== 'uncopied') {
+        changes.push(this.#decisions.contested(key, action.why, there));
+      } else if (action.kind === 'same') changes.push(keepWritten(key, action.index));
+      else if (action.kind !== 'uncopied') {
         const content = contentOf(gateway.view.get(Kind.kv, key));
-        writes.push({ key, content, index: verdict.index });
+        writes.push({ key, content, index: action.index });
       }
     }
     await store.write(...changes);
@@ -465,7 +465,7 @@ export class RuleCopyBack {
       case 'changed':
         await this.#continuity.assertUnbroken();
         for (const key of outcome.keys) {
-          const change = await this.#verdicts.recheck(key);
+          const change = await this.#decisions.recheck(key);
           if (change !== undefined) await store.write(change);
         }
         throw new Trouble('keys had another index at Consul: checking again');

@@ -6,7 +6,7 @@ import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { entryOf, isDenied, txnBody, type IndexCheck } from '../../consul/write/consul-txn.ts';
 import type { LockOp } from '../../locks/rules/lock-ops.ts';
-import type { Content } from '../rules/verdict.ts';
+import type { Content } from '../rules/reverse-action.ts';
 import type { Consul } from '../../consul/consul.ts';
 
 /** A write that Consul refuses unless the key still has this index there (0: is missing). */

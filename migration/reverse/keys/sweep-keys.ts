@@ -6,7 +6,7 @@ import {
 } from '../../consul/rules/uncopied-keys.ts';
 import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { keyPairs } from './key-pairs.ts';
-import { Unnameable, type KeyVerdicts } from './key-verdicts.ts';
+import { Unnameable, type KeyDecisions } from './key-decisions.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 import type { SourceLocks } from '../../locks/source-locks.ts';
 
@@ -14,7 +14,7 @@ export interface SweepOptions extends Pick<
   SourceContinuityOptions,
   'gateway' | 'rule' | 'consul' | 'store' | 'isOwn'
 > {
-  readonly verdicts: KeyVerdicts;
+  readonly decisions: KeyDecisions;
   readonly baseline: Baseline;
   /** Whether the key is to be copied in any case. */
   readonly isQueued: (key: string) => boolean;
@@ -34,7 +34,7 @@ export interface SweepResult {
 
 /** Compares all keys of a rule on both sides. */
 export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
-  const { consul, gateway, rule, isOwn, store, verdicts, baseline, isQueued, signal } = options;
+  const { consul, gateway, rule, isOwn, store, decisions, baseline, isQueued, signal } = options;
   const { onDiffering, locks } = options;
   let compared = 0;
   let differing = 0;
@@ -51,20 +51,20 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       const written = store.written(key);
       // The second condition means that this gateway wrote the key after Consul's response.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
-      const verdict = verdicts.of(key, there ?? null, baseline);
-      if (verdict.kind === 'same') {
-        if (written !== undefined && written !== verdict.index) changes.push(keepWritten(key, verdict.index));
+      const action = decisions.of(key, there ?? null, baseline);
+      if (action.kind === 'same') {
+        if (written !== undefined && written !== action.index) changes.push(keepWritten(key, action.index));
         continue;
       }
-      if (verdict.kind === 'uncopied') {
+      if (action.kind === 'uncopied') {
         uncopied.push(uncopiedKey(key, there?.value.length ?? 0));
         continue;
       }
-      if (verdict.kind === 'delete' && locks.keeps(key)) continue;
+      if (action.kind === 'delete' && locks.keeps(key)) continue;
       differing += 1;
-      if (verdict.kind !== 'contested') onDiffering(key);
+      if (action.kind !== 'contested') onDiffering(key);
       else {
-        const change = await verdicts.recheck(key).catch((error: unknown) => {
+        const change = await decisions.recheck(key).catch((error: unknown) => {
           if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
           throw error;
         });

@@ -239,19 +239,20 @@ export class Leadership {
   /** The group's register, if it has to tell the fleet of this leader or of other seats. While seats change, it names the old ones. */
   #changedRegister({ seating }: SlotHeader): GroupValue | undefined {
     const { nodeId, nameOf } = this.#options;
-    const held = must(this.writer.groups.get(this.groupId), 'a group without a register');
-    if (held.heirId !== undefined) return undefined;
+    const register = must(this.writer.groups.get(this.groupId), 'a group without a register');
+    if (register.heirId !== undefined) return undefined;
     const seats = must(seating[0]).map((seat) => {
-      const name = nameOf(seat.nodeId) ?? held.seats.find((each) => each.nodeId === seat.nodeId)?.name ?? '';
+      const name =
+        nameOf(seat.nodeId) ?? register.seats.find((each) => each.nodeId === seat.nodeId)?.name ?? '';
       return { nodeId: seat.nodeId, name, seatId: seat.id };
     });
     const isSame =
-      held.ballot === this.ballot &&
-      held.seats.length === seats.length &&
-      held.seats.every(({ seatId, name }, i) => seats[i]?.seatId === seatId && seats[i].name === name);
+      register.ballot === this.ballot &&
+      register.seats.length === seats.length &&
+      register.seats.every(({ seatId, name }, i) => seats[i]?.seatId === seatId && seats[i].name === name);
     return isSame
       ? undefined
-      : { ...held, seats: withLanes(seats, held.seats), ballot: this.ballot, leaderId: nodeId };
+      : { ...register, seats: withLanes(seats, register.seats), ballot: this.ballot, leaderId: nodeId };
   }
 }
 

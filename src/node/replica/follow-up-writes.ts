@@ -135,9 +135,9 @@ export class FollowUpWrites {
         this.#conflicts.push(conflict);
         continue;
       }
-      const held = scope.view.get(kind, key);
-      if (held !== undefined && held.term >= zone.value.term) continue;
-      if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, held);
+      const stored = scope.view.get(kind, key);
+      if (stored !== undefined && stored.term >= zone.value.term) continue;
+      if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, stored);
       else scope.rewriteUnderOwnTerm(kind, key);
     }
     // Once the new term is in force, `#takeCharge` settles all conflicts of the zone.
@@ -148,9 +148,9 @@ export class FollowUpWrites {
    * Writes the owner's value of a register that Consul is authoritative for. The value gets the lowest version of the zone's
    * term, so that every value of Consul wins over it. The owner writes that version only once.
    */
-  #restateLent(scope: WriteScope, { value }: Zone, kind: Kind, key: string, held: Row | undefined): void {
+  #restateLent(scope: WriteScope, { value }: Zone, kind: Kind, key: string, stored: Row | undefined): void {
     const version = { term: value.term, timeline: 0, stamp: 0 };
-    scope.putVersion(kind, key, version, held?.value ?? null, held?.ix ?? null, held?.born ?? 0);
+    scope.putVersion(kind, key, version, stored?.value ?? null, stored?.ix ?? null, stored?.born ?? 0);
   }
 
   /** Makes the follow-up writes that accumulated in a zone before this gateway was ready to write in it. */

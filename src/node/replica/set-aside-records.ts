@@ -115,19 +115,19 @@ export class SetAsideRecords {
    * Keeps the register that a record of a higher term replaces, if this replica lacks grants between the two terms. Once they
    * arrive, the replacing record may turn out to be the conflict.
    */
-  keepReplaced(held: Row, record: ReplicatedRecord, by: Origin, seq: number, nowUs: number): void {
-    const origin = this.#core.origins.ofRow(held);
-    if (origin === undefined || held.term === 0 || held.term >= record.term) return;
-    const verdicts = [this.#judge(record, by, seq), this.#judge(held, origin, held.seq)];
+  keepReplaced(stored: Row, record: ReplicatedRecord, by: Origin, seq: number, nowUs: number): void {
+    const origin = this.#core.origins.ofRow(stored);
+    if (origin === undefined || stored.term === 0 || stored.term >= record.term) return;
+    const verdicts = [this.#judge(record, by, seq), this.#judge(stored, origin, stored.seq)];
     if (verdicts.every(({ kind }) => kind !== 'unknown')) return;
     const place: Place = { table: 'conflicts', why: 'undecided', zone: '', zoneTerm: 0 };
-    this.#keep(place, origin, held.seq, recordOf(held), nowUs);
+    this.#keep(place, origin, stored.seq, recordOf(stored), nowUs);
   }
 
   /** Whether the stored register has a higher term than a record, but is a conflict itself by now. */
-  isInvalid(held: Row, record: ReplicatedRecord): boolean {
-    const origin = held.term > record.term ? this.#core.origins.ofRow(held) : undefined;
-    return origin !== undefined && this.#judge(held, origin, held.seq).kind === 'over';
+  isInvalid(stored: Row, record: ReplicatedRecord): boolean {
+    const origin = stored.term > record.term ? this.#core.origins.ofRow(stored) : undefined;
+    return origin !== undefined && this.#judge(stored, origin, stored.seq).kind === 'over';
   }
 
   /** Judges a conflict of another replica, and keeps it where it is one here or may become one. */
@@ -177,8 +177,8 @@ export class SetAsideRecords {
   /** Whether the stored register has a newer version than a record. */
   isOverwritten(record: ReplicatedRecord | SetAside): boolean {
     if (!isReplicated(record.kind as Kind)) return false;
-    const held = this.#core.store.get(record.kind as Kind, record.key);
-    return held !== undefined && compareVersions(held, record) > 0;
+    const stored = this.#core.store.get(record.kind as Kind, record.key);
+    return stored !== undefined && compareVersions(stored, record) > 0;
   }
 
   /** Drops the malformed records that have been overwritten. Returns the entries that have no malformed record left. */
@@ -206,10 +206,12 @@ export class SetAsideRecords {
 
   /** Whether the register in its place has a term whose grant is missing here. */
   #isReplacedByUnknown({ kind, key }: SetAside): boolean {
-    const held = this.#core.store.get(kind, key);
-    const origin = held && this.#core.origins.ofRow(held);
+    const stored = this.#core.store.get(kind, key);
+    const origin = stored && this.#core.origins.ofRow(stored);
     return (
-      held !== undefined && origin !== undefined && this.#judge(held, origin, held.seq).kind === 'unknown'
+      stored !== undefined &&
+      origin !== undefined &&
+      this.#judge(stored, origin, stored.seq).kind === 'unknown'
     );
   }
 

@@ -11,19 +11,19 @@ export function rightsOf(writer: Writer): WriteRights {
   return {
     nodeId: writer.nodeId,
     writerOf: (row) => writer.writerOf(row),
-    termOf: (kind, key, held) => {
+    termOf: (kind, key, stored) => {
       const { zones } = writer;
       if (kind === Kind.kv) return zones.ofKey(key)?.value.term ?? 1;
       if (kind === Kind.migration || kind === Kind.preparedQuery)
         return zones.ofRegister(kind, key)?.value.term ?? 1;
-      if (deletionsWin(kind)) return held?.term ?? creatorTerm;
+      if (deletionsWin(kind)) return stored?.term ?? creatorTerm;
       if (!isCatalog(kind)) return creatorTerm;
       // Only this term is above a gateway's writes about its own node. It is also needed when another gateway removes that node.
-      if (held?.term === ownNodeTerm || writer.isOwnNode(key)) return ownNodeTerm;
+      if (stored?.term === ownNodeTerm || writer.isOwnNode(key)) return ownNodeTerm;
       return zones.ofExternalNodes()?.value.term ?? 1;
     },
-    timelineOf: (kind, key, held) =>
-      isCatalog(kind) ? nextOwnNodeTimeline(held, writer.isOwnNode(key) ? 'gateway' : 'zone') : 0,
+    timelineOf: (kind, key, stored) =>
+      isCatalog(kind) ? nextOwnNodeTimeline(stored, writer.isOwnNode(key) ? 'gateway' : 'zone') : 0,
     mayWrite: (kind, key) => {
       if (isCatalog(kind) && writer.isOwnNode(key)) return true;
       const zone = writer.zones.ofRegister(kind, key);

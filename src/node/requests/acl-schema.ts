@@ -31,7 +31,7 @@ const grants = {
 };
 
 /** The same with ids in place of links. */
-const held = { ...grants, policies: names };
+const grantsById = { ...grants, policies: names };
 const tokenFields = {
   accessorId: id,
   secretId: longText,
@@ -115,8 +115,11 @@ export const aclVariants: Variants = {
       isFirst: flag,
       isLast: flag,
       policies: list(policy, many),
-      roles: list(struct<AclRole>({ ...roleFields, ...held }), many),
-      tokens: list(struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...held, roles: names }), many),
+      roles: list(struct<AclRole>({ ...roleFields, ...grantsById }), many),
+      tokens: list(
+        struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...grantsById, roles: names }),
+        many,
+      ),
       methods: list(method, many),
       rules: list(rule, many),
     }),

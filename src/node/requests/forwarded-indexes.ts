@@ -77,12 +77,12 @@ export function withLocalRows(view: ReadView, outcome: CommandOutcome): CommandO
     ...outcome,
     results: outcome.results.map((result) => {
       if (result.kind === 'kv-empty') return result;
-      const held = view.get(result.row.kind, result.row.key);
-      if (held?.value && held.stamp === result.row.stamp) return { ...result, row: held };
+      const stored = view.get(result.row.kind, result.row.key);
+      if (stored?.value && stored.stamp === result.row.stamp) return { ...result, row: stored };
       // A later write has replaced that version in this replica. Its stamp serves as an index that identifies it at every
       // gateway.
       const { stamp, born } = result.row;
-      const createIndex = held?.born === born ? held.createIndex : born;
+      const createIndex = stored?.born === born ? stored.createIndex : born;
       return { ...result, row: { ...result.row, createIndex, modifyIndex: stamp } };
     }),
   };

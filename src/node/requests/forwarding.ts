@@ -166,7 +166,7 @@ export class Forwarding {
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
-    return this.#owned.hold({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
+    return this.#owned.wait({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
   }
 
   /** A command for a group that cannot be forwarded: only the leader takes it. */
@@ -376,7 +376,7 @@ export class Forwarding {
       // The zone was delegated again in the meantime, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
-    return this.#owned.decideOrHold({ command, dueMs, done }, now);
+    return this.#owned.decideOrWait({ command, dueMs, done }, now);
   }
 
   #name(nodeId: string): string {

@@ -117,7 +117,7 @@ export const forwardedOutcome: Schema<CommandOutcome> = {
       return outcome.rule === null ? { kind: 'migration' } : { kind: 'migration', rule: outcome.rule };
     }
     if (!('row' in outcome)) return outcome;
-    const { row: held, ...rest } = outcome;
-    return held === null ? rest : { ...rest, row: held };
+    const { row: stored, ...rest } = outcome;
+    return stored === null ? rest : { ...rest, row: stored };
   },
 };

@@ -34,10 +34,10 @@ export interface OwnedCommandsOptions {
 }
 
 /** How many commands may wait for this gateway to take over a zone. Further ones are refused. */
-const heldMax = 50_000;
+const waitingMax = 50_000;
 
 /** A command for a zone that was granted to this gateway, which still waits for logs of earlier owners. */
-interface Held {
+interface WaitingCommand {
   readonly command: Command;
   readonly dueMs: number;
   readonly done: Decided;
@@ -49,8 +49,8 @@ interface Held {
  */
 export class OwnedCommands {
   readonly #options: OwnedCommandsOptions;
-  #held: Held[] = [];
-  /** As `#held`, at the leader of a group. */
+  #waiting: WaitingCommand[] = [];
+  /** As `#waiting`, at the leader of a group. */
   readonly #awaitingZones: ((now: Instant) => void)[] = [];
 
   constructor(options: OwnedCommandsOptions) {
@@ -60,7 +60,7 @@ export class OwnedCommands {
   /** When `check` must be called at the latest. */
   get nextMs(): number {
     let next = Infinity;
-    for (const { dueMs } of this.#held) next = Math.min(next, dueMs);
+    for (const { dueMs } of this.#waiting) next = Math.min(next, dueMs);
     return next;
   }
 
@@ -106,7 +106,7 @@ export class OwnedCommands {
         return reply({ kind: 'not-owned', zone: '', owner: ownerId, reason }, at);
       }
       return this.withSessions(command, at, reply, (found) => {
-        if (route === undefined) this.decideOrHold({ command, dueMs, done: reply }, found);
+        if (route === undefined) this.decideOrWait({ command, dueMs, done: reply }, found);
         else this.#serveAsLeader(forward, route, dueMs, reply, found);
       });
     });
@@ -124,7 +124,7 @@ export class OwnedCommands {
         problem === undefined ? leadership.serve(forward, route, reply) : reply(problem, at),
       );
     }
-    if (now.monoMs >= dueMs || this.#awaitingZones.length >= heldMax) return reply(refusal, now);
+    if (now.monoMs >= dueMs || this.#awaitingZones.length >= waitingMax) return reply(refusal, now);
     this.#awaitingZones.push((at) => this.#serveAsLeader(forward, route, dueMs, reply, at));
     return undefined;
   }
@@ -132,21 +132,21 @@ export class OwnedCommands {
   /** Retries the commands that wait for a zone. To be called after each batch. */
   check(now: Instant): void {
     for (const retry of this.#awaitingZones.splice(0)) retry(now);
-    if (this.#held.length === 0) return;
-    const held = this.#held;
-    this.#held = [];
-    for (const each of held) {
+    if (this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const each of waiting) {
       this.decide(each.command, now, (outcome, at) => {
-        if (this.#isNotReady(outcome) && at.monoMs < each.dueMs) this.#held.push(each);
+        if (this.#isNotReady(outcome) && at.monoMs < each.dueMs) this.#waiting.push(each);
         else each.done(outcome, at);
       });
     }
   }
 
   /** As `decide`. While this gateway owns the zone and cannot write in it yet, the command waits. */
-  decideOrHold(held: Held, now: Instant): void {
-    this.decide(held.command, now, (outcome, at) =>
-      this.#isNotReady(outcome) ? this.hold(held, outcome, at) : held.done(outcome, at),
+  decideOrWait(waiting: WaitingCommand, now: Instant): void {
+    this.decide(waiting.command, now, (outcome, at) =>
+      this.#isNotReady(outcome) ? this.wait(waiting, outcome, at) : waiting.done(outcome, at),
     );
   }
 
@@ -168,10 +168,10 @@ export class OwnedCommands {
   }
 
   /** Keeps a command until this gateway can write in its zone. */
-  hold(held: Held, refusal: CommandOutcome, now: Instant): void {
-    if (this.#held.length >= heldMax) return held.done(refusal, now);
+  wait(waiting: WaitingCommand, refusal: CommandOutcome, now: Instant): void {
+    if (this.#waiting.length >= waitingMax) return waiting.done(refusal, now);
     this.#options.counts.held += 1;
-    this.#held.push(held);
+    this.#waiting.push(waiting);
   }
 }
 

@@ -141,8 +141,8 @@ export class LockIntents {
 /** The gateway or group that renews the session, unless the session needs no renewal or is known to hold the lock. */
 export function renewerOf(replica: Replica, { session, key }: Lock): string | undefined {
   const row = getSession(replica.view, session);
-  const held = row && replica.view.get(Kind.kv, key);
-  if (row === undefined || (held?.value && held.ix === session)) return undefined;
+  const stored = row && replica.view.get(Kind.kv, key);
+  if (row === undefined || (stored?.value && stored.ix === session)) return undefined;
   const { ttl, paired } = sessionValue(row);
   return ttl === '' || paired === true ? undefined : replica.writerOf(row);
 }

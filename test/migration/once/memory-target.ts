@@ -4,8 +4,8 @@ import { compareVersions } from '../../../src/crdt/version.ts';
 import type { MirrorKind } from '../../../migration/consul/rules/canonical.ts';
 import type {
   ApplyOutcome,
-  HeldEntry,
-  HeldPage,
+  TargetEntry,
+  TargetPage,
   StoredQuery,
   MirrorBatch,
   MirrorRecord,
@@ -13,7 +13,7 @@ import type {
   MirrorTarget,
 } from '../../../migration/once/target.ts';
 
-type Register = HeldEntry & { readonly record: MirrorRecord | null };
+type Register = TargetEntry & { readonly record: MirrorRecord | null };
 
 /** A target in memory that decides as a gateway does. */
 export class MemoryTarget implements MirrorTarget {
@@ -46,13 +46,13 @@ export class MemoryTarget implements MirrorTarget {
     otherSources: [],
   });
 
-  readonly stored = async (query: StoredQuery): Promise<HeldPage> => {
+  readonly stored = async (query: StoredQuery): Promise<TargetPage> => {
     const keys = [...this.#of(query.kind).keys()]
       .filter(
         (key) => key.startsWith(query.prefix) && (query.after === '' || compareUtf8(key, query.after) > 0),
       )
       .toSorted(compareUtf8);
-    const entries: HeldEntry[] = [];
+    const entries: TargetEntry[] = [];
     for (const key of keys.slice(0, query.limit)) {
       const register = this.#of(query.kind).get(key);
       if (register !== undefined) entries.push(register);
@@ -95,12 +95,12 @@ export class MemoryTarget implements MirrorTarget {
       .toSorted(compareUtf8);
   }
 
-  version(kind: MirrorKind, key: string): HeldEntry | undefined {
+  version(kind: MirrorKind, key: string): TargetEntry | undefined {
     return this.#of(kind).get(key);
   }
 
   /** Puts an entry there as if the target's clients (a higher term) or an earlier copy had written it. */
-  plant(kind: MirrorKind, entry: HeldEntry): void {
+  plant(kind: MirrorKind, entry: TargetEntry): void {
     this.#of(kind).set(entry.key, { ...entry, record: null });
   }
 

@@ -87,10 +87,10 @@ describe('a move of authority', () => {
       {
         ...actions,
         monoMs: () => actions.monoMs() + lateMs,
-        hold: (name, ...rest) => {
+        pause: (name, ...rest) => {
           // The first round begins the pause, and later ones confirm it.
           if (name === names[0] && ++rounds > 1 && rounds <= 1 + lateRounds) lateMs += 600;
-          return actions.hold(name, ...rest);
+          return actions.pause(name, ...rest);
         },
       },
     );

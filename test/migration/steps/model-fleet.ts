@@ -211,16 +211,16 @@ export class FleetModel {
       monoMs: () => this.nowMs,
       newId: () => 'move',
       stage: () => {},
-      hold: (name, _id, forMs) =>
+      pause: (name, _id, forMs) =>
         this.#call(() => {
           const isNew = !this.isHeld(name);
           this.#of(name).holdUntilMs = this.nowMs + forMs;
           return { open: 0, head: this.#head(name), highestIndex: 1_000_000, isNew };
         }),
-      release: (name) => this.#call(() => void (this.#of(name).holdUntilMs = -1)),
+      resume: (name) => this.#call(() => void (this.#of(name).holdUntilMs = -1)),
       untilSeen: (name, heads) => this.#call(() => this.#deliver(this.#of(name), heads)),
       compare: () => this.#call(() => this.#compare(this.#of('g2'))),
-      copyBack: () =>
+      drainReverse: () =>
         this.#call(() => {
           for (const [key, { value }] of this.#owner.state) {
             if (value !== (this.source.get(key)?.value ?? null)) this.#writeAtSource(key, value);

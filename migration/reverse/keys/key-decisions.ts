@@ -11,14 +11,14 @@ import {
   type ContestReason,
   type SourceContent,
   type ReverseAction,
-} from '../rules/verdict.ts';
+} from '../rules/reverse-action.ts';
 import { keepContested, keepWritten, type Baseline, type Change } from './copy-back-store.ts';
 import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
 
 /** Consul takes no request that names the key: it cannot be written there either. */
 export class Unnameable extends Trouble {}
 
-export interface KeyVerdictsOptions extends Pick<
+export interface KeyDecisionsOptions extends Pick<
   SourceContinuityOptions,
   'gateway' | 'rule' | 'consul' | 'store'
 > {
@@ -32,10 +32,10 @@ export interface KeyVerdictsOptions extends Pick<
 }
 
 /** Decides for single keys of a rule what has to be done at Consul. */
-export class KeyVerdicts {
-  readonly #options: KeyVerdictsOptions;
+export class KeyDecisions {
+  readonly #options: KeyDecisionsOptions;
 
-  constructor(options: KeyVerdictsOptions) {
+  constructor(options: KeyDecisionsOptions) {
     this.#options = options;
   }
 
@@ -70,9 +70,9 @@ export class KeyVerdicts {
     const there = await this.readThere(key);
     continuity.assertNotOlder(there?.modifyIndex, written);
     if (isByLock(key, there)) await store.write(keepWritten(key, there?.modifyIndex ?? 0));
-    const verdict = this.of(key, there);
-    if (verdict.kind === 'contested') return this.contested(key, verdict.why, there);
-    return verdict.kind === 'same' ? keepWritten(key, verdict.index) : undefined;
+    const action = this.of(key, there);
+    if (action.kind === 'contested') return this.contested(key, action.why, there);
+    return action.kind === 'same' ? keepWritten(key, action.index) : undefined;
   }
 
   /** The change that leaves a key alone until an operator decides. */

@@ -5,7 +5,7 @@ import {
   type Content,
   type Known,
   type SourceContent,
-} from '../../../../migration/reverse/rules/verdict.ts';
+} from '../../../../migration/reverse/rules/reverse-action.ts';
 
 const text = (value: string): Content => ({ value: Buffer.from(value), flags: 0n });
 const at = (value: string, modifyIndex: number): SourceContent => ({ ...text(value), modifyIndex });
