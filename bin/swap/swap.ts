@@ -5,10 +5,12 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { runAgent } from '../gateway/run-agent.ts';
 import { note, stops, type Finding } from '../../migration/swap/findings.ts';
 import { Gateways } from '../../migration/swap/gateways.ts';
-import { inspect, type Sides } from './inspect.ts';
+import { inspect, type Sides } from '../../migration/swap/inspect.ts';
 import { RunningAgent, type TokenFlags } from '../../migration/swap/running-agent.ts';
-import { isSwapped, takeOver } from './take-over.ts';
-import { undo, undoFindings } from './undo.ts';
+import { isSwapped, takeOver } from '../../migration/swap/take-over.ts';
+import { undo, undoFindings } from '../../migration/swap/undo.ts';
+import { missingFile, startProblem } from '../gateway/start-problem.ts';
+import { openLightAgent } from '../light/light-agent.ts';
 
 export interface SwapOptions extends TokenFlags {
   readonly dryRun?: boolean;
@@ -39,7 +41,13 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
     throw new StartupError('name the gateways with -gateway or grapevine.gateways');
   const tokens = agentTokens(config);
   const agent = new RunningAgent(config, options, tokens);
-  const sides: Sides = { config, tokens, agent, gateways: new Gateways(config) };
+  const sides: Sides = {
+    config,
+    tokens,
+    agent,
+    gateways: new Gateways(config),
+    startProblems: async () => [startProblem(config), config.plaintextProblem, await missingFile(config)],
+  };
   const isListening = await agent.isListening();
   const isLight = isListening && (await agent.isGrapevine());
   const isConsulRunning = isListening && !isLight;
@@ -66,7 +74,13 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
   setInterval(() => undefined, 60_000);
   return runAgent(config, (started) =>
-    takeOver(started, { ...sides, inspection, isConsulRunning, isForced, timeoutMs }),
+    takeOver(() => openLightAgent(started), started.logging.log.child({ name: 'agent.swap' }), {
+      ...sides,
+      inspection,
+      isConsulRunning,
+      isForced,
+      timeoutMs,
+    }),
   );
 }
 

@@ -7,7 +7,6 @@ import type { ReadView } from '../../src/state/store.ts';
 import { systemPorts } from '../checks/runner-ports.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { FleetPort } from '../fleet/fleet-port.ts';
-import { soloFleet } from '../fleet/solo-fleet.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { consulMembers } from './consul-members.ts';
 import { addFleetMetrics } from './fleet-metrics.ts';
@@ -35,8 +34,8 @@ export interface BuildAgentOptions {
   readonly logs: LogPort;
   readonly control: ControlPort;
   readonly nowMs: () => number;
-  /** The fleet that this gateway belongs to. Default: a fleet of this gateway only. */
-  readonly fleet?: FleetPort;
+  /** The fleet that this gateway belongs to. */
+  readonly fleet: FleetPort;
   /** Where metrics are sent, beside being read here. */
   readonly metricSink?: MetricSink | undefined;
   /** Further lines for `consul info`. */
@@ -66,7 +65,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     options;
   const { telemetry, ports, dataDir, gossip } = config();
   const { serfLan: serfLanPort, serfWan: serfWanPort } = ports;
-  const fleet = options.fleet ?? soloFleet({ gateway, serfLanPort, serfWanPort, view, startedMs: nowMs() });
+  const { fleet } = options;
   const cluster = consulMembers({
     fleet,
     gateway,

@@ -2,7 +2,7 @@ import { wholeAnswer } from '../../compat/wire/take-answer.ts';
 import { unrestricted } from '../../compat/acl/access-control.ts';
 import { consulMembers } from '../../compat/agent/consul-members.ts';
 import type { AgentPort } from '../../compat/agent/agent-port.ts';
-import { soloFleet } from '../../compat/fleet/solo-fleet.ts';
+import { soloFleet } from './solo-fleet.ts';
 import type { FleetPort } from '../../compat/fleet/fleet-port.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import type { Route } from '../../compat/routes/route.ts';

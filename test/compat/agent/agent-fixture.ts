@@ -6,7 +6,7 @@ import { consulMembers } from '../../../compat/agent/consul-members.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
 import { systemProbes, type ProbeMaker } from '../../../compat/checks/check-runner.ts';
 import type { CheckStatus } from '../../../compat/checks/thresholds.ts';
-import { soloFleet } from '../../../compat/fleet/solo-fleet.ts';
+import { soloFleet } from '../../support/solo-fleet.ts';
 import type { GatewayFacts, RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';

@@ -11,8 +11,8 @@ import { UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../../compat/light/host/host-store.ts';
-import { writeConsulFiles, type Registrations } from '../../migration/swap/consul-files.ts';
-import { loses, note, type Finding } from '../../migration/swap/findings.ts';
+import { writeConsulFiles, type Registrations } from './consul-files.ts';
+import { loses, note, type Finding } from './findings.ts';
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 

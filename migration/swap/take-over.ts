@@ -2,20 +2,26 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import type { HostFacts } from '../../migration/operators/host-facts.ts';
-import { gatewayHealthCheck } from '../../migration/consul/rules/gateway-nodes.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import { gatewayHealthCheck } from '../consul/rules/gateway-nodes.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
-import type { GatewayOptions } from '../gateway/gateway.ts';
-import { openLightAgent, type LightAgent } from '../light/light-agent.ts';
-import { sessionFindings } from '../../migration/swap/findings.ts';
-import { Follower } from '../../migration/swap/follower.ts';
+import { sessionFindings } from './findings.ts';
+import { Follower } from './follower.ts';
 import { nodeToken, type Inspection, type Sides } from './inspect.ts';
+import type { LocalAgent } from '../../compat/agent/local-agent.ts';
+import type { Publication } from '../../compat/light/gateway-link.ts';
 
-// The steps of a swap. Until step 3 Consul's agent is untouched, and a failure withdraws the light agent.
+// A swap replaces the Consul agent of a host by a light agent.
+//
+// Promise: the host's services stay in both catalogs throughout, and its checks keep their results.
+//
+// Invariant: until step 3 Consul's agent is untouched, and a failure withdraws the light agent.
+//
+// Mechanism: inspect.ts first finds what speaks against the swap, and changes nothing. Then:
 //
 //   1. The light agent takes over the registrations and the results of the checks. It opens no port.
 //   2. It publishes them, and waits until Consul shows them under grapevine-NAME.
@@ -23,6 +29,17 @@ import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 //   4. Once its port is closed, its files are read a last time, and the light agent listens.
 //
 // During 2 and 3 programs still use Consul's agent, so its files are followed.
+
+/** A light agent that has opened its database, and neither publishes nor listens yet. */
+export interface NewAgent {
+  readonly local: LocalAgent;
+  /** Starts to publish at the gateways. */
+  attach(): void;
+  /** Resolves after the next attempt to publish all that the agent has. */
+  published(): Promise<Publication>;
+  listen(): Promise<void>;
+  stop(leaves: boolean): Promise<unknown>;
+}
 
 export interface TakeOverOptions extends Sides {
   readonly inspection: Inspection;
@@ -45,15 +62,15 @@ export function isSwapped(config: AgentConfig): boolean {
 }
 
 /** Starts a light agent in the place of Consul's. @throws StartupError */
-export async function takeOver(
-  gatewayOptions: GatewayOptions,
+export async function takeOver<Agent extends NewAgent>(
+  openAgent: () => Promise<Agent>,
+  log: Log,
   options: TakeOverOptions,
-): Promise<LightAgent> {
+): Promise<Agent> {
   const { config, inspection, isConsulRunning } = options;
-  const log = gatewayOptions.logging.log.child({ name: 'agent.swap' });
   // Before the database exists, or a crash would leave an empty one that counts as swapped.
   replaceFile(progressFile(config), '');
-  const light = await openLightAgent(gatewayOptions);
+  const light = await openAgent();
   const follower = new Follower(config, light.local);
   try {
     await follower.begin(inspection.results);
@@ -80,7 +97,7 @@ export async function takeOver(
 }
 
 async function untilPublished(
-  light: LightAgent,
+  light: NewAgent,
   follower: Follower,
   options: TakeOverOptions,
   log: Log,
@@ -131,7 +148,7 @@ async function untilPublished(
 
 /** What Consul's clients would miss if Consul's agent left now. */
 function unshown(
-  { local }: LightAgent,
+  { local }: NewAgent,
   blocked: readonly { readonly id: string }[],
   facts: HostFacts | undefined,
 ): string | undefined {
@@ -180,7 +197,7 @@ async function dismissConsul(
 }
 
 /** Consul's agent closes its ports one after the other. */
-async function listen(light: LightAgent, timeoutMs: number): Promise<void> {
+async function listen(light: NewAgent, timeoutMs: number): Promise<void> {
   for (const dueMs = performance.now() + timeoutMs; ; await delay(portMs)) {
     try {
       return await light.listen();

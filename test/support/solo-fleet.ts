@@ -2,9 +2,16 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { readZones } from '../../src/state/zones/zones.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
-import { serverTags } from '../agent/server-tags.ts';
-import type { GatewayFacts } from '../routes/context.ts';
-import type { FleetCounters, FleetPort, FleetRefusal, MemberView, Pool, ZoneView } from './fleet-port.ts';
+import { serverTags } from '../../compat/agent/server-tags.ts';
+import type { GatewayFacts } from '../../compat/routes/context.ts';
+import type {
+  FleetCounters,
+  FleetPort,
+  FleetRefusal,
+  MemberView,
+  Pool,
+  ZoneView,
+} from '../../compat/fleet/fleet-port.ts';
 
 export interface SoloFleetOptions {
   readonly gateway: GatewayFacts;

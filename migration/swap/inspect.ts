@@ -5,9 +5,8 @@ import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { checkValueOf } from '../../compat/agent/local-entries.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
-import type { HostFacts } from '../../migration/operators/host-facts.ts';
-import { missingFile, startProblem } from '../gateway/start-problem.ts';
-import { readConsulFiles, type Registrations } from '../../migration/swap/consul-files.ts';
+import type { HostFacts } from '../operators/host-facts.ts';
+import { readConsulFiles, type Registrations } from './consul-files.ts';
 import {
   blocks,
   checkFindings,
@@ -19,10 +18,10 @@ import {
   servingFindings,
   unmovableFindings,
   type Finding,
-} from '../../migration/swap/findings.ts';
-import type { Gateways, Write } from '../../migration/swap/gateways.ts';
-import { hostRegistrations, probeOnce, type Results } from '../../migration/swap/host.ts';
-import type { RunningAgent, Self } from '../../migration/swap/running-agent.ts';
+} from './findings.ts';
+import type { Gateways, Write } from './gateways.ts';
+import { hostRegistrations, probeOnce, type Results } from './host.ts';
+import type { RunningAgent, Self } from './running-agent.ts';
 
 /** The two sides of a swap. */
 export interface Sides {
@@ -30,6 +29,8 @@ export interface Sides {
   readonly tokens: AgentTokens;
   readonly agent: RunningAgent;
   readonly gateways: Gateways;
+  /** Why a light agent with this configuration would not start on this host. */
+  readonly startProblems: () => Promise<readonly (string | undefined)[]>;
 }
 
 export interface Inspection {
@@ -50,7 +51,7 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
   const host = hostRegistrations(config, files);
   const ofHost = [
     ...(self ? identityFindings(config, nodeIdOf(config), self) : []),
-    ...(await startFindings(config)),
+    ...(await startFindings(sides)),
   ];
   // Nothing else can be trusted, and the checks may be those of another host.
   if (ofHost.length > 0) return { findings: ofHost, host, results: new Map(), facts: undefined };
@@ -109,15 +110,10 @@ function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
 }
 
 /** What would keep the light agent from starting, or from listening once Consul's agent is gone. */
-async function startFindings(config: AgentConfig): Promise<readonly Finding[]> {
+async function startFindings({ config, startProblems }: Sides): Promise<readonly Finding[]> {
   const { httpListeners, httpsListeners, dnsListeners, dataDir = '' } = config;
   const tcp = [...httpListeners, ...httpsListeners, ...dnsListeners].filter((each) => each.kind === 'tcp');
-  const problems = [
-    startProblem(config),
-    config.plaintextProblem,
-    await missingFile(config),
-    ...(await Promise.all(tcp.map(listenProblem))),
-  ];
+  const problems = [...(await startProblems()), ...(await Promise.all(tcp.map(listenProblem)))];
   try {
     if (existsSync(dataDir)) accessSync(dataDir, constants.W_OK);
   } catch {
