@@ -5,6 +5,7 @@ import type { Phases } from '../ports/parts.ts';
 import { ask, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PeerFacts } from '../calls/schemas.ts';
+import { Task } from '../ports/task.ts';
 
 export interface Peer {
   readonly member: GatewayMember;
@@ -33,12 +34,17 @@ export class Peers {
   readonly #known = new Map<string, Omit<Peer, 'member'>>();
   readonly #listeners = new Set<() => void>();
   readonly #stops: (() => void)[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  readonly #task: Task;
   #round: Promise<void> | undefined;
   #again = false;
 
   constructor(options: PeersOptions) {
     this.#options = options;
+    const round = async (): Promise<number> => {
+      void this.ask();
+      return everyMs;
+    };
+    this.#task = new Task(options.gateway, { round, retryMs: everyMs });
     serve(options.gateway, calls.hello, () => this.#own());
   }
 
@@ -86,13 +92,12 @@ export class Peers {
   start(): void {
     const { gateway, phases } = this.#options;
     const refresh = (): void => void this.ask();
-    this.#timer = setInterval(refresh, everyMs);
     this.#stops.push(gateway.onGatewaysChanged(refresh), phases.onChange(refresh));
-    refresh();
+    this.#task.start();
   }
 
   stop(): void {
-    clearInterval(this.#timer);
+    void this.#task.stop();
     for (const stop of this.#stops.splice(0)) stop();
   }
 

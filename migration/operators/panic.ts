@@ -6,6 +6,7 @@ import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
 import { indexFallsText } from '../steps/phase-order.ts';
 import { askAll, failuresOf, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { Task } from '../ports/task.ts';
 
 /** How often a gateway retries the steps that a panic could not store. */
 const retryMs = 5000;
@@ -71,7 +72,7 @@ export function finishPanics(
   panicked: PanickedRules,
 ): () => void {
   let due: readonly PhaseRule[] = [];
-  const timer = setInterval(() => {
+  const round = async (): Promise<number> => {
     const open = phases.rules.filter((rule) => panicked.has(rule));
     // The gateway that received the command gets one period to make the step, so that the operator's reason is stored.
     for (const rule of open) {
@@ -79,8 +80,11 @@ export function finishPanics(
       void storePassthrough(gateway, rule, 'a panic that could not be stored at once');
     }
     due = open;
-  }, retryMs);
-  return () => clearInterval(timer);
+    return retryMs;
+  };
+  const task = new Task(gateway, { round, retryMs });
+  task.start();
+  return () => void task.stop();
 }
 
 /** Returns why the step could not be made; undefined: it is made, or the rule has no register yet. */

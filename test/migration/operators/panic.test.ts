@@ -54,7 +54,7 @@ test('a gateway that was told of a panic makes its step, where nobody else did',
   panicHere(phases, panicked, '');
   jest.useFakeTimers();
   const stop = finishPanics(gateway, phases, panicked);
-  jest.advanceTimersByTime(10_000);
+  await jest.advanceTimersByTimeAsync(10_000);
   stop();
   jest.useRealTimers();
   expect(phaseRules(gateway.view)).toMatchObject([{ phase: 'passthrough', step: 2 }]);
