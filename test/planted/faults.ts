@@ -104,7 +104,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'nobody proves its hold',
     file: move,
-    change: ['await proveHolds();', ''],
+    change: ['await provePauses();', ''],
     caughtBy: 'simulator',
   },
   {
@@ -134,7 +134,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'held locks: a lock crosses without a twin',
     file: move,
-    change: ['if (!isBack) await pairHolders();', ''],
+    change: ['if (!isRollback) await pairHolders();', ''],
     caughtBy: [heldLocks, 'no twin yet'],
   },
   {
@@ -380,7 +380,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a way back copies nothing under its hold',
     file: move,
-    change: ['? copyBack(leftMs(), true) :', '? undefined :'],
+    change: ['? drainReverse(leftMs(), true) :', '? undefined :'],
     caughtBy: 'simulator',
   },
 ];
