@@ -157,10 +157,10 @@ export class SimGroup {
       return isWell && groups.hasSeat(this.id);
     });
     const isMajority = (servers: readonly SimGateway[]): boolean => 2 * servers.length > fleet.plan.groupSize;
-    const near = running.filter((a) =>
-      isMajority(running.filter((b) => a === b || !network.isCutBetween(a, b))),
-    );
-    const healthy = near.filter((a) => near.every((b) => a === b || !network.isCutBetween(a, b)));
+    const reach = (a: SimGateway, b: SimGateway): boolean =>
+      a === b || !(network.isCutBetween(a, b) || network.isHeldUpBetween(a, b));
+    const near = running.filter((a) => isMajority(running.filter((b) => reach(a, b))));
+    const healthy = near.filter((a) => near.every((b) => reach(a, b)));
     const isCalm = network.faults.loss < 0.1 && network.faults.jitterMs <= 20 && !fleet.hasLeavers;
     return isCalm && isMajority(healthy) ? healthy.map(({ name }) => name).join(' ') : '';
   }

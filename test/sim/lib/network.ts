@@ -128,6 +128,13 @@ export class Network {
     return this.#isCut(a, b) || this.#isCut(b, a);
   }
 
+  /** Whether the stream of either direction delivers nothing for another second: it still waits out the retransmissions of a cut. */
+  isHeldUpBetween(a: Host, b: Host): boolean {
+    return [this.#connections.get(a)?.get(b), this.#connections.get(b)?.get(a)].some(
+      (connection) => connection?.broken === false && connection.arrivesMs > this.#queue.nowMs + 1000,
+    );
+  }
+
   /** Calls `lost` when a message of the stream certainly did not arrive. */
   send(
     source: Host,
