@@ -1,5 +1,6 @@
-import { checksOfNode, checkValue, getNode, getService } from '../../src/state/catalog/catalog.ts';
+import { livePartsOfNode, checkValue, getNode, getService } from '../../src/state/catalog/catalog.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import type { CommitListener } from '../../src/runtime/drive-loop.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
@@ -42,7 +43,8 @@ export function catalogAliases(options: AliasSourceOptions): AliasSource {
 
 function remoteView(view: ReadView, { node, serviceId }: AliasTarget): AliasView {
   const checks: AliasedCheck[] = [];
-  for (const row of checksOfNode(view, node)) if (row.value !== null) checks.push(aliased(checkValue(row)));
+  for (const row of livePartsOfNode(view, Kind.check, node))
+    if (row.value !== null) checks.push(aliased(checkValue(row)));
   const health = serfHealth(view, node);
   if (health !== undefined && !checks.some(({ checkId }) => checkId === health.checkId)) {
     checks.push(aliased(health));

@@ -1,13 +1,12 @@
 import { bytesEqual } from '../../src/kernel/codec.ts';
 import {
-  checksOfNode,
   checkValue,
   getCheck,
   getNode,
   getNodeById,
   getService,
   nodeValue,
-  servicesOfNode,
+  livePartsOfNode,
   serviceValue,
   type CatalogCommand,
   type CatalogRegister,
@@ -100,7 +99,7 @@ function unknownEntryCommands(view: ReadView, wanted: WantedCatalog): readonly C
   const commands: CatalogCommand[] = [];
   const serviceIds = new Set(wanted.services.map(({ id }) => id.toLowerCase()));
   const goneServices = new Set<string>();
-  for (const row of servicesOfNode(view, node)) {
+  for (const row of livePartsOfNode(view, Kind.service, node)) {
     if (row.value === null) continue;
     const { id } = serviceValue(row);
     if (serviceIds.has(id.toLowerCase())) continue;
@@ -108,7 +107,7 @@ function unknownEntryCommands(view: ReadView, wanted: WantedCatalog): readonly C
     commands.push(deregisterCommand(node, id, ''));
   }
   const checkIds = new Set(wanted.checks.map(({ checkId }) => checkId.toLowerCase()));
-  for (const row of checksOfNode(view, node)) {
+  for (const row of livePartsOfNode(view, Kind.check, node)) {
     if (row.value === null) continue;
     const { checkId, serviceId } = checkValue(row);
     // Removing a service removes its checks. A check that is still wanted is written afterwards.

@@ -27,13 +27,25 @@ export interface Row extends Version {
   readonly modifyIndex: number;
 }
 
-/** Synchronous reads of one consistent state. Keys are ordered by their UTF-8 bytes, and all reads include tombstones. */
+/** The kinds whose rows come and go under ever new keys, so that most of them can be tombstones. */
+export type NodePart = typeof Kind.service | typeof Kind.check;
+
+/** A secondary key, or a range of keys. */
+export type Among = string | Pick<KeyRange, 'from' | 'to'>;
+
+/** Synchronous reads of one consistent state. Keys are ordered by their UTF-8 bytes, and reads include tombstones unless they say otherwise. */
 export interface RowView {
   get(kind: Kind, key: string): Row | undefined;
   /** Rows with `from <= key < to`; without `to`, up to the end of the kind. */
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Iterable<Row>;
   /** Rows whose secondary key is `ix`, ordered by key. */
   byIndex(kind: Kind, ix: string): Iterable<Row>;
+  /** As `byIndex`, without tombstones. Their number does not affect its cost. */
+  liveByIndex(kind: NodePart, ix: string): Iterable<Row>;
+  /** As `range`, without the tombstones that have a secondary key: those of services and of their checks. */
+  liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row>;
+  /** The highest modify index among the tombstones with a secondary key, or in a range; 0 if there is none. */
+  deletedIndex(kind: NodePart, among: Among): number;
   /** Highest modify index that a kind ever had, 0 when it never had a row. It does not fall when tombstones are removed. */
   tableIndex(kind: Kind): number;
 }
@@ -45,7 +57,9 @@ export interface RowView {
 export interface Snapshot extends RowView {
   /** As `range`, with fewer fields and several times as fast. Default: all of the kind. */
   scan(kind: Kind, from?: string, to?: string): Scan<ScannedRow>;
-  /** As `scan`, without values. */
+  /** As `scan` of a whole kind, without tombstones. */
+  scanLive(kind: Kind): Scan<ScannedRow>;
+  /** As `scan`, without values. It is the only read that does not check its rows for damage. */
   scanKeys(kind: Kind, from?: string, to?: string): Scan<KeyRow>;
   /** For the snapshot of a range: keys before this one will not be read again, so their old rows need not be kept. */
   forgetBefore(key: string): void;

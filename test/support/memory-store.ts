@@ -6,6 +6,7 @@ import {
   conflictsMax,
   quarantineBytesMax,
   quarantineRowsMax,
+  type Among,
   type KeyRange,
   type KeyRecorder,
   type OriginRow,
@@ -16,7 +17,7 @@ import {
   type Store,
 } from '../../src/state/store.ts';
 import { KeyRecorders } from '../../src/io/store/key-recorders.ts';
-import { keyRowOf } from '../../src/io/store/snapshot.ts';
+import { isInLiveRange, keyRowOf } from '../../src/io/store/snapshot.ts';
 import { Snapshots } from '../../src/io/store/snapshots.ts';
 import { SortedMap } from '../../src/io/store/sorted-map.ts';
 
@@ -27,6 +28,28 @@ interface Table {
   readonly rows: SortedMap<string, Row>;
   readonly byIx: Map<string, SortedMap<string, Row>>;
   tableIndex: number;
+}
+
+const hasValue = ({ value }: Row): boolean => value !== null;
+const isAny = (): boolean => true;
+
+/** The first `limit` wanted rows from a key on. It reads no row behind them. */
+function firstOf(
+  read: (from: string, limit: number) => Iterable<Row>,
+  from: string,
+  limit: number,
+  isWanted: (row: Row) => boolean,
+): Row[] {
+  const rows: Row[] = [];
+  for (let next = from; rows.length < limit;) {
+    const most = limit - rows.length;
+    const page = [...read(next, most)];
+    rows.push(...page.filter(isWanted));
+    const last = page[most - 1];
+    if (last === undefined) break;
+    next = `${last.key}\0`;
+  }
+  return rows;
 }
 
 /** A store in memory, for tests and the simulator. It passes the same tests as the SQLite store. */
@@ -55,10 +78,19 @@ export class MemoryStore implements Store {
         return indexes;
       },
       get: (kind, key) => this.get(kind, key),
-      range: (...range) => [...this.range(...range)],
-      byIndex: (...range) => [...this.byIndex(...range)],
-      rowPages: (kind, to) => (from) => {
-        const rows = [...this.range(kind, from, to, rowsPerPage)];
+      range: (kind, from, to, limit, isLive) =>
+        firstOf(
+          (next, most) => this.range(kind, next, to, most),
+          from,
+          limit,
+          isLive ? isInLiveRange : isAny,
+        ),
+      byIndex: (kind, ix, from, limit, isLive) =>
+        firstOf((next, most) => this.byIndex(kind, ix, next, most), from, limit, isLive ? hasValue : isAny),
+      tombstonesAmong: (kind, among, limit) => this.#tombstonesAmong(kind, among).slice(0, limit),
+      rowPages: (kind, to, isLive) => (from) => {
+        const read = (next: string, most: number): Iterable<Row> => this.range(kind, next, to, most);
+        const rows = firstOf(read, from, rowsPerPage, isLive ? hasValue : isAny);
         let bytes = 0;
         const end = rows.findIndex(
           ({ value }, nth) => (bytes += value?.length ?? 0) > pageBytesMax && nth > 0,
@@ -105,6 +137,31 @@ export class MemoryStore implements Store {
       if (rows.push(row) >= limit) break;
     }
     return rows;
+  }
+
+  liveByIndex(kind: Kind, ix: string): readonly Row[] {
+    return [...this.byIndex(kind, ix)].filter(hasValue);
+  }
+
+  liveRange(kind: Kind, from: string, to: string | undefined): readonly Row[] {
+    return [...this.range(kind, from, to)].filter(isInLiveRange);
+  }
+
+  deletedIndex(kind: Kind, among: Among): number {
+    return this.#tombstonesAmong(kind, among)[0]?.modifyIndex ?? 0;
+  }
+
+  /** It does not go through `range`, since SQLite hands out no row for this. */
+  #tombstonesAmong(kind: Kind, among: Among): readonly Row[] {
+    const table = this.#tables.get(kind);
+    const rows =
+      typeof among === 'string' ? table?.byIx.get(among)?.values('') : table?.rows.values(among.from);
+    const found: Row[] = [];
+    for (const row of rows ?? []) {
+      if (typeof among !== 'string' && among.to !== undefined && compareUtf8(row.key, among.to) >= 0) break;
+      if (row.value === null) found.push(row);
+    }
+    return found.toSorted((a, b) => b.modifyIndex - a.modifyIndex);
   }
 
   tombstones(belowIndex: number, limit: number): readonly Row[] {

@@ -1,4 +1,5 @@
 import {
+  allServicesOfNode,
   allServiceTags,
   findNode,
   IndexMax,
@@ -6,7 +7,7 @@ import {
   type Instance,
   type ServiceTags,
 } from '../../../src/state/catalog/reads.ts';
-import { nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -68,7 +69,7 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
     dependencies.add(topic.nodes);
     const index = tableIndex(view, Kind.node);
     const visible = new Visible(caller);
-    const rows = eachLive(view.scan(Kind.node), (row) => {
+    const rows = eachLive(view.scanLive(Kind.node), (row) => {
       const node = nodeValue(row);
       if (!matchesMeta(selection, node.meta) || !visible.sees('node', node.node)) return undefined;
       return { node: node.node, json: renderNode(node, datacenter, row) };
@@ -95,7 +96,7 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
     const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
     const instances = yield* needsNodes
       ? selectedInstances(view, visible, selection, context.gateway.datacenter)
-      : allServiceTags(context.view, view.scan(Kind.service));
+      : allServiceTags(context.view, view.scanLive(Kind.service));
     const tagsOf = new Map<string, Set<string>>();
     yield* each(instances, ({ node, service, tags }) => {
       if (!visible.seesInstance(service, node)) return;
@@ -116,8 +117,8 @@ function* selectedInstances(
   { keep, nodeMeta }: Selection,
   datacenter: string,
 ): Steps<Iterable<ServiceTags>> {
-  const rows = view.scan(Kind.service);
-  const nodes = yield* nodesByKey(view.scan(Kind.node));
+  const rows = view.scanLive(Kind.service);
+  const nodes = yield* nodesByKey(view.scanLive(Kind.node));
   const instances: ServiceTags[] = [];
   yield* eachLive(rows, (row) => {
     const service = serviceValue(row);
@@ -227,7 +228,7 @@ function nodeServices(
       return { index: index.orTableIndex(view, Kind.node, Kind.service), ...visible.headers };
     }
     index.add(node.row);
-    const services = eachLive(index.adding(servicesOfNode(view, node.value.node)), (row) => {
+    const services = eachLive(allServicesOfNode(view, index, node.value.node), (row) => {
       const value = serviceValue(row);
       if (!visible.sees('service', value[rightOn])) return undefined;
       const text = renderNodeService(value, row);

@@ -1,5 +1,11 @@
-import { allChecksOfNode, findNode, IndexMax, tableIndex } from '../../../src/state/catalog/reads.ts';
-import { checkValue, nodeValue, servicesOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import {
+  allChecksOfNode,
+  allServicesOfNode,
+  findNode,
+  IndexMax,
+  tableIndex,
+} from '../../../src/state/catalog/reads.ts';
+import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -50,8 +56,8 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   const { keep, key } = parsed.value;
   const { datacenter } = context.gateway;
   return wholeRead(request, `services:${key}`, function* (view, visible) {
-    const [serviceRows, checkRows] = [view.scan(Kind.service), scanChecks(view)];
-    const nodes = yield* nodesByKey(keep === undefined ? [] : view.scan(Kind.node));
+    const [serviceRows, checkRows] = [view.scanLive(Kind.service), scanChecks(view)];
+    const nodes = yield* nodesByKey(keep === undefined ? [] : view.scanLive(Kind.node));
     // Those of a node itself are under an empty service.
     const checks = yield* grouped(checkRows, (row) => catalogKey(nodeKeyOf(row), checkValue(row).serviceId));
     const summaries = new Map<string, Summary>();
@@ -149,8 +155,8 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { keep, key } = parsed.value;
   return wholeRead(request, `nodes:${key}`, function* (view, visible) {
     const [nodeRows, serviceRows, checkRows] = [
-      view.scan(Kind.node),
-      view.scan(Kind.service),
+      view.scanLive(Kind.node),
+      view.scanLive(Kind.service),
       scanChecks(view),
     ];
     const services = yield* grouped(serviceRows, nodeKeyOf);
@@ -180,8 +186,8 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
       const nothing = { status: 404, contentType: undefined };
       return { ...nothing, index: index.orTableIndex(view, Kind.node), ...visible.headers };
     }
-    const services = index.adding(servicesOfNode(view, node.value.node));
-    const checks = index.adding(allChecksOfNode(view, node.value.node));
+    const services = allServicesOfNode(view, index, node.value.node);
+    const checks = allChecksOfNode(view, index, node.value.node);
     yield* renderWhole({ ...node, services, checks }, visible, context);
     return { index: index.orTableIndex(view, Kind.node), ...visible.headers };
   });

@@ -44,7 +44,7 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return checksRead(request, context, `health-node:${node.toLowerCase()}`, (view, dependencies, index) => {
     dependencies.add(topic.node(node));
     index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
-    return { rows: allChecksOfNode(view, node), onNode: () => true };
+    return { rows: allChecksOfNode(view, index, node), onNode: () => true };
   });
 }
 
@@ -56,8 +56,9 @@ function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
   return checksRead(request, context, `health-checks:${name}`, (view, dependencies, index, selection) => {
     dependencies.add(topic.service(name));
     index.add(view.get(Kind.indexFloor, name));
+    index.raise(view.deletedIndex(Kind.check, name));
     return {
-      rows: view.byIndex(Kind.check, name),
+      rows: view.liveByIndex(Kind.check, name),
       onNode: nodeMatcher(view, dependencies, index, selection),
     };
   });
@@ -87,7 +88,7 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
     );
     const visible = new Visible(request.caller);
     const all = scanChecks(view);
-    const nodes = yield* nodesByKey(needsNodes ? view.scan(Kind.node) : []);
+    const nodes = yield* nodesByKey(needsNodes ? view.scanLive(Kind.node) : []);
     const rows = eachLive(all, (row) => {
       const check = checkValue(row);
       const isShown =

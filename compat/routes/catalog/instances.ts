@@ -53,7 +53,7 @@ export function finderOf(
     index.raise(view.tableIndex(Kind.service));
     const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
     const names = new Set<string>();
-    yield* each(yield* allServiceTags(store, view.scan(Kind.service)), (instance) => {
+    yield* each(yield* allServiceTags(store, view.scanLive(Kind.service)), (instance) => {
       if (serves(instance)) names.add(instance.service.toLowerCase());
     });
     const proxies: Instance[] = [];

@@ -37,5 +37,5 @@ export function* grouped(
 
 /** All check rows, ordered by node and id. The serfHealth that membership gives a gateway replaces a registered one. */
 export function scanChecks(view: Snapshot): Iterable<ScannedRow> {
-  return mergedChecks(view.scan(Kind.check), view.scan(Kind.memberHealth));
+  return mergedChecks(view.scanLive(Kind.check), view.scan(Kind.memberHealth));
 }

@@ -158,7 +158,7 @@ function usageRoute({ query }: ApiRequest, { gateway }: RouteContext): RouteResu
 }
 
 function* countServices(view: Snapshot): Steps<object> {
-  const [serviceRows, nodeRows] = [view.scan(Kind.service), view.scan(Kind.node)];
+  const [serviceRows, nodeRows] = [view.scanLive(Kind.service), view.scanLive(Kind.node)];
   const names = new Set<string>();
   const mesh: Record<string, number> = {
     'api-gateway': 0,

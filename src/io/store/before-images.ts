@@ -11,6 +11,10 @@ export class BeforeImages {
   #unsorted: string[] = [];
   readonly #byIx = new Map<string, Row[]>();
 
+  get size(): number {
+    return this.#byKey.size;
+  }
+
   has(key: string): boolean {
     return this.#byKey.has(key);
   }

@@ -1,7 +1,16 @@
 import { assert, must } from '../../kernel/assert.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import type { Kind } from '../../state/kinds.ts';
-import type { KeyRange, KeyRow, Row, Scan, ScannedRow, Snapshot } from '../../state/store.ts';
+import type {
+  Among,
+  KeyRange,
+  KeyRow,
+  NodePart,
+  Row,
+  Scan,
+  ScannedRow,
+  Snapshot,
+} from '../../state/store.ts';
 import { BeforeImages, isWithin } from './before-images.ts';
 
 /** Reads the next rows of a range from a key on: as many as take about a millisecond, and `limit` at most. None: the range ends. */
@@ -12,9 +21,12 @@ export interface PresentRows {
   /** By kind, with holes. */
   readonly tableIndexes: readonly number[];
   get(kind: Kind, key: string): Row | undefined;
-  range(kind: Kind, from: string, to: string | undefined, limit: number): readonly Row[];
-  byIndex(kind: Kind, ix: string, from: string, limit: number): readonly Row[];
-  rowPages(kind: Kind, to: string | undefined): PageReader<ScannedRow>;
+  /** `isLive`, here and below: as `RowView.liveRange`, `RowView.liveByIndex` and `Snapshot.scanLive`. */
+  range(kind: Kind, from: string, to: string | undefined, limit: number, isLive: boolean): readonly Row[];
+  byIndex(kind: Kind, ix: string, from: string, limit: number, isLive: boolean): readonly Row[];
+  rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow>;
+  /** The newest first. */
+  tombstonesAmong(kind: NodePart, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[];
   keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow>;
 }
 
@@ -90,6 +102,27 @@ export class StoreSnapshot implements Snapshot {
     return this.#rows(kind, '', undefined, Infinity, ix);
   }
 
+  liveByIndex(kind: NodePart, ix: string): Iterable<Row> {
+    return this.#rows(kind, '', undefined, Infinity, ix, true);
+  }
+
+  liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row> {
+    return this.#rows(kind, from, to, Infinity, undefined, true);
+  }
+
+  deletedIndex(kind: NodePart, among: Among): number {
+    const images = this.#imagesOf(kind);
+    const unchanged = this.#present
+      .tombstonesAmong(kind, among, (images?.size ?? 0) + 1)
+      .find(({ key }) => images?.has(key) !== true);
+    const old =
+      typeof among === 'string' ? images?.withIx(among, '', undefined) : images?.within(among.from, among.to);
+    return (old ?? []).reduce(
+      (highest, { value, modifyIndex }) => (value === null ? Math.max(highest, modifyIndex) : highest),
+      unchanged?.modifyIndex ?? 0,
+    );
+  }
+
   /** As `ReadView.indexed`, from the rows that have a secondary key now. */
   indexed(kind: Kind, present: readonly Row[]): readonly Row[] {
     const images = this.#imagesOf(kind);
@@ -98,7 +131,12 @@ export class StoreSnapshot implements Snapshot {
   }
 
   scan(kind: Kind, from = '', to?: string): Scan<ScannedRow> {
-    return this.#scan(kind, from, to, this.#present.rowPages(kind, to), (row) => row);
+    return this.#scan(kind, from, to, this.#present.rowPages(kind, to, false), (row) => row);
+  }
+
+  scanLive(kind: Kind): Scan<ScannedRow> {
+    const pages = this.#present.rowPages(kind, undefined, true);
+    return this.#scan(kind, '', undefined, pages, (row) => (row.value === null ? [] : row));
   }
 
   scanKeys(kind: Kind, from = '', to?: string): Scan<KeyRow> {
@@ -111,18 +149,19 @@ export class StoreSnapshot implements Snapshot {
     to: string | undefined,
     limit: number,
     ix: string | undefined,
+    isLive = false,
   ): Iterable<Row> {
     const size = Math.min(limit, rowsPerPage);
     let left = limit;
     for (let from: string | undefined = first; from !== undefined && left > 0;) {
       const page: readonly Row[] =
         ix === undefined
-          ? this.#present.range(kind, from, to, size)
-          : this.#present.byIndex(kind, ix, from, size);
+          ? this.#present.range(kind, from, to, size, isLive)
+          : this.#present.byIndex(kind, ix, from, size, isLive);
       const next = page.length < size ? undefined : keyAfter(page);
       const images = this.#imagesOf(kind);
       const old = ix === undefined ? images?.within(from, next ?? to) : images?.withIx(ix, from, next);
-      const rows = images?.restore(page, old ?? []) ?? page;
+      const rows = images?.restore(page, (isLive ? old?.filter(isInLiveRange) : old) ?? []) ?? page;
       yield* rows.length > left ? rows.slice(0, left) : rows;
       left -= rows.length;
       from = next;
@@ -134,7 +173,7 @@ export class StoreSnapshot implements Snapshot {
     first: string,
     to: string | undefined,
     readPage: PageReader<T>,
-    shown: (row: Row) => T,
+    shown: (row: Row) => T | [],
   ): Scan<T> {
     let from: string | undefined = first;
     const nextPage = (limit?: number): readonly T[] | undefined => {
@@ -142,7 +181,7 @@ export class StoreSnapshot implements Snapshot {
         const page = readPage(from, limit);
         const next = page.length === 0 ? undefined : keyAfter(page);
         const images = this.#imagesOf(kind);
-        const rows = images?.restore(page, images.within(from, next ?? to).map(shown)) ?? page;
+        const rows = images?.restore(page, images.within(from, next ?? to).flatMap(shown)) ?? page;
         from = next;
         if (rows.length > 0) return rows;
       }
@@ -163,6 +202,11 @@ export class StoreSnapshot implements Snapshot {
     assert((this.#scope?.kind ?? kind) === kind, 'a snapshot of a range shows no other kind');
     return this.#images.get(kind);
   }
+}
+
+/** See `RowView.liveRange`. */
+export function isInLiveRange({ value, ix }: Row): boolean {
+  return value !== null || ix === null;
 }
 
 export function keyRowOf({ key, value, modifyIndex }: Row): KeyRow {

@@ -2,7 +2,7 @@ import { serviceMetaProblem } from './meta.ts';
 import { Kind } from '../kinds.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from '../sessions/sessions.ts';
-import type { Row, RowView } from '../store.ts';
+import type { KeyRange, NodePart, Row, RowView } from '../store.ts';
 import { catalogKey, keySeparator } from './key.ts';
 import { decodeValue, encodeValue } from '../values.ts';
 import type { CheckValue, CoordinateValue, NodeValue, ServiceValue } from '../values.ts';
@@ -148,9 +148,21 @@ export function checksOfNode(view: RowView, node: string): Iterable<Row> {
   return childrenOf(view, Kind.check, node);
 }
 
+/** As `servicesOfNode` and `checksOfNode`. Of the tombstones, only those of the node's own checks are among them. */
+export function livePartsOfNode(view: RowView, kind: NodePart, node: string): Iterable<Row> {
+  const { from, to } = keysOfNode(node);
+  return view.liveRange(kind, from, to);
+}
+
+/** The keys of a node's services, checks or coordinates. */
+export function keysOfNode(node: string): Pick<KeyRange, 'from' | 'to'> {
+  const from = catalogKey(node) + keySeparator;
+  return { from, to: prefixEnd(from) };
+}
+
 function childrenOf(view: RowView, kind: Kind, node: string): Iterable<Row> {
-  const prefix = catalogKey(node) + keySeparator;
-  return view.range(kind, prefix, prefixEnd(prefix));
+  const { from, to } = keysOfNode(node);
+  return view.range(kind, from, to);
 }
 
 /**
@@ -203,7 +215,7 @@ export function ensureService(scope: WriteScope, service: ServiceValue): Refusal
   if (held === undefined || held.ix === null || held.ix === ix) return undefined;
   raiseIndexFloor(scope, held.ix);
   // Checks are found by the name of their service. Left under the old name, a critical one would no longer count.
-  for (const row of [...checksOfNode(scope.view, service.node)]) {
+  for (const row of [...livePartsOfNode(scope.view, Kind.check, service.node)]) {
     const check = row.value === null ? undefined : checkValue(row);
     if (check?.serviceId.toLowerCase() === service.id.toLowerCase()) ensureCheck(scope, check);
   }
@@ -248,9 +260,9 @@ export function ensureCheck(scope: WriteScope, check: CheckValue): Refusal | und
 
 export function deleteNode(scope: WriteScope, node: string): void {
   if (getNode(scope.view, node) === undefined) return;
-  for (const row of [...servicesOfNode(scope.view, node)])
+  for (const row of [...livePartsOfNode(scope.view, Kind.service, node)])
     if (row.value !== null) scope.delete(Kind.service, row.key);
-  for (const row of [...checksOfNode(scope.view, node)])
+  for (const row of [...livePartsOfNode(scope.view, Kind.check, node)])
     if (row.value !== null) scope.delete(Kind.check, row.key);
   const key = catalogKey(node);
   scope.delete(Kind.coordinate, key);
@@ -264,7 +276,7 @@ export function deleteNode(scope: WriteScope, node: string): void {
 export function deleteService(scope: WriteScope, node: string, id: string): void {
   const held = getService(scope.view, node, id);
   if (held === undefined) return;
-  for (const row of [...checksOfNode(scope.view, node)]) {
+  for (const row of [...livePartsOfNode(scope.view, Kind.check, node)]) {
     if (row.value !== null && checkValue(row).serviceId.toLowerCase() === id.toLowerCase()) {
       deleteCheckRow(scope, node, row);
     }

@@ -1,6 +1,6 @@
 import type { Steps } from '../../kernel/steps.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
-import { checksOfNode, getNode, nodeFloorKey, nodeValue, serviceValue } from './catalog.ts';
+import { getNode, keysOfNode, livePartsOfNode, nodeFloorKey, nodeValue, serviceValue } from './catalog.ts';
 import type { Dependencies } from '../topics.ts';
 import { Kind } from '../kinds.ts';
 import type { ReadView, Row, RowView, ScannedRow } from '../store.ts';
@@ -75,10 +75,10 @@ export function* instancesOf(
   index.add(view.get(Kind.indexFloor, name));
   const nodes = new Map<string, FoundNode | undefined>();
   const instances: Instance[] = [];
-  for (const row of view.byIndex(Kind.service, name)) {
+  index.raise(view.deletedIndex(Kind.service, name));
+  for (const row of view.liveByIndex(Kind.service, name)) {
     yield;
     index.add(row);
-    if (row.value === null) continue;
     const value = serviceValue(row);
     const key = catalogKey(value.node);
     if (!nodes.has(key)) {
@@ -106,6 +106,7 @@ export function* withChecks(
 ): Steps<readonly InstanceWithChecks[]> {
   const byNode = new Map<FoundNode, NodeChecks>();
   const checked: InstanceWithChecks[] = [];
+  const names = new Set<string>();
   for (const instance of instances) {
     yield;
     // A copy from another datacenter has brought its checks.
@@ -114,11 +115,13 @@ export function* withChecks(
       continue;
     }
     const { row, value, node } = instance;
+    names.add(value.service);
     const ofNode = byNode.get(node) ?? (yield* checksForService(view, index, node.value.node, value.service));
     byNode.set(node, ofNode);
     const checks = [...ofNode.ownChecks, ...(ofNode.byService.get(value.id.toLowerCase()) ?? [])];
     checked.push({ row, value, node, checks });
   }
+  for (const name of names) index.raise(view.deletedIndex(Kind.check, name.toLowerCase()));
   return checked;
 }
 
@@ -133,7 +136,7 @@ function* checksForService(view: RowView, index: IndexMax, node: string, service
   const ownChecks: FoundCheck[] = [];
   const byService = new Map<string, FoundCheck[]>();
   index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
-  for (const row of allChecksOfNode(view, node)) {
+  for (const row of checkRows(view, node)) {
     yield;
     if (row.ix !== null && row.ix !== name) continue;
     index.add(row);
@@ -151,12 +154,21 @@ function* checksForService(view: RowView, index: IndexMax, node: string, service
   return { ownChecks, byService };
 }
 
-/**
- * All check rows of a node, tombstones included, ordered by id. The serfHealth that membership gives a gateway
- * replaces a registered one.
- */
-export function allChecksOfNode(view: RowView, node: string): Iterable<Row> {
-  const rows = checksOfNode(view, node);
+/** The service rows of a node, ordered by id. `index` gets them, and the tombstones. */
+export function allServicesOfNode(view: RowView, index: IndexMax, node: string): Iterable<Row> {
+  index.raise(view.deletedIndex(Kind.service, keysOfNode(node)));
+  return index.adding(livePartsOfNode(view, Kind.service, node));
+}
+
+/** As `allServicesOfNode`, for checks. Some tombstones are among the rows. */
+export function allChecksOfNode(view: RowView, index: IndexMax, node: string): Iterable<Row> {
+  index.raise(view.deletedIndex(Kind.check, keysOfNode(node)));
+  return index.adding(checkRows(view, node));
+}
+
+/** The serfHealth that membership gives a gateway replaces a registered one. */
+function checkRows(view: RowView, node: string): Iterable<Row> {
+  const rows = livePartsOfNode(view, Kind.check, node);
   const member = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'));
   return member === undefined ? rows : mergedChecks(rows, [member]);
 }

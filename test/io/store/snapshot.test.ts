@@ -22,7 +22,15 @@ function write(store: Store, rows: number): true {
     const ix = ['a', 'b'][stamp % 3] ?? null;
     if (stamp % 5 === 0) store.remove(kind, key);
     else
-      store.put({ ...version, kind, key, ix, value: Uint8Array.of(1), createIndex: 1, modifyIndex: stamp });
+      store.put({
+        ...version,
+        kind,
+        key,
+        ix,
+        value: stamp % 4 === 0 ? null : Uint8Array.of(1),
+        createIndex: 1,
+        modifyIndex: stamp,
+      });
   }
   return true;
 }
@@ -32,6 +40,8 @@ const reads: readonly ((view: RowView) => Iterable<Row | undefined>)[] = [
   (view) => view.range(kind, 'k2', 'k5'),
   (view) => view.range(kind, 'k1', undefined, 70),
   (view) => view.byIndex(kind, 'a'),
+  (view) => view.liveByIndex(kind, 'a'),
+  (view) => view.liveRange(kind, 'k2', 'k5'),
   (view) => Array.from({ length: 701 }, (_, nth) => view.get(kind, `k${nth}`)),
 ];
 
@@ -51,6 +61,40 @@ test.each<[string, () => Store]>([
     expect(snapshot.tableIndex(kind)).toBe(index);
     snapshot.close();
   }
+  store.close();
+});
+
+test.each<[string, () => Store]>([
+  ['memory', () => new MemoryStore()],
+  ['SQLite', () => new SqliteStore({ file: ':memory:' })],
+])('%s leaves tombstones out of live reads, and knows the newest one, also in a snapshot', (_, open) => {
+  const store = open();
+  store.transact(() => write(store, 600));
+  const stamps = (rows: Iterable<Pick<Row, 'modifyIndex'>>): number[] =>
+    Array.from(rows, (row) => row.modifyIndex);
+  const deleted = (rows: readonly Row[]): readonly Row[] => rows.filter(({ value }) => value === null);
+  const live = (rows: Iterable<Row>): readonly Row[] => [...rows].filter(({ value }) => value !== null);
+  const [byIx, inRange] = [[...store.byIndex(kind, 'a')], [...store.range(kind, 'k2', 'k5')]];
+  const allLive = stamps(live(store.range(kind, '', undefined)));
+  const expected = [
+    stamps(live(byIx)),
+    stamps(inRange.filter(({ value, ix }) => value !== null || ix === null)),
+    Math.max(...stamps(deleted(byIx))),
+    Math.max(...stamps(deleted(inRange))),
+  ];
+  const read = (view: RowView): unknown => [
+    stamps(view.liveByIndex(kind, 'a')),
+    stamps(view.liveRange(kind, 'k2', 'k5')),
+    view.deletedIndex(kind, 'a'),
+    view.deletedIndex(kind, { from: 'k2', to: 'k5' }),
+  ];
+  expect(read(store)).toEqual(expected);
+  const snapshot = store.snapshot();
+  for (let round = 0; round < 4; round++) {
+    store.transact(() => write(store, 200));
+    expect([read(snapshot), stamps(snapshot.scanLive(kind))]).toEqual([expected, allLive]);
+  }
+  snapshot.close();
   store.close();
 });
 

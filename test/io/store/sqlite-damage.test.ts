@@ -6,6 +6,7 @@ import Database from 'better-sqlite3';
 import { checksumOf } from '../../../src/io/store/sqlite/checksum.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { keysBelow, scanRows } from '../../../src/state/scan-rows.ts';
 import type { Row } from '../../../src/state/store.ts';
 import { Machine, put } from '../../node/machine.ts';
 
@@ -27,6 +28,7 @@ test.each([
   const store = new SqliteStore({ file });
   const keys = (): string[] => [...store.range(Kind.kv, '', undefined)].map(({ key }) => key);
   expect(keys).toThrow('does not fit its checksum');
+  expect(() => [...scanRows(store, keysBelow(''))]).toThrow('does not fit its checksum');
   expect(store.damagedRows()).toHaveLength(1);
   store.transact(() => store.removeDamagedRows());
   expect([keys(), store.damagedRows()]).toEqual([['a', 'c'], []]);
@@ -45,5 +47,5 @@ test('a checksum stays the same once V8 has optimized its code', () => {
     modifyIndex: 7,
     value: new Uint8Array(7),
   };
-  expect(new Set(Array.from({ length: 200_000 }, () => checksumOf(row))).size).toBe(1);
+  expect([...new Set(Array.from({ length: 200_000 }, () => checksumOf(row)))]).toEqual([395_211_027]);
 });

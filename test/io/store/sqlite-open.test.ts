@@ -290,6 +290,9 @@ test('a database of version 2 keeps its rows, and its entries count as complete'
 test.each<readonly [string, (store: SqliteStore) => unknown]>([
   ['registers_by_ix', (store) => store.byIndex(Kind.kv, 'a session')],
   ['registers_by_ix', (store) => store.indexed(Kind.kv)],
+  ['live_parts', (store) => store.liveRange(Kind.check, 'a', 'b')],
+  ['live_parts_by_ix', (store) => store.liveByIndex(Kind.service, 'web')],
+  ['deleted_parts_by_ix', (store) => store.deletedIndex(Kind.check, 'web')],
   ['registers_tombstones', (store) => store.tombstones(1, 1)],
   ['registers_by_dot', (store) => store.headSeq(1)],
   ['registers_by_dot', (store) => [...store.byDots(1, 1, 2)]],

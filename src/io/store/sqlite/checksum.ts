@@ -12,15 +12,28 @@ export class DamagedRowError extends Error {
 
 // Not a DataView: in optimized code Node's crc32 refuses one.
 const numbers = Buffer.alloc(12 * 8);
+const fields = new DataView(numbers.buffer, numbers.byteOffset, numbers.length);
 
 /** CRC-32 of all fields. It is on disk, so it must never change. */
 export function checksumOf(row: Row): number {
   const { kind, key, term, timeline, stamp, born, origin, seq, beside, ix, createIndex, modifyIndex, value } =
     row;
-  const lengths = [ix === null ? -1 : Buffer.byteLength(ix), value === null ? -1 : value.length];
-  [kind, term, timeline, stamp, born, origin, seq, beside, createIndex, modifyIndex, ...lengths].forEach(
-    (number, i) => numbers.writeDoubleBE(number + 0, 8 * i),
-  );
+  const [ixBytes, bytes] = [ix === null ? -1 : Buffer.byteLength(ix), value === null ? -1 : value.length];
+  const all = [
+    kind,
+    term,
+    timeline,
+    stamp,
+    born,
+    origin,
+    seq,
+    beside,
+    createIndex,
+    modifyIndex,
+    ixBytes,
+    bytes,
+  ];
+  for (let i = 0; i < all.length; i++) fields.setFloat64(8 * i, (all[i] as number) + 0);
   const head = crc32(`${key}\0${ix ?? ''}`, crc32(numbers));
   return value === null || value.length === 0 ? head : crc32(value, head);
 }
@@ -36,7 +49,13 @@ export function isSound(row: StoredRow): boolean {
 
 /** @throws DamagedRowError */
 export function verified(stored: unknown): Row {
+  expectSound(stored as StoredRow);
   const { checksum: _, ...row } = stored as StoredRow;
-  if (isSound(stored as StoredRow)) return row;
-  throw new DamagedRowError(`the row ${JSON.stringify(row.key)} does not fit its checksum`);
+  return row;
+}
+
+/** @throws DamagedRowError */
+export function expectSound(row: StoredRow): void {
+  if (!isSound(row))
+    throw new DamagedRowError(`the row ${JSON.stringify(row.key)} does not fit its checksum`);
 }

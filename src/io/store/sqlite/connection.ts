@@ -1,9 +1,9 @@
 import type { Kind } from '../../../state/kinds.ts';
-import type { KeyRow, Row, ScannedRow } from '../../../state/store.ts';
+import type { Among, KeyRow, Row, ScannedRow } from '../../../state/store.ts';
 import type { PageReader, PresentRows } from '../snapshot.ts';
 import { Snapshots } from '../snapshots.ts';
 import { verified } from './checksum.ts';
-import { getSql, pageByIxSql, rangeQuery } from './rows.ts';
+import { getSql, livePageByIxSql, pageByIxSql, rangeQuery, tombstonesQuery } from './rows.ts';
 import type { Sql, Statement } from './sql.ts';
 import { RowCache } from '../row-cache.ts';
 import { SqlitePages } from './pages.ts';
@@ -87,20 +87,27 @@ export class SqliteConnection implements PresentRows {
     return row;
   }
 
-  range(kind: Kind, from: string, to: string | undefined, limit?: number): Row[] {
-    const { sql, parameters } = rangeQuery(kind, from, to, limit);
+  range(kind: Kind, from: string, to: string | undefined, limit?: number, isLive = false): Row[] {
+    const { sql, parameters } = rangeQuery(kind, from, to, limit, isLive);
     return this.statement(sql)
       .all(...parameters)
       .map(verified);
   }
 
-  byIndex(kind: Kind, ix: string, from: string, limit: number): Row[] {
-    return this.statement(pageByIxSql).all(kind, ix, from, limit).map(verified);
+  byIndex(kind: Kind, ix: string, from: string, limit: number, isLive: boolean): Row[] {
+    return this.statement(isLive ? livePageByIxSql : pageByIxSql)
+      .all(kind, ix, from, limit)
+      .map(verified);
   }
 
-  rowPages(kind: Kind, to: string | undefined): PageReader<ScannedRow> {
+  tombstonesAmong(kind: Kind, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[] {
+    const { sql, parameters } = tombstonesQuery(kind, among, limit);
+    return this.statement(sql).all(...parameters) as Row[];
+  }
+
+  rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow> {
     const size = this.#pages.sizeOfPages('rows');
-    return (from) => this.#pages.rows(kind, from, to, size);
+    return (from) => this.#pages.rows(kind, from, to, size, isLive);
   }
 
   keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow> {

@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 import type { Row } from '../../../state/store.ts';
 import { checksumOf, DamagedRowError } from './checksum.ts';
-import { columns } from './rows.ts';
+import { columns, isInLiveRange, isNodePart } from './rows.ts';
 
 export interface SqliteOptions {
   /** Path of the database file, or `:memory:` for `-dev`. */
@@ -65,8 +65,11 @@ const migrations: readonly string[] = [
    ${setAsideTable('conflicts')}`,
   // 2 -> 3: how many other registers an entry wrote. For older entries that is unknown, and taken to be none.
   'ALTER TABLE registers ADD COLUMN beside INTEGER NOT NULL DEFAULT 0;',
-  // 3 -> 4: see `addChecksums`.
-  'ALTER TABLE registers ADD COLUMN checksum INTEGER;',
+  // 3 -> 4: see `addChecksums`, and `RowView.liveByIndex`.
+  `ALTER TABLE registers ADD COLUMN checksum INTEGER;
+   CREATE INDEX IF NOT EXISTS live_parts ON registers (kind, key) WHERE ${isInLiveRange};
+   CREATE INDEX IF NOT EXISTS live_parts_by_ix ON registers (kind, ix, key) WHERE ${isNodePart} AND value IS NOT NULL;
+   CREATE INDEX IF NOT EXISTS deleted_parts_by_ix ON registers (kind, ix, modify_index) WHERE ${isNodePart} AND value IS NULL;`,
 ];
 
 /** AUTOINCREMENT: an id is never used again, even when the last row was removed. */
@@ -303,7 +306,7 @@ export function fatalDatabaseError(error: unknown): string | undefined {
   const family = fatalFamily(error);
   if (family === undefined) return undefined;
   if (error instanceof DamagedRowError)
-    return `the database is damaged (${error.message}): start the gateway again, and it repairs itself from its peers`;
+    return `the database is damaged (${error.message}): at its next start the gateway repairs itself from its peers, if it has any`;
   const message = `${advice[family]} (${(error as { code: string }).code})`;
   // A damaged file may have lost acknowledged writes too.
   if (family === 'SQLITE_CORRUPT' || family === 'SQLITE_NOTADB') return message;

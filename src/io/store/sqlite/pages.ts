@@ -1,3 +1,4 @@
+import { expectSound, type StoredRow } from './checksum.ts';
 import type { Statement } from './sql.ts';
 import type { Kind } from '../../../state/kinds.ts';
 import { PageSize } from '../../../state/scan-rows.ts';
@@ -11,6 +12,11 @@ const pageBytesMax = 256 * 1024;
 
 /** Larger values are read one by one, so that a page of them holds no more than it may. */
 const smallBytesMax = 4096;
+
+/** The numbers of a row, in the order of a page. A size of -1 is a tombstone, and a checksum of -1 is none. */
+const numberColumns = `coalesce(length(value), -1), create_index, modify_index, term, timeline, stamp, born, origin, seq, beside,
+  coalesce(checksum, -1)`;
+const numbersPerRow = 11;
 
 const ofRange = 'FROM registers WHERE kind = ? AND key >= ?';
 
@@ -32,29 +38,37 @@ export class SqlitePages {
     return new PageSize(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
   }
 
-  /** The first rows of a range, tombstones included, about `pageBytesMax` at most, and at least one. */
-  rows(kind: Kind, from: string, to: string | undefined, pageSize: PageSize): readonly ScannedRow[] {
-    const [keys, numbers, values] = this.#page(
-      "json_group_array(key), '[' || group_concat(create_index || ',' || modify_index || ',' || size) || ']', " +
+  /** The first rows of a range, about `pageBytesMax` at most, and at least one. `isLive`: without tombstones. */
+  rows(
+    kind: Kind,
+    from: string,
+    to: string | undefined,
+    pageSize: PageSize,
+    isLive: boolean,
+  ): readonly ScannedRow[] {
+    const [keys, ixs, numbers, values] = this.#page(
+      "json_group_array(key), json_group_array(ix), '[' || group_concat(numbers) || ']', " +
         "CAST(group_concat(small, '') AS BLOB)",
-      `key, create_index, modify_index, coalesce(length(value), -1) AS size,
+      `key, ix, concat_ws(',', ${numberColumns}) AS numbers,
        CASE WHEN length(value) <= ${smallBytesMax} THEN value END AS small`,
       kind,
       from,
       to,
       pageSize.rows,
-    ) as [string, string | null, Uint8Array | null];
+      isLive,
+    ) as [string, string, string | null, Uint8Array | null];
     const rows: ScannedRow[] = [];
     if (numbers === null) return rows;
     const facts = JSON.parse(numbers) as number[];
     let passed = 0;
-    for (let at = 2; at < facts.length; at += 3) passed += Math.max(0, facts[at] as number);
-    pageSize.passed(facts.length / 3, passed);
+    for (let at = 0; at < facts.length; at += numbersPerRow) passed += Math.max(0, facts[at] as number);
+    pageSize.passed(facts.length / numbersPerRow, passed);
+    const secondaryKeys = JSON.parse(ixs) as (string | null)[];
     let at = 0;
     let bytes = 0;
     for (const key of JSON.parse(keys) as string[]) {
-      const first = 3 * rows.length;
-      const size = facts[first + 2] as number;
+      const first = numbersPerRow * rows.length;
+      const size = facts[first] as number;
       let value: Uint8Array | null = null;
       if (size > smallBytesMax) {
         if (bytes + size > pageBytesMax && rows.length > 0) return rows;
@@ -63,12 +77,9 @@ export class SqlitePages {
         value = (values ?? none).subarray(at, (at += size));
       }
       bytes += size;
-      rows.push({
-        key,
-        value,
-        createIndex: facts[first] as number,
-        modifyIndex: facts[first + 1] as number,
-      });
+      const row = storedRow({ kind, key, value, ix: secondaryKeys[rows.length] ?? null }, facts, first);
+      expectSound(row);
+      rows.push({ key, value, createIndex: row.createIndex, modifyIndex: row.modifyIndex });
     }
     return rows;
   }
@@ -106,8 +117,9 @@ export class SqlitePages {
     from: string,
     to: string | undefined,
     limit: number,
+    isLive = false,
   ): unknown {
-    const end = to === undefined ? '' : ' AND key < ?';
+    const end = (to === undefined ? '' : ' AND key < ?') + (isLive ? ' AND value IS NOT NULL' : '');
     const sql = `SELECT ${groups} FROM (SELECT ${columns} ${ofRange}${end} ORDER BY key LIMIT ?)`;
     const statement = this.#statement(sql).raw();
     return to === undefined ? statement.get(kind, from, limit) : statement.get(kind, from, to, limit);
@@ -117,6 +129,31 @@ export class SqlitePages {
     const sql = 'SELECT value FROM registers WHERE kind = ? AND key = ?';
     return this.#statement(sql).pluck().get(kind, key) as Uint8Array;
   }
+}
+
+/** `first`: where the row's `numberColumns` begin. */
+function storedRow(
+  { kind, key, value, ix }: Pick<StoredRow, 'kind' | 'key' | 'value' | 'ix'>,
+  numbers: readonly number[],
+  first: number,
+): StoredRow {
+  const at = (column: number): number => numbers[first + column] as number;
+  return {
+    kind,
+    key,
+    value,
+    ix,
+    createIndex: at(1),
+    modifyIndex: at(2),
+    term: at(3),
+    timeline: at(4),
+    stamp: at(5),
+    born: at(6),
+    origin: at(7),
+    seq: at(8),
+    beside: at(9),
+    checksum: at(10) < 0 ? null : at(10),
+  };
 }
 
 const none = new Uint8Array();

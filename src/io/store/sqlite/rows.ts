@@ -1,5 +1,5 @@
-import type { Kind } from '../../../state/kinds.ts';
-import type { Row } from '../../../state/store.ts';
+import { Kind } from '../../../state/kinds.ts';
+import type { Among, Row } from '../../../state/store.ts';
 import { checksumOf } from './checksum.ts';
 
 // Rows as SQLite gives and takes them.
@@ -17,16 +17,44 @@ export const getSql = `SELECT ${columns} FROM registers WHERE kind = ? AND key =
 
 export const pageByIxSql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? AND key >= ? ORDER BY key LIMIT ?`;
 
+/** SQLite uses a partial index only for a query that repeats its condition. */
+export const isNodePart = `kind IN (${Kind.service}, ${Kind.check})`;
+export const isInLiveRange = `${isNodePart} AND (value IS NOT NULL OR ix IS NULL)`;
+
+export const livePageByIxSql = `SELECT ${columns} FROM registers INDEXED BY live_parts_by_ix
+  WHERE ${isNodePart} AND value IS NOT NULL AND kind = ? AND ix = ? AND key >= ? ORDER BY key LIMIT ?`;
+
 interface Query {
   readonly sql: string;
   readonly parameters: readonly unknown[];
 }
 
-export function rangeQuery(kind: Kind, from: string, to: string | undefined, limit?: number): Query {
+export function rangeQuery(
+  kind: Kind,
+  from: string,
+  to: string | undefined,
+  limit?: number,
+  isLive = false,
+): Query {
+  const rows = isLive ? `registers INDEXED BY live_parts WHERE ${isInLiveRange} AND` : 'registers WHERE';
   const sql =
-    `SELECT ${columns} FROM registers WHERE kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
+    `SELECT ${columns} FROM ${rows} kind = ? AND key >= ?${to === undefined ? '' : ' AND key < ?'}` +
     ` ORDER BY key${limit === undefined ? '' : ' LIMIT ?'}`;
   return { sql, parameters: [kind, from, to, limit].filter((each) => each !== undefined) };
+}
+
+/** See `PresentRows.tombstonesAmong`. */
+export function tombstonesQuery(kind: Kind, among: Among, limit: number): Query {
+  const [rows, parameters] =
+    typeof among === 'string'
+      ? [`INDEXED BY deleted_parts_by_ix WHERE ${isNodePart} AND ix = ?`, [among]]
+      : among.to === undefined
+        ? ['WHERE key >= ?', [among.from]]
+        : ['WHERE key >= ? AND key < ?', [among.from, among.to]];
+  // The plus keeps SQLite from the index of all tombstones.
+  const order = typeof among === 'string' ? 'modify_index' : '+modify_index';
+  const sql = `SELECT key, modify_index AS modifyIndex FROM registers ${rows} AND kind = ? AND value IS NULL ORDER BY ${order} DESC LIMIT ?`;
+  return { sql, parameters: [...parameters, kind, limit] };
 }
 
 export const putSql = `INSERT INTO registers (kind, key, term, timeline, stamp, born, origin, seq, beside, ix, create_index, modify_index, value, checksum)

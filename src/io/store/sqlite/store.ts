@@ -2,9 +2,11 @@ import { assert, must } from '../../../kernel/assert.ts';
 import type { Kind } from '../../../state/kinds.ts';
 import type { OriginId } from '../../../crdt/log-entry.ts';
 import type {
+  Among,
   Disk,
   KeyRange,
   KeyRecorder,
+  NodePart,
   OriginRow,
   Row,
   SetAside,
@@ -98,6 +100,25 @@ export class SqliteStore implements Store {
     if (this.#flushed !== undefined) return [...this.#flushed.byIndex(kind, ix)];
     const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix = ? ORDER BY key`;
     return this.#afterWrites(sql).all(kind, ix).map(verified);
+  }
+
+  liveByIndex(kind: NodePart, ix: string): Iterable<Row> {
+    if (this.#flushed !== undefined) return [...this.#flushed.liveByIndex(kind, ix)];
+    this.#write();
+    return this.#connection.byIndex(kind, ix, '', -1, true);
+  }
+
+  liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row> {
+    if (this.#flushed !== undefined) return [...this.#flushed.liveRange(kind, from, to)];
+    const reader = this.#readerFrom(kind, from);
+    if (reader === undefined) this.#write();
+    return (reader ?? this.#connection).range(kind, from, to, undefined, true);
+  }
+
+  deletedIndex(kind: NodePart, among: Among): number {
+    if (this.#flushed !== undefined) return this.#flushed.deletedIndex(kind, among);
+    this.#write();
+    return this.#connection.tombstonesAmong(kind, among, 1)[0]?.modifyIndex ?? 0;
   }
 
   keysByIndex(kind: Kind, ix: string): readonly string[] {
