@@ -27,6 +27,7 @@ import { instant } from '../../src/io/host/clock.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { rememberLeaving } from '../../src/io/store/persisted-members.ts';
 import type { Logging } from '../../src/io/host/logging.ts';
+import { DamagedRowError } from '../../src/io/store/sqlite/checksum.ts';
 import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
@@ -42,7 +43,13 @@ import { openAcl, type Acl } from '../../compat/acl/fleet-acl.ts';
 import { listen, tlsOnReload } from './listeners.ts';
 import { openHttp } from './open-http.ts';
 import { openLightAgents } from './open-light-agents.ts';
-import { listDirectory, openState, ownershipWarning, snapshotDirectory } from './open-state.ts';
+import {
+  isRepairedByStart,
+  listDirectory,
+  openState,
+  ownershipWarning,
+  snapshotDirectory,
+} from './open-state.ts';
 import { openCollectors } from '../../compat/agent/metric-collectors.ts';
 import { openDns } from './open-dns.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
@@ -63,6 +70,8 @@ export interface GatewayOptions {
   readonly migration?: MigrationSettings;
   /** The process must stop: the reason says why and what to do. */
   readonly onFatal: (reason: string) => void;
+  /** As `onFatal`, where rows are damaged that the next start removes and fetches from a peer. Left out: `onFatal`. */
+  readonly onDamaged?: (reason: string) => void;
   /** Somebody asked for a graceful stop over HTTP. */
   readonly onLeave: () => void;
 }
@@ -105,6 +114,12 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const settingsOfMigration = options.migration ?? migrationSettings(config);
   const { store, replica, nodeId, databaseProblem } = openState(config);
   const gateway = gatewayFacts(() => config, nodeId, options.version);
+  const fail = (error: unknown): void => {
+    // A start that finds no damaged row would repair nothing, and might fail in the same way without end.
+    const isRepairable = error instanceof DamagedRowError && isRepairedByStart(store);
+    const stop = (isRepairable && options.onDamaged) || options.onFatal;
+    stop(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`);
+  };
   const defect = (error: unknown): void => logDefect(log, 'after a commit', error);
   const holds = new LoopHolds({
     nowMs: monoMs,
@@ -119,8 +134,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     replica,
     log,
     holds,
-    onFatal: (error) =>
-      options.onFatal(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`),
+    onFatal: fail,
     onRefused: options.onFatal,
     onDefect: defect,
   }).catch((error: unknown) => {
@@ -350,6 +364,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     sharing,
     requestLimits: () => config.limits.requests,
     holds,
+    onDamage: fail,
     context,
     live,
     agent,

@@ -48,13 +48,27 @@ export function openState(config: AgentConfig): State {
   return { store, replica, nodeId, databaseProblem };
 }
 
+function hasPeers(store: SqliteStore): boolean {
+  return loadMembers(store, false).members.some(({ state }) => state !== 'left');
+}
+
+/** Whether the next start would remove damaged rows, and has peers to fetch them from. It reads all rows. */
+export function isRepairedByStart(store: SqliteStore): boolean {
+  try {
+    return hasPeers(store) && store.damagedRows().length > 0;
+  } catch {
+    // More than a row is damaged.
+    return false;
+  }
+}
+
 /** Removes rows that do not fit their checksums, if there are peers to fetch them from. */
 function removeDamage(store: SqliteStore, file: string): void {
   const rows = store.damagedRows();
   if (rows.length === 0) return;
   const keys = rows.slice(0, 10).map(({ key }) => JSON.stringify(key));
   const found = `${file} is damaged: ${rows.length} of its rows do not fit their checksums (${keys.join(', ')})`;
-  if (loadMembers(store, false).members.every(({ state }) => state === 'left')) {
+  if (!hasPeers(store)) {
     store.close();
     throw new StartupError(
       `${found}, and this gateway has no peer to fetch them from: restore the last good archive with "grapevine snapshot restore" into an empty data_dir`,

@@ -57,6 +57,7 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   let gateway: RunningAgent | undefined;
   let stopping: string | undefined;
   let wasSignalled = false;
+  let restarts = false;
   const stop = (why: string): void => {
     const isSignal = why !== leaveRequested;
     // Service managers call `consul leave` and signal the process at once: it says goodbye first all the same.
@@ -102,6 +103,11 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
         log.error(reason);
         finish(1);
       },
+      onDamaged: (reason) => {
+        log.error(reason);
+        restarts = true;
+        finish(1);
+      },
       onLeave: () => stop(leaveRequested),
     });
   } catch (error) {
@@ -132,7 +138,19 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   const code = await finished;
   if (mayRun && pidFile !== undefined) rmSync(pidFile, { force: true });
   await logging.close();
+  if (restarts && stopping === undefined) restartProcess();
   return code;
+}
+
+/** Replaces this process by a new one with the same id, so that no service manager is needed. Returns where Node cannot do that. */
+function restartProcess(): void {
+  if (process.execve === undefined || process.platform === 'win32') return;
+  console.error('==> The gateway restarts itself.');
+  process.execve(
+    process.execPath,
+    [process.execPath, ...process.execArgv, ...process.argv.slice(1)],
+    process.env,
+  );
 }
 
 /** Clients that waited for the start come first. */
