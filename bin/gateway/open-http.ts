@@ -18,6 +18,7 @@ import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
 import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
+import { DamagedRowError } from '../../src/io/store/sqlite/checksum.ts';
 import { logDefect } from './log-defect.ts';
 import type { Sharing } from '../../compat/sharing/open-sharing.ts';
 import type { DispatcherOptions, ForwardRequest } from '../../compat/http/dispatcher-options.ts';
@@ -41,6 +42,8 @@ export interface HttpParts {
   readonly interceptor: Interceptor;
   readonly access: AccessControl;
   readonly holds: LoopHolds;
+  /** A request has read a damaged row. */
+  readonly onDamage: (error: DamagedRowError) => void;
   readonly requestLimits: () => RequestLimitsConfig;
 }
 
@@ -53,7 +56,9 @@ export function openHttp(parts: HttpParts): HttpServer {
   const requests = logging.log.child({ name: 'agent.http' });
   const mayWrite = writeAccess(config.http.allowWriteHttpFrom);
   const onDefect = (error: unknown, path: string): void =>
-    logDefect(log, 'in a route', error, { path: shownUrl(path) });
+    error instanceof DamagedRowError
+      ? parts.onDamage(error)
+      : logDefect(log, 'in a route', error, { path: shownUrl(path) });
   const limits = new RequestLimits({
     config: parts.requestLimits,
     nowMs: context.monoMs,
@@ -112,6 +117,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     freshness: (scope) => reads.freshness(scope),
     confirm: (scope) => reads.confirm(scope),
     catchUp: (scopes) => fleet.catchUp(scopes),
+    isCommonIndex: (scope, index, waitedMs) => fleet.isCommonIndex(scope, index, waitedMs),
     fromCopy: (asked, options) => reads.answer(asked, options),
     datacenterForwarder: forwarder(config.translateWanAddrs),
     ofHost,

@@ -11,6 +11,7 @@ import type { Swim } from '../../src/swim/swim.ts';
 import { sameEndpoint, type Endpoint } from '../../src/wire/endpoint.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
+import { isCommonIndex } from './common-index.ts';
 import { dropConflicts, replayConflicts, type ConflictContext } from './conflict-replay.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import { LeaderCatchUp, stalledText, type LeadersWord } from './leader-catch-up.ts';
@@ -259,6 +260,12 @@ export class GossipFleet implements FleetPort {
   /** See `LeaderCatchUp.of`. */
   catchUp(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
     return this.#leaderCatchUp.of(scopes);
+  }
+
+  /** See `FreshnessPort.isCommonIndex`. */
+  isCommonIndex(scope: ReadScope, index: number, waitedMs: number): boolean {
+    const hasAllKeys = this.freshness({ kind: 'prefix', prefix: '' }).lastContactMs < waitedMs;
+    return hasAllKeys && isCommonIndex(this.#options.machine, scope, index);
   }
 
   /** Whether this gateway alone decides all of the scope now, so that no other has to confirm. */

@@ -15,6 +15,11 @@ export interface FreshnessPort {
   readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
   /** See `LeaderCatchUp.of`. Left out: this gateway is no standby of a group. */
   readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<LeadersWord> | undefined;
+  /**
+   * Whether a client that came `waitedMs` ago with the index of the present result provably has that result, whichever gateway
+   * it had asked. Left out: never.
+   */
+  readonly isCommonIndex?: (scope: ReadScope, index: number, waitedMs: number) => boolean;
 }
 
 /** Where an answer came from. */

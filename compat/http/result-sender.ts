@@ -5,6 +5,7 @@ import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
 import type { Unconfirmed } from '../fleet/fleet-port.ts';
 import type { LeadersWord } from '../fleet/leader-catch-up.ts';
+import type { RouteContext } from '../routes/context.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
 import { endsWait, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
 import type { Waiter } from '../watch/memo.ts';
@@ -43,6 +44,7 @@ export interface ResultSenderOptions extends FreshnessPort {
   /** Tells what the token of a request allows. */
   readonly access: AccessControl;
   readonly live: LiveQueries;
+  readonly context: Pick<RouteContext, 'nowMs'>;
   /** Has a command decided; `done` is called once its outcome is durable. */
   readonly propose: Propose;
   /** The highest index that this gateway has shown. */
@@ -241,15 +243,25 @@ export class ResultSender {
   ): void {
     const cached = options?.cached === true && this.#options.live.hasResult(read);
     /** Set once the query blocks. */
-    let blocked: { readonly index: number | bigint; readonly timer: NodeJS.Timeout } | undefined;
+    let blocked: { readonly index: number | bigint; timer: NodeJS.Timeout } | undefined;
+    let presentIndex: number | bigint = 0;
     const accepts = (shared: SharedAnswer): boolean => {
+      presentIndex = shared.answer.index;
       if (blocked !== undefined) return endsWait(read, shared, blocked.index);
       if (options === undefined) return true;
       const index = indexOf(options, shared);
       const waitMsLimit = this.#waitMsLimit(read, index, shared, options.isRounded);
       if (waitMsLimit === 0) return true;
-      const timer = setTimeout(() => waiter.expire(), this.#jittered(Math.min(options.waitMs, waitMsLimit)));
-      blocked = { index, timer };
+      const firstMs = Math.min(options.waitMs, waitMsLimit);
+      const expire = (): void => waiter.expire();
+      const expireUnlessCommon = (): void => {
+        const isPresent = !options.isRounded && Number(presentIndex) === Number(index);
+        if (blocked !== undefined && isPresent && this.#isCommonIndex(read, Number(index), firstMs))
+          blocked.timer = setTimeout(expire, this.#jittered(options.waitMs - firstMs));
+        else expire();
+      };
+      const onDue = firstMs < options.waitMs ? expireUnlessCommon : expire;
+      blocked = { index, timer: setTimeout(onDue, this.#jittered(firstMs)) };
       return false;
     };
     const use = (shared: SharedAnswer): void => {
@@ -257,6 +269,11 @@ export class ResultSender {
       else this.#afterBlocking(exchange, read, shared, options, afterWait);
     };
     const waiter = this.#request(exchange, read, use, accepts, () => clearTimeout(blocked?.timer));
+  }
+
+  #isCommonIndex(read: Read, index: number, waitedMs: number): boolean {
+    const [scope] = readScopes(read);
+    return scope !== undefined && this.#options.isCommonIndex?.(scope, index, waitedMs) === true;
   }
 
   /** As `LiveQueries.request`, for as long as the client is connected. `onEnd` is called when the request ends in either way. */
@@ -322,7 +339,7 @@ export class ResultSender {
       highest: highestIndex(),
       // The client may also have seen another index that rounds to the same.
       hasPeers: hasPeers() || isRounded,
-      nowMs: Date.now(),
+      nowMs: this.#options.context.nowMs(),
     };
     return waitMsMax(index, facts);
   }

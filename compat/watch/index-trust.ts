@@ -21,7 +21,8 @@ export const settledAfterMs = 5000;
  * An index belongs to one gateway, and a client behind a load balancer brings that of another. Then its answer may lack
  * a change that this gateway's present answer has, and nothing would end its wait. So such a wait is short, but not so
  * short that a client asks in a loop. Two gateways may even show different answers under one index, while changes are
- * on their way between them. So an index that equals the present one counts once it is older than that.
+ * on their way between them. So an index that equals the present one counts once it is older than that. A short wait goes
+ * on if the index has proved to be common to all gateways by its end: see `FreshnessPort.isCommonIndex`.
  */
 export function waitMsMax(
   index: number | bigint,

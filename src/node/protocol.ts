@@ -13,6 +13,9 @@ export const sharingProtocol = 3;
 /** From this version on a group can be resized, and an owner takes an archive from another gateway. */
 export const autopilotProtocol = 4;
 
+/** From this version on a gateway shows a key under its stamp only if it has the writer's earlier entries. */
+export const orderedKeysProtocol = 4;
+
 /** The first version in which an owner takes a command. */
 export function protocolOf(command: ForwardedCommand['kind']): number {
   if (command === 'group-resize') return autopilotProtocol;

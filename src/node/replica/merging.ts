@@ -142,6 +142,8 @@ export class Merging {
       if (origin === origins.own) continue;
       for (const range of seen) origins.markSeen(origin, range);
     }
+    // The stamps of entries that never came are unknown. What has overwritten them is here, so they are below the highest.
+    this.#core.ambiguousStamps.addUpTo(this.#core.highest);
     // After a transfer of whole state all grants are here, and undecided conflicts can be decided.
     if (this.#setAside.hasUndecided) this.#mergeRightful(now);
     this.runFollowUps(now);
@@ -181,10 +183,13 @@ export class Merging {
       verdicts.push(verdict);
     }
     const scope = core.mergeScope(stamp, now, contiguousHead(origin.seen) === seq - 1);
+    const keysBefore = core.store.tableIndex(Kind.kv);
     readable.forEach((record, i) => {
       if (this.#record(scope, origin, place, record, verdicts[i] as WriterStanding, now))
         this.counts.applied += 1;
     });
+    const isUnderStamp = keysBefore < stamp && core.store.tableIndex(Kind.kv) === stamp;
+    if (!isUnderStamp && readable.some(({ kind }) => kind === Kind.kv)) core.ambiguousStamps.add(stamp);
     core.finish(scope);
     return true;
   }

@@ -12,6 +12,7 @@ import { topic, withTopics } from '../../state/topics.ts';
 import { keySeparator } from '../../state/catalog/key.ts';
 import { WriteScope, type ProcessStart, type WriteRights } from '../../state/write-scope.ts';
 import { readGrants, Zones, type Zone } from '../../state/zones/zones.ts';
+import { AmbiguousStamps } from './ambiguous-stamps.ts';
 import type { FollowUpWrites } from './follow-up-writes.ts';
 import type { Dot } from '../../replication/log.ts';
 import { lostDots } from '../startup/damage.ts';
@@ -36,6 +37,7 @@ export class ReplicaCore implements Writer {
   readonly store: Store;
   readonly nodeId: string;
   readonly origins: Origins;
+  readonly ambiguousStamps: AmbiguousStamps;
   /** The groups that this server leads. Their follow-up writes hear of all changes, this gateway's own included. */
   readonly led = new Set<Writer & { readonly followUps: FollowUpWrites }>();
   readonly #ownNode: string | undefined;
@@ -78,6 +80,7 @@ export class ReplicaCore implements Writer {
     this.origins = new Origins(options.store, options.origin, options.nodeId);
     this.#highest = Math.max(1, options.store.highestIndex());
     this.#startIndex = this.#highest;
+    this.ambiguousStamps = new AmbiguousStamps(this.#highest);
     this.#zones = new Zones(readGrants(options.store));
     this.#phases = new PhaseTable(phaseRules(options.store));
     this.#groups = readGroups(options.store);
@@ -113,6 +116,11 @@ export class ReplicaCore implements Writer {
   /** The rules of a migration. */
   get phases(): PhaseTable {
     return this.#phases;
+  }
+
+  /** Whether Consul is authoritative for anything, or may be again. */
+  get isMigrating(): boolean {
+    return this.#phases.rules.some(({ phase }) => phase !== 'final');
   }
 
   /** By id, dissolved ones included. A new map after each change. */
@@ -171,7 +179,7 @@ export class ReplicaCore implements Writer {
       this.#wholeZones = zones;
     }
     // A migration marks its progress with the highest index of all rows, and no later change may be below that.
-    if (this.#phases.rules.some(({ phase }) => phase !== 'final')) return this.#highest;
+    if (this.isMigrating) return this.#highest;
     // Tombstones are kept for a time that is measured by their index.
     return Math.max(this.store.tableIndex(Kind.kv), this.#highest - lateUsMax, readingMin);
   }
@@ -187,6 +195,7 @@ export class ReplicaCore implements Writer {
     scope.recordEntrySizes();
     this.#highest = Math.max(this.#highest, scope.highestGiven);
     this.origins.advance(scope.entryCount);
+    if (scope.entryCount > 1) this.ambiguousStamps.add(scope.stamp);
     const isFresh = scope.highestGiven !== scope.stamp;
     const changesOwners = scope.touched.has(topic.zones) || scope.touched.has(topic.groups);
     if (isFresh || changesOwners || scope.entryCount > 0) this.unrepeatable += 1;

@@ -74,6 +74,11 @@ export class Replica implements ReplicatedLog {
     return this.#core.highest;
   }
 
+  /** Whether a stamp stands for one state of a zone's keys. A migration has several writers for each key. See `AmbiguousStamps`. */
+  isUnambiguous(stamp: number): boolean {
+    return !this.#core.isMigrating && !this.#core.ambiguousStamps.has(stamp);
+  }
+
   get origin(): OriginId {
     return this.#core.origins.own.id;
   }

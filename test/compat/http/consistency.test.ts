@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Confirmation, Freshness } from '../../../compat/fleet/fleet-port.ts';
 import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
@@ -213,3 +214,29 @@ describe('a transaction', () => {
     expect(asked).toEqual([]);
   });
 });
+
+test('a query with a young index outlasts the five seconds only if that index is common to all gateways', async () => {
+  const fleet = await new HttpFixture({
+    routes: kvRoutes,
+    dispatcher: {
+      hasPeers: () => true,
+      isCommonIndex: (scope) => scope.kind === 'key' && scope.key === 'common',
+    },
+  }).open();
+  const watch = async (key: string): Promise<() => Promise<Response>> => {
+    await fleet.request(`/v1/kv/${key}`, { method: 'PUT', body: 'old' });
+    const index = (await fleet.request(`/v1/kv/${key}`)).headers['x-consul-index'];
+    const response = fleet.request(`/v1/kv/${key}?raw&index=${String(index)}`);
+    return () => response;
+  };
+  try {
+    const common = await watch('common');
+    // Its wait begins later than the other one, by more than their jitter.
+    await sleep(500);
+    expect((await (await watch('other'))()).text).toBe('old');
+    await fleet.request('/v1/kv/common', { method: 'PUT', body: 'new' });
+    expect((await common()).text).toBe('new');
+  } finally {
+    await fleet.close();
+  }
+}, 60_000);
