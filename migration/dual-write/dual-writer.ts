@@ -4,7 +4,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
-import { OwnWrites } from '../report/bypass/own-writes.ts';
+import { OwnWrites } from './own-writes.ts';
 import type { PartContext, ConsulContext } from '../ports/parts.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
@@ -193,12 +193,14 @@ export class DualWriter {
   }
 
   async #atSource(plan: WritePlan): Promise<Answered> {
+    const afterIndex = this.#proxy.highWater;
     const txn = await this.#batches.send(plan);
     switch (txn.kind) {
       case 'done': {
         this.#count.txn();
         for (const prefix of treesOf(plan.targets)) this.ownWrites.noteTree(prefix, txn.deletedIndex);
         const written = plan.done(txn.results, txn.deletedIndex);
+        this.ownWrites.noteUnindexed(written.unclear, afterIndex);
         return { reply: written.reply, stored: this.#store(plan, written) };
       }
       case 'failed': {
@@ -210,12 +212,15 @@ export class DualWriter {
       case 'no-txn':
         return this.#withoutTxn(plan);
       default:
+        if (txn.kind === 'unknown') this.ownWrites.noteUnindexed(plan.targets, afterIndex);
         return this.#notAcknowledged(plan, txn);
     }
   }
 
   async #withoutTxn(plan: WritePlan): Promise<Answered> {
+    const afterIndex = this.#proxy.highWater;
     const sent = await this.#leased.send(plan);
+    if (sent.kind !== 'refused') this.ownWrites.noteUnindexed(plan.targets, afterIndex);
     if (sent.kind !== 'written') return this.#notAcknowledged(plan, sent);
     this.#count.plain();
     return { reply: sent.reply, stored: this.#lookUp(plan) };

@@ -4,7 +4,7 @@ import { TokenBucket } from '../../src/kernel/token-bucket.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
-import type { OwnWrites } from '../report/bypass/own-writes.ts';
+import type { OwnWrites } from './own-writes.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
@@ -153,7 +153,10 @@ export class Repairer {
     const reading = await consul.readKey(key);
     if (reading.kind === 'trouble') return reading.why;
     const record = reading.kind === 'entry' ? kvRecord(reading.entry) : kvAbsence(key, reading.index);
-    if (isOwn) this.#noteOwn(record);
+    if (isOwn) {
+      this.#noteOwn(record);
+      this.#options.ownWrites.lookedUp(key, record.stamp);
+    }
     return relay(gateway, phases, [record], rules);
   }
 

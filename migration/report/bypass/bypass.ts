@@ -3,7 +3,7 @@ import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { FoundWrites, nameOf, type BypassWrite, type OpenWrite } from './found-writes.ts';
-import type { OwnWrite, OwnWrites } from './own-writes.ts';
+import { recentMs } from '../traffic.ts';
 import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
 import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
@@ -18,9 +18,16 @@ export interface BypassPart extends MigrationPart, BypassControl {
   applying(records: readonly MirrorRecord[]): void;
 }
 
+type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'>;
+
 export interface BypassOptions {
-  /** What this gateway wrote at Consul; undefined: it writes nothing there. */
-  readonly own: Pick<OwnWrites, 'latest'> | undefined;
+  /** What this gateway wrote at Consul (dual-write/own-writes.ts); undefined: it writes nothing there. */
+  readonly own:
+    | {
+        latest(key: string, index: number): OwnWrite | undefined;
+        mayBeOwn(key: string, index: number): boolean;
+      }
+    | undefined;
   /** Whether a write of the key by this gateway is under way, or its outcome is not known yet. */
   readonly isOpen: (key: string) => boolean;
   /** In place of the defaults, for tests. */
@@ -34,6 +41,8 @@ interface UnexplainedWrite {
   readonly index: number;
   readonly deleted: boolean;
   readonly sinceMs: number;
+  /** An earlier copier saw it first, and had left out its own writes. */
+  readonly isAdopted: boolean;
   /** When the gateways are asked next. */
   dueMs: number;
 }
@@ -42,7 +51,6 @@ interface UnexplainedWrite {
 const defaultGraceMs = 2000;
 /** How long a write is kept open for gateways that do not answer, or do not know the outcome of their own. */
 const defaultPatienceMs = 30_000;
-const recentMs = 600_000;
 /** Bounds. Guesses. */
 const unexplainedMax = 100_000;
 const shownMax = 100;
@@ -53,6 +61,9 @@ type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
  * Finds clients that still write to Consul past the gateways. Whatever the copier brings from Consul must have been
  * written by a gateway; all gateways are asked whose write it was. Two kinds of writes need no explanation: those of
  * Consul itself, which frees or deletes keys when a session ends, and those from before all gateways wrote to both sides.
+ *
+ * No client is accused in doubt. A write that may be a gateway's, because that gateway did not learn its index, does not
+ * respond, or was restarted, is logged and counted as not looked at. A client that bypasses the gateways will write again.
  */
 export function openBypass(context: PartContext, { own, isOpen, ...options }: BypassOptions): BypassPart {
   const { gateway, phases, evidence, copier } = context;
@@ -67,6 +78,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   /** Found, and not stored yet. */
   let found: readonly BypassWrite[] = [];
   let total = 0;
+  const startedMs = gateway.monoMs();
   /** When each gateway was seen alive last: one that is started again just now cannot be asked, and may have written. */
   const lastAliveMs = new Map<string, number>();
   let stopping = new AbortController();
@@ -85,8 +97,15 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   serve(gateway, calls.latestWrites, (asked) =>
     asked.map(({ key, index }): LatestWrite => {
       const known = own?.latest(key, index);
-      const latest = (known?.index === index ? known : ownStored(key, index)) ?? known;
-      return { index: latest?.index ?? 0, deleted: latest?.deleted ?? false, open: isOpen(key) };
+      const inStore = ownStored(key, index);
+      const latest = (inStore?.index ?? 0) > (known?.index ?? 0) ? inStore : known;
+      return {
+        index: latest?.index ?? 0,
+        deleted: latest?.deleted ?? false,
+        open: isOpen(key),
+        mayBeOwn: latest?.index !== index && own?.mayBeOwn(key, index) === true,
+        runningMs: gateway.monoMs() - startedMs,
+      };
     }),
   );
 
@@ -105,9 +124,22 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const isGatewayAway = (nowMs: number): boolean =>
     [...lastAliveMs.values()].some((lastMs) => lastMs < nowMs - graceMs && nowMs - lastMs < patienceMs);
 
+  /** Whether a gateway that was alive when the write was seen has gone since, or has forgotten what it wrote. */
+  const isWitnessLost = (
+    write: UnexplainedWrite,
+    told: readonly (LatestWrite | undefined)[],
+    nowMs: number,
+  ): boolean =>
+    !write.isAdopted &&
+    (told.some((one) => (one?.runningMs ?? Infinity) < nowMs - write.sinceMs) ||
+      [...lastAliveMs.values()].some(
+        (lastMs) => lastMs < nowMs - graceMs && lastMs >= write.sinceMs - graceMs,
+      ));
+
   const explain = async (writes: readonly UnexplainedWrite[]): Promise<void> => {
-    const replies = await ask(writes);
+    // A reply may take longer than `graceMs`, and tells of the time when it was made.
     const nowMs = gateway.monoMs();
+    const replies = await ask(writes);
     for (const [at, write] of writes.entries()) {
       const told = replies.map((reply) => reply?.[at]);
       const latest = told.reduce((a, b) => ((b?.index ?? 0) > (a?.index ?? 0) ? b : a), undefined);
@@ -120,12 +152,24 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         continue;
       }
       unexplained.delete(nameOf(write));
-      if (!isGateways) report(write);
+      if (isGateways) continue;
+      const isInDoubt = told.some((one) => one === undefined || one.open || one.mayBeOwn === true);
+      if (isInDoubt || isWitnessLost(write, told, nowMs)) leaveUndecided(write);
+      else report(write);
     }
   };
 
-  const report = ({ key, index, deleted }: UnexplainedWrite): void => {
-    found = [...found, { key, index, deleted, atMs: gateway.clock.now() }];
+  const leaveUndecided = ({ key, index }: UnexplainedWrite): void => {
+    countNotLookedAt();
+    gateway.log.info(
+      { key, index },
+      'it cannot be told whether a gateway or a client made this write at Consul',
+    );
+  };
+
+  const report = ({ key, index, deleted, sinceMs }: UnexplainedWrite): void => {
+    const atMs = Math.round(gateway.clock.now() - (gateway.monoMs() - sinceMs));
+    found = [...found, { key, index, deleted, atMs }];
     total += 1;
     countFound();
     // Reports travel further than keys may: only `status` and the log name the key.
@@ -137,7 +181,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     gateway.log.warn({ key, index, deleted }, 'a key was written directly at Consul');
   };
 
-  const lookAt = (write: OpenWrite): void => {
+  const lookAt = (write: OpenWrite, isAdopted = false): void => {
     const nowMs = gateway.monoMs();
     const name = nameOf(write);
     copied.add(name);
@@ -147,7 +191,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       copied.delete(oldest);
     }
     if (unexplained.size >= unexplainedMax) countNotLookedAt();
-    else unexplained.set(name, { ...write, sinceMs: nowMs, dueMs: nowMs + graceMs });
+    else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs + graceMs });
   };
 
   const store = async (): Promise<void> => {
@@ -155,14 +199,16 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     await stored.store(
       fresh,
       // Writes of this gateway itself need no answer, and after a restart it would not know them.
-      [...unexplained.values()].filter(({ key, index }) => own?.latest(key, index)?.index !== index),
+      [...unexplained.values()].filter(
+        ({ key, index }) => own?.latest(key, index)?.index !== index && own?.mayBeOwn(key, index) !== true,
+      ),
     );
     found = found.slice(fresh.length);
   };
 
   /** Goes on with what an earlier copier left unexplained, this gateway before its restart among them. */
   const adopt = (): void => {
-    for (const write of stored.open()) if (!copied.has(nameOf(write))) lookAt(write);
+    for (const write of stored.open()) if (!copied.has(nameOf(write))) lookAt(write, true);
   };
 
   const run = async (signal: AbortSignal): Promise<void> => {
@@ -171,7 +217,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       const nowMs = gateway.monoMs();
       for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
       for (const [nodeId, lastMs] of lastAliveMs)
-        if (nowMs - lastMs >= patienceMs) lastAliveMs.delete(nodeId);
+        if (nowMs - lastMs >= 2 * patienceMs) lastAliveMs.delete(nodeId);
       const due: UnexplainedWrite[] = [];
       for (const write of unexplained.values()) {
         if (due.length >= bypassBatchMax) break;

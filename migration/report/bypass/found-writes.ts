@@ -12,7 +12,7 @@ export type OpenWrite = Readonly<BypassFindings['open'][number]>;
 
 /**
  * A write that a client made at Consul itself, while writes were to go through the gateways. `index`: Consul's
- * ModifyIndex; of a deletion an index at which the key was gone. `atMs`: when it was found (wall clock).
+ * ModifyIndex; of a deletion an index at which the key was gone. `atMs`: when replication brought it (wall clock).
  */
 export type BypassWrite = Readonly<BypassFindings['found'][number]>;
 

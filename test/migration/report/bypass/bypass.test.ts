@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { openBypass, type BypassPart } from '../../../../migration/report/bypass/bypass.ts';
-import { OwnWrites } from '../../../../migration/report/bypass/own-writes.ts';
+import { OwnWrites } from '../../../../migration/dual-write/own-writes.ts';
 import { kvAbsence, kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
 import type { GatewayPort } from '../../../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../../../src/crdt/log-entry.ts';
@@ -88,6 +88,7 @@ beforeEach(async () => {
           own: {
             latest: (key, index) =>
               names[at] === forgetful ? undefined : migrating.requests.dual?.ownWrites.latest(key, index),
+            mayBeOwn: (key, index) => migrating.requests.dual?.ownWrites.mayBeOwn(key, index) === true,
           },
           isOpen: (key) => migrating.requests.intents.isOpen(key),
           graceMs: 20,
@@ -279,6 +280,61 @@ test('knows the write of a gateway that is started again just then', async () =>
   await until(() => status().waiting === 0);
   expect(found()).toEqual(['+app/past']);
 });
+
+/** Starts the copier anew, with little patience. */
+async function impatientCopier(): Promise<void> {
+  await copier().stop();
+  parts = [openParts[0]?.({ isHere: true, patienceMs: 100 }) as BypassPart, ...parts.slice(1)];
+  copier().start();
+  await until(() => status().looksAt.length === 1);
+}
+
+/** The gateway `b` writes `app/k`, which the copier sees. It is overwritten before `b` can read it back. */
+async function overwritten(tail: Tail, value: string, isLost: boolean): Promise<void> {
+  await write(1, 'PUT', '/v1/kv/app/k', 'first');
+  const busy = { status: 500, body: 'busy' };
+  source.bend = ({ method, url }) =>
+    method === 'GET' && url.includes('app/k') ? busy : isLost ? 'lost' : undefined;
+  await gateways[1]?.http.request('/v1/kv/app/k', { method: 'PUT', body: value });
+  tail.look();
+  source.bend = ({ method, url }) => (method === 'GET' && url.includes('app/k') ? busy : undefined);
+  await write(2, 'PUT', '/v1/kv/app/k', 'later');
+  source.bend = () => undefined;
+}
+
+test.each<readonly [what: string, act: (tail: Tail) => Promise<void>]>([
+  ['a plain write that is soon overwritten', (tail) => overwritten(tail, 'l'.repeat(400_000), false)],
+  ['a write whose response was lost', (tail) => overwritten(tail, 'lost', true)],
+  ['a write that its gateway only forwards', () => write(1, 'PUT', '/v1/kv/app/k?flags=many', 'ours')],
+  [
+    'the write of a gateway that responds too late',
+    async () => {
+      await impatientCopier();
+      silent = 'b';
+      await write(1, 'PUT', '/v1/kv/app/k', 'ours');
+    },
+  ],
+  [
+    'the write of a gateway that dies and stays away',
+    async () => {
+      await impatientCopier();
+      await write(1, 'PUT', '/v1/kv/app/k', 'ours');
+      silent = 'b';
+      void until(() => asked > 0).then(() => (away = 'b'));
+    },
+  ],
+])(
+  'accuses no client of %s',
+  async (_, act) => {
+    const tail = new Tail();
+    tail.look();
+    await act(tail);
+    tail.look();
+    await until(() => status().waiting === 0);
+    expect([found(), gateways[0]?.gateway.counts.get('bypass.not_looked_at')]).toEqual([[], 1]);
+  },
+  30_000,
+);
 
 test('does not look at writes from before all gateways wrote to both sides, nor at keys of no rule', async () => {
   const tail = new Tail();

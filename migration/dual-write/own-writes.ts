@@ -1,4 +1,5 @@
-import { countLeading } from '../../../src/kernel/binary-search.ts';
+import { countLeading } from '../../src/kernel/binary-search.ts';
+import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
 
 /** How long a write is remembered. The copier is never later than this, unless it is paused. */
 const rememberedMs = 120_000;
@@ -7,12 +8,19 @@ const writesMax = 100_000;
 const treesMax = 1000;
 
 /** A write at Consul, with the ModifyIndex that it got there. */
-export interface OwnWrite {
+interface OwnWrite {
   readonly index: number;
   readonly deleted: boolean;
 }
 
 interface Remembered extends OwnWrite {
+  readonly atMs: number;
+}
+
+/** A write whose index Consul did not tell. It is above `afterIndex`, and at most `upToIndex`. */
+interface UnindexedWrite {
+  readonly afterIndex: number;
+  upToIndex: number;
   readonly atMs: number;
 }
 
@@ -25,6 +33,9 @@ export class OwnWrites {
   #newerCount = 0;
   #newerSinceMs = -Infinity;
   #trees: readonly (Remembered & { readonly prefix: string })[] = [];
+  /** By target, and the targets in the order of their last write. */
+  readonly #unindexed = new Map<WriteTarget, UnindexedWrite[]>();
+  readonly #unindexedTrees = new Set<WriteTarget>();
 
   constructor(monoMs: () => number) {
     this.#monoMs = monoMs;
@@ -49,6 +60,48 @@ export class OwnWrites {
     const atMs = this.#monoMs();
     const recent = this.#trees.filter((tree) => atMs - tree.atMs < rememberedMs).slice(1 - treesMax);
     this.#trees = [...recent, { prefix, index, deleted: true, atMs }];
+  }
+
+  /**
+   * Notes writes that Consul applied, or may have applied, without telling their index: a plain PUT, or a transaction whose
+   * response was lost. `afterIndex`: an index that Consul had before they were sent.
+   */
+  noteUnindexed(targets: readonly WriteTarget[], afterIndex: number): void {
+    const atMs = this.#monoMs();
+    for (const target of targets) {
+      const writes = this.#unindexed.get(target) ?? [];
+      while (atMs - (writes[0]?.atMs ?? atMs) >= rememberedMs) writes.shift();
+      writes.push({ afterIndex, upToIndex: Infinity, atMs });
+      this.#unindexed.delete(target);
+      this.#unindexed.set(target, writes);
+      if (isTree(target)) this.#unindexedTrees.add(target);
+    }
+    for (const [target, writes] of this.#unindexed) {
+      if (this.#unindexed.size <= writesMax && atMs - (writes.at(-1)?.atMs ?? 0) < rememberedMs) break;
+      this.#unindexed.delete(target);
+      this.#unindexedTrees.delete(target);
+    }
+  }
+
+  /** Consul showed a key at this index, so no earlier write of it has a higher one. */
+  lookedUp(key: string, index: number): void {
+    const writes = this.#unindexed.get(keyTarget(key)) ?? [];
+    const open = writes.slice(writes.findLastIndex(({ upToIndex }) => upToIndex !== Infinity) + 1);
+    for (const write of open) write.upToIndex = index;
+  }
+
+  /** Whether the version of a key with this index may be a write that `noteUnindexed` was told of. */
+  mayBeOwn(key: string, index: number): boolean {
+    const nowMs = this.#monoMs();
+    const trees = [...this.#unindexedTrees].filter((tree) => key.startsWith(pathOf(tree)));
+    return [keyTarget(key), ...trees].some((target) =>
+      this.#unindexed
+        .get(target)
+        ?.some(
+          ({ afterIndex, upToIndex, atMs }) =>
+            afterIndex < index && index <= upToIndex && nowMs - atMs < rememberedMs,
+        ),
+    );
   }
 
   /** The newest write of a key up to an index. */
