@@ -8,6 +8,8 @@ export interface ProxiedReply {
   /** Names and values in turn, without the headers of the connection. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | AsyncIterable<Uint8Array>;
+  /** An error that this gateway made in place of a response of Consul. */
+  readonly isOwn?: true;
 }
 
 /**

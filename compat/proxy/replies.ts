@@ -20,6 +20,11 @@ export function unreachable(why: string): Reply {
   return failure(500, `rpc error making call: Consul did not respond: ${why}`);
 }
 
+/** An error of Consul that a client gets as Consul worded it. */
+export function forwardedFailure(status: number, text: string): Reply {
+  return { ...failure(status, text), isForwarded: true };
+}
+
 /** A reply of this gateway in the form of one that was passed on. */
 export function ownReply(reply: Reply): ProxiedReply {
   const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
@@ -28,7 +33,7 @@ export function ownReply(reply: Reply): ProxiedReply {
   for (const [name, value] of Object.entries(reply.headers ?? {})) headers.push(name, value);
   const { status, stored } = reply;
   headers.push('Content-Length', String(stored?.bytes ?? body.length));
-  if (stored === undefined) return { status, headers, body };
+  if (stored === undefined) return { status, headers, body, ...(status >= 400 && { isOwn: true }) };
   const stream = Readable.from(scheduler.paced(stored.chunks()), { objectMode: false });
   return { status, headers, body: stream.once('close', () => stored.release()) };
 }

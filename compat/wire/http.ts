@@ -62,6 +62,8 @@ export interface Reply {
   /** `undefined`: no Content-Type header and no body. */
   readonly contentType: string | undefined;
   readonly headers?: Readonly<Record<string, string>>;
+  /** During a migration: the status is Consul's, not this gateway's. */
+  readonly isForwarded?: true;
 }
 
 /**

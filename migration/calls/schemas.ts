@@ -120,6 +120,12 @@ export const gatewayFactsSchema = z.object({
   /** Told by the copier alone, as the next two; null: by another gateway, or not known yet. */
   lagP99Ms: z.number().nullable(),
   heldLocks: z.number().nullable(),
+  /** When the lag last exceeded its default limit. Earlier releases leave this and the next two out. */
+  lastLateMs: z.number().nullish(),
+  /** When the last write that bypassed the gateways was seen. */
+  lastBypassMs: z.number().nullish(),
+  /** The `-evidence` of a command that is making steps through this gateway. */
+  evidenceMs: z.number().positive().nullish(),
   /** Keys of the rules below the prefix whose reads are compared. Earlier releases leave it out. */
   keys: z.number().nullish(),
   /** Trouble with copying, of each rule. */

@@ -268,6 +268,18 @@ export const calls = {
     z.object({ atMs: z.number(), all: z.array(restartSchema).max(windowRestartsMax) }),
   ),
   /** The gateway gathers evidence actively. `sweep`: it also compares every entry. */
+  /** A request about the probe key of the gateway `nodeId`, which is served as a client's is in `local-reads`. */
+  probeRequest: call({
+    topic: 'probe-request',
+    request: z.object({
+      nodeId: z.string().regex(/^[\w-]{1,64}$/),
+      method: z.enum(['GET', 'PUT', 'DELETE']),
+      value: z.string().max(256).optional(),
+      cas: z.int().nonnegative().optional(),
+    }),
+    reply: z.object({ status: z.int(), body: z.string().max(4096) }),
+    limitMs: () => 15_000,
+  }),
   probe: call({
     topic: 'probe',
     request: rule.extend({ sweep: z.boolean() }),
@@ -317,7 +329,17 @@ export const calls = {
   latestWrites: call({
     topic: 'bypass-known',
     request: z.array(z.object({ key, index: z.number() })).max(bypassBatchMax),
-    reply: z.array(z.object({ index: z.number(), deleted: z.boolean(), open: z.boolean() })),
+    reply: z.array(
+      z.object({
+        index: z.number(),
+        deleted: z.boolean(),
+        open: z.boolean(),
+        /** The gateway wrote the key without learning the index. Earlier releases leave this and the next out. */
+        mayBeOwn: z.boolean().optional(),
+        /** For how long it has remembered its writes. */
+        runningMs: z.number().optional(),
+      }),
+    ),
     limitMs: () => 3000,
   }),
   /** The writes that bypassed the gateways, by the gateway that found them. */

@@ -51,7 +51,7 @@ export class LeasedWrites {
     }
     const body = sent.body.toString();
     const contentType = sent.header('content-type');
-    const reply: Reply = { kind: 'reply', status: sent.status, body, contentType };
+    const reply: Reply = { kind: 'reply', status: sent.status, body, contentType, isForwarded: true };
     if (sent.status >= 500 && !isClientsFault(body)) return { kind: 'unknown', reply };
     return { kind: plan.wrote(sent.status, body) ? 'written' : 'refused', reply };
   }

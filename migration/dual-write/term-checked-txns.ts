@@ -1,9 +1,9 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
-import { failure, type Reply } from '../../compat/wire/http.ts';
+import type { Reply } from '../../compat/wire/http.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Phases } from '../ports/parts.ts';
-import { unreachable } from '../../compat/proxy/replies.ts';
+import { forwardedFailure, unreachable } from '../../compat/proxy/replies.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { isRateLimit } from '../consul/http/retry-policy.ts';
 import {
@@ -105,8 +105,9 @@ export class TermCheckedTxns {
         return { kind: answer.kind === 'unsent' ? 'refused' : 'unknown', reply };
       }
       const { text, said } = answer;
-      if (isRateLimit(answer.status, text)) return { kind: 'refused', reply: failure(answer.status, text) };
-      if (answer.status >= 500) return { kind: 'unknown', reply: failure(answer.status, text) };
+      if (isRateLimit(answer.status, text))
+        return { kind: 'refused', reply: forwardedFailure(answer.status, text) };
+      if (answer.status >= 500) return { kind: 'unknown', reply: forwardedFailure(answer.status, text) };
       if (said.kind === 'other') {
         if (answer.status === 200)
           return { kind: 'unknown', reply: unreachable('its response is not valid') };

@@ -1,4 +1,4 @@
-import { json, failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import { json, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { parseJson, renderJson, type JsonObject, type JsonValue } from '../../compat/wire/go-json.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -16,6 +16,7 @@ import {
   without,
   type UpstreamRequest,
 } from '../../compat/proxy/upstream-request.ts';
+import { forwardedFailure } from '../../compat/proxy/replies.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
 import {
@@ -243,5 +244,5 @@ function singleFailure(errors: readonly TxnError[], pretty: boolean): Reply | un
   const [error] = errors;
   const answer = error === undefined ? undefined : plainAnswerOf(error.what);
   if (answer === undefined) return undefined;
-  return answer === false ? json(false, pretty) : failure(500, answer);
+  return answer === false ? json(false, pretty) : forwardedFailure(500, answer);
 }

@@ -41,7 +41,7 @@ export interface GateFactParts {
     of: MigrationKind,
     prefix: string,
     to: Phase,
-    evidenceMs?: number,
+    evidenceMs?: number | 'running',
   ) => Promise<readonly Gate[]>;
   readonly askVerdicts: AskVerdicts;
 }
@@ -90,7 +90,8 @@ export async function gatherGateFacts(
     prefix: string;
     to: Phase;
     without: readonly string[];
-    evidenceMs?: number | undefined;
+    /** See `FleetReport.gates`. */
+    evidenceMs?: number | 'running' | undefined;
   },
   before: RuleBefore,
   /** How old a comparison with Consul's verdicts may be. A step makes a new one. */

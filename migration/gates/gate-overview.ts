@@ -94,7 +94,7 @@ export class GateOverview {
       const facts = await gatherGateFacts(
         this.#context,
         this.#parts,
-        { of, prefix, to, without: [] },
+        { of, prefix, to, without: [], evidenceMs: 'running' },
         before,
         verdictsKeptMs,
       );

@@ -16,6 +16,10 @@ export interface Gate {
   readonly opens?: string;
   /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
   readonly passedBy?: 'skip' | 'nothing';
+  /** The gate is red for something that has happened, and passes by this time (wall clock) unless it happens again. */
+  readonly passesAtMs?: number;
+  /** Of `report-window`: the `-evidence` by which the report's gates were judged. Left out: none. */
+  readonly evidence?: string;
   /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */
   readonly unchecked?: readonly string[];
 }

@@ -15,6 +15,7 @@ import {
 } from '../steps/left-behind.ts';
 import { federationVerdict, type Federation } from '../steps/federation.ts';
 import { lostLocksVerdict, type LostLocks } from '../locks/lost-locks.ts';
+import { duration, plural } from '../../compat/cli/terminal/format.ts';
 import type { Gate, GateFinding } from './gate.ts';
 
 export type { Gate, GateFinding };
@@ -128,7 +129,7 @@ const ofKind =
 const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to === 'local-reads';
 
 /** All gates but the report's, in the order in which they are shown. A new gate is a row here and a field of `GateFacts`. */
-const gateRules: readonly GateRule[] = [
+const gateRules = [
   { name: 'gateways-act-on-this-step', forward: always, rollback: always, judge: gatewaysGate },
   { name: 'source-reachable', forward: upToCutover('mirror'), rollback: outOfCutover, judge: sourceGate },
   {
@@ -202,7 +203,9 @@ const gateRules: readonly GateRule[] = [
     forward: ofKind('catalog', into('final')),
     judge: ({ leftBehind }) => serversVerdict(leftBehind),
   },
-];
+] as const satisfies readonly GateRule[];
+
+export type StepGateName = (typeof gateRules)[number]['name'];
 
 /** Every name that a gate of some step can have. */
 export const gateNames: readonly string[] = [
@@ -211,12 +214,22 @@ export const gateNames: readonly string[] = [
   ...reportGateNames.map((name) => `report-${name}`),
 ];
 
+/** Which gates a step has, beside those of the report. */
+export function gateRulesOf(step: Step): readonly GateRule[] {
+  const isForward = phases.indexOf(step.to) > phases.indexOf(step.from);
+  return gateRules.filter(({ forward, rollback = never }: GateRule) =>
+    (isForward ? forward : rollback)(step),
+  );
+}
+
 /** The gates of a step, in the order in which they are shown. */
 export function gatesOf(facts: GateFacts): readonly Gate[] {
   const isForward = phases.indexOf(facts.to) > phases.indexOf(facts.from);
-  const gates = gateRules
-    .filter(({ forward, rollback = never }) => (isForward ? forward : rollback)(facts))
-    .map(({ name, passedBy, judge }): Gate => ({ name, ...judge(facts), ...(passedBy && { passedBy }) }));
+  const gates = gateRulesOf(facts).map(({ name, passedBy, judge }): Gate => ({
+    name,
+    ...judge(facts),
+    ...(passedBy && { passedBy }),
+  }));
   if (!isForward) return gates;
   if (facts.to === 'local-reads') return [...gates, ...facts.evidence];
   return facts.to === 'cutover' ? [...gates, ...evidenceGates(facts)] : gates;
@@ -249,11 +262,13 @@ function gatewaysGate({ gateways, step }: GateFacts): GateFinding {
   }
   const left = gateways.filter(({ without }) => without).map((one) => one.name);
   const all = gateways.length - left.length;
-  return green(left.length === 0 ? `all ${all}` : `${all}, without ${left.join(', ')}`);
+  return green(
+    `all ${all} have applied the last step${left.length === 0 ? '' : `, without ${left.join(', ')}`}`,
+  );
 }
 
 function sourceGate({ sourceProblem }: GateFacts): GateFinding {
-  return sourceProblem === undefined ? green('it answers') : red(sourceProblem);
+  return sourceProblem === undefined ? green('Consul responds') : red(sourceProblem);
 }
 
 /** A step must not open what Consul denies. */
@@ -285,32 +300,40 @@ function mirrorGate({ tail, prefix }: GateFacts): GateFinding {
       warns: true,
     };
   }
-  return tail.backfilled ? green(`${tail.items} entries`) : red(`${tail.items} entries copied so far`);
+  const entries = plural(tail.items, 'entry', 'entries');
+  return tail.backfilled
+    ? green(`the initial copy is complete, with ${entries}`)
+    : red(`the initial copy has ${entries} so far`);
 }
 
 function lagGate({ tail, lagMsMax }: GateFacts): GateFinding {
-  if (tail === undefined || tail.lagMs === Infinity) return unknown('not known');
-  const text = `${Math.round(tail.lagMs)} ms, ${lagMsMax} ms are allowed`;
+  if (tail === undefined || tail.lagMs === Infinity)
+    return unknown('the lag of replication is not known yet');
+  const text = `replication is ${Math.round(tail.lagMs)} ms behind Consul, and ${duration(lagMsMax)} is allowed`;
   return tail.lagMs <= lagMsMax ? green(text) : red(text);
 }
 
 function breakerGate({ tail }: GateFacts): GateFinding {
-  return tail?.breaker === undefined ? green('asks nothing') : red(tail.breaker);
+  return tail?.breaker === undefined ? green('no mass deletion waits for your answer') : red(tail.breaker);
 }
 
 function pausedGate({ paused }: GateFacts): GateFinding {
-  return paused === undefined ? green('it runs') : red(`paused: ${paused}`);
+  return paused === undefined
+    ? green('replication runs')
+    : red(`replication is paused (${paused}); run "grapevine migrate resume"`);
 }
 
 function repairGate({ repairs }: GateFacts): GateFinding {
-  if (repairs.keys === 0) return green('empty');
-  return red(`${repairs.keys} keys, the oldest for ${Math.round(repairs.oldestMs)} ms`);
+  if (repairs.keys === 0) return green('no key waits for repair');
+  return red(
+    `${plural(repairs.keys, 'key waits', 'keys wait')} for repair, for up to ${duration(repairs.oldestMs)}`,
+  );
 }
 
 function indexGate({ indexes }: GateFacts): GateFinding {
   const { source, lowestHere } = indexes;
   if (source === 0) return unknown("Consul's index is not known");
-  const text = `Consul is at ${source}, the lowest gateway at ${lowestHere}`;
+  const text = `Consul's index is ${source}, and the lowest of a gateway is ${lowestHere}`;
   return lowestHere > source
     ? green(text)
     : red(`${text}: clients that wait would see indexes fall, and start over`);
@@ -324,12 +347,12 @@ function rightsGate({ missingRights }: GateFacts): GateFinding {
 }
 
 function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
-  if (rehearsal === undefined) return red('never: run "grapevine migrate rehearse"');
+  if (rehearsal === undefined) return red('no rollback was rehearsed; run "grapevine migrate rehearse"');
   const at = new Date(rehearsal.atMs).toISOString();
-  if (!rehearsal.ok) return red(`failed at ${at}`);
+  if (!rehearsal.ok) return red(`the rehearsal at ${at} failed; run "grapevine migrate rehearse" to see why`);
   return rehearsal.current
-    ? green(`at ${at}`)
-    : red(`at ${at}, before the last cutover or rollback: rehearse again`);
+    ? green(`a rollback was rehearsed at ${at}`)
+    : red(`the rehearsal at ${at} was before the last cutover or rollback; rehearse again`);
 }
 
 function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
@@ -344,7 +367,8 @@ function wayBackGate({ reverse }: GateFacts): GateFinding {
 }
 
 function bypassGate({ reverse }: GateFacts): GateFinding {
-  if (reverse === undefined || reverse.quarantined === 0) return green('none');
+  if (reverse === undefined || reverse.quarantined === 0)
+    return green('no key was written directly at Consul since the cutover');
   return red(
     `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate quarantine"`,
   );

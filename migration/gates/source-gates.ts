@@ -29,9 +29,10 @@ export async function readSourceFit({ gateway, phases, consul }: SourceContext):
 
 export function judgeDatacenter(fit: SourceFit | undefined): GateFinding {
   if (fit?.datacenter === undefined)
-    return { state: 'green', detail: 'not compared, since Consul does not tell' };
+    return { state: 'green', detail: "Consul does not tell its datacenter's name" };
   const { datacenter, ownDatacenter } = fit;
-  if (datacenter === ownDatacenter) return { state: 'green', detail: `both are ${datacenter}` };
+  if (datacenter === ownDatacenter)
+    return { state: 'green', detail: `Consul and the gateways are both in ${datacenter}` };
   return {
     state: 'red',
     detail:

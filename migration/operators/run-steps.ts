@@ -108,10 +108,10 @@ const passing: ReadonlySet<string> = new Set([
 ]);
 
 /** What turns a gate green: a command that the run gives, time, or only an operator. */
-export function remedyOf({ name, state }: Gate): 'rehearse' | 'verify' | 'wait' | 'operator' {
+export function remedyOf({ name, state, passesAtMs }: Gate): 'rehearse' | 'verify' | 'wait' | 'operator' {
   if (name === 'rollback-rehearsed' || name === 'report-rehearsed') return 'rehearse';
   if (name === 'report-sweep') return 'verify';
-  return state === 'unknown' || passing.has(name) ? 'wait' : 'operator';
+  return state === 'unknown' || passesAtMs !== undefined || passing.has(name) ? 'wait' : 'operator';
 }
 
 export interface FinishedFacts {

@@ -85,6 +85,7 @@ export function buildReport(
       readYourWrites: guaranteeOf(scope.sessions.readYourWrites),
       monotonicReads: guaranteeOf(scope.sessions.monotonicReads),
       indexRegressions: guaranteeOf(scope.sessions.indexRegressions),
+      acrossGateways: acrossOf(scope.sessions),
       forgotten: scope.sessions.forgotten,
     },
     phi: { zone: agreementOf(scope.agreement.zone), all: agreementOf(scope.agreement.all) },
@@ -277,6 +278,7 @@ function coverageOf(
     prefixes: [...new Set(all.filter((each) => each.of === 'kv').map((each) => each.prefix))],
     reads: scope.coverage.reads,
     writes: scope.coverage.writes,
+    failed: scope.coverage.failed,
     sampled: scope.coverage.sampled,
     busy: scope.coverage.busy,
     keys: distinctCount(scope.coverage.keys),
@@ -424,6 +426,15 @@ function agreementOf({ asked, agreed, unknown }: Agreement): NonNullable<Report[
 function guaranteeOf({ checked, violations }: CheckedGuarantee): Guarantee {
   const perMillion = checked === 0 ? null : (violations / checked) * 1e6;
   return { checked, violations, perMillion, rate: rateOf(violations, checked) };
+}
+
+function acrossOf({
+  probeReads,
+  probeCas,
+}: ScopeSum['sessions']): NonNullable<Report['sessions']>['acrossGateways'] {
+  return probeReads.checked === 0
+    ? undefined
+    : { reads: guaranteeOf(probeReads), cas: guaranteeOf(probeCas) };
 }
 
 function iso(ms: number): string {

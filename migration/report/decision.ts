@@ -1,5 +1,5 @@
 import type { RuleRef } from './evidence/window.ts';
-import { comparedRules, localReadsGates, ruleName } from './gates.ts';
+import { comparedRules, gateLine, localReadsGates, ruleName, thinEvidenceText } from './gates.ts';
 import type { Gate, Report } from './model.ts';
 import { msText } from './number-text.ts';
 
@@ -33,7 +33,9 @@ export function nextRules(report: Report): readonly (RuleRef & { readonly phase:
 /** The gates of the report that stop the next step, red ones first. */
 export function stoppingGates(report: Report): readonly Gate[] {
   const all = report.gate ?? [];
-  const gates = nextRules(report)[0]?.phase === 'shadow' ? localReadsGates(all) : all;
+  // The step to `local-reads` has gates of its own for problems of replication.
+  const troubles = all.filter(({ name, state }) => name === 'copy-trouble' && state === 'red');
+  const gates = nextRules(report)[0]?.phase === 'shadow' ? [...localReadsGates(all), ...troubles] : all;
   // `migrate run` rehearses by itself, so a missing rehearsal is no obstacle.
   const stopping = gates.filter(({ name }) => name !== 'rehearsed');
   return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
@@ -44,33 +46,43 @@ export function decisionText(report: Report): string {
   const decision = decisionOf(report);
   if (decision === undefined) {
     if (report.run.trial === true) return trialText(report);
-    if (endOf(report) !== undefined) return endTexts[endOf(report) ?? 'cutover'];
+    if (endOf(report) !== undefined) return endText(report);
     if (report.run.mode === 'shadow')
       return 'No prefix is in shadow or local-reads, so there is no step to judge.';
     return sweepTexts[report.verdict.result];
   }
   const { answer, phase, waitMs } = decision;
-  const rules = nextRules(report);
-  const names = rules.length > 3 ? `${rules.length} prefixes` : rules.map(ruleName).join(' and ');
+  const names = namesOf(nextRules(report));
   if (answer === 'yes') return `Yes, ${names} may go to ${phase}.`;
   if (answer === 'no') return `No, ${names} may not go to ${phase}.`;
   if (waitMs === null) return `Not yet: ${names} may go to ${phase} once the open gates are green.`;
   return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, if nothing differs until then.`;
 }
 
-/** Undefined: Consul is still authoritative for something. */
-export function endOf({ run }: Report): keyof typeof endTexts | undefined {
-  const phases = (run.phases ?? []).map(({ phase }) => phase);
-  if (phases.length === 0 || phases.some((phase) => phase !== 'cutover' && phase !== 'final'))
-    return undefined;
-  return phases.includes('cutover') ? 'cutover' : 'final';
+function namesOf(rules: readonly RuleRef[]): string {
+  return rules.length > 3 ? `${rules.length} prefixes` : rules.map(ruleName).join(' and ');
 }
 
-const endTexts = {
-  cutover:
-    'The gateways are authoritative, and a rollback is possible. The figures are those from before the cutover.',
-  final: 'The migration is finished. The figures are those from before the cutover.',
-} as const;
+/** The rules for which the gateways are authoritative. */
+export function endedRules({ run }: Report): readonly (RuleRef & { readonly phase: string })[] {
+  return (run.phases ?? []).filter(({ phase }) => phase === 'cutover' || phase === 'final');
+}
+
+/** `final`: of every rule. Undefined: nothing is cut over, or reads are still compared under some rule. */
+export function endOf(report: Report): 'cutover' | 'final' | undefined {
+  if (endedRules(report).length === 0 || comparedRules(report).length > 0) return undefined;
+  return (report.run.phases ?? []).every(({ phase }) => phase === 'final') ? 'final' : 'cutover';
+}
+
+function endText(report: Report): string {
+  const rules = endedRules(report);
+  const rollback = rules.some(({ phase }) => phase === 'cutover') ? ', and a rollback is possible' : '';
+  const state =
+    endOf(report) === 'final' && report.run.scope === undefined
+      ? 'The migration is finished.'
+      : `The gateways are authoritative for ${namesOf(rules)}${rollback}.`;
+  return `${state} The figures are those from before the cutover.`;
+}
 
 function trialText({ totals, verdict }: Report): string {
   if (verdict.result === 'different')
@@ -91,7 +103,7 @@ const sweepTexts = {
 export function verdictWord(report: Report): string {
   const { result } = report.verdict;
   const end = endOf(report);
-  if (end !== undefined && result !== 'different') return end === 'final' ? 'FINISHED' : 'CUT OVER';
+  if (end !== undefined) return end === 'final' ? 'FINISHED' : 'CUT OVER';
   // Equal responses are no reason to go on while a gate refuses the step.
   if (result !== 'different' && decisionOf(report)?.answer === 'no') return 'NOT READY';
   const needsNoBound = report.run.trial === true || decisionOf(report)?.answer === 'yes';
@@ -110,11 +122,14 @@ export function decisionReasons(report: Report): readonly string[] {
   const repeats = ({ name, state }: Gate): boolean =>
     (name === 'non-transient' && has('persistent')) ||
     (state === 'unknown' && followWindow.has(name) && has('window'));
+  // Reports before 1.4 have bare figures where later ones have sentences.
+  const line = (gate: Gate): string =>
+    (report.minor ?? 0) < 4 ? `${gate.title}: ${gate.observed} (required: ${gate.limit})` : gateLine(gate);
   const reasons = stopping
     .filter((gate) => !repeats(gate))
-    .map(
-      ({ name, title, observed, limit }) => `${title}: ${observed} (gate report-${name} requires: ${limit}).`,
-    );
+    .map((gate) => `report-${gate.name}: ${line(gate)}`);
+  const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
+  if (thin !== undefined) reasons.push(`Warning: ${thin}.`);
   if (run.window?.kind !== 'chosen') return reasons;
   return [
     ...reasons,

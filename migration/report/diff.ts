@@ -88,7 +88,10 @@ export function compareReports(
     const keys = { known: false, why: 'The reports are not comparable.' } as const;
     return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
   }
+  const isOneReport = JSON.stringify(a) === JSON.stringify(b);
   const metrics = [...metricsOf(a, b, limits), ...harmMetricsOf(a, b)]
+    // A report is the same as itself, however little is known.
+    .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .filter(({ name }) => !isRefused || name === 'persistent')
     .map((metric) =>
       isNew && metric.name === 'persistent' ? asWorse(metric, a, b, newDifferences.length) : metric,
@@ -96,6 +99,10 @@ export function compareReports(
   const { result, reasons } = overall(a, b, metrics, limits);
   const exitCode = result === 'worse' ? 1 : result === 'unknown' ? 4 : 0;
   return { ...shared, result, exitCode, metrics, keys: keySets(a, b), newDifferences, reasons };
+}
+
+function asSame(metric: Metric): Metric {
+  return { ...metric, verdict: 'same', why: '', isMinor: false };
 }
 
 function asWorse(metric: Metric, a: Report, b: Report, entries: number): Metric {
@@ -131,7 +138,7 @@ function overall(
     metrics.filter((each) => each.verdict === verdict);
   const worse = of('worse').map((each) => `${each.title}: ${each.change}`);
   if (worse.length > 0) return { result: 'worse', reasons: worse };
-  if (metrics.every((each) => each.verdict === 'same' || each.isAbsent) && a.run.id === b.run.id)
+  if (a.run.id === b.run.id && metrics.every((each) => each.verdict === 'same' || each.isAbsent))
     return { result: 'same', reasons: [] };
   const few = Math.min(a.totals.compared, b.totals.compared);
   const isCensus = a.run.mode === 'sweep' && b.run.mode === 'sweep';

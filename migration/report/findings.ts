@@ -1,9 +1,9 @@
 import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { clientText } from './client-text.ts';
 import { differencesOf } from './differences.ts';
-import { upperOf } from './gates.ts';
+import { acrossText, upperOf } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
-import { msText } from './number-text.ts';
+import { clockText, msText } from './number-text.ts';
 
 // What clients would notice, in sentences that need no statistics.
 
@@ -17,8 +17,11 @@ export function findingsOf(report: Report): readonly string[] {
       : [
           readsText(report),
           briefText(report),
+          errorsText(report),
+          lagText(report),
           spreadText(report),
           sessionsText(report),
+          probesText(report),
           ownChecksText(report),
           coverageText(report),
         ];
@@ -77,6 +80,26 @@ function briefText({ totals, histograms }: Report): string {
   ]
     .filter((sentence) => sentence !== false)
     .join(' ');
+}
+
+function errorsText({ coverage: { failed = 0 } }: Report): string {
+  return failed === 0 ? '' : `${plural(failed, 'request')} of clients got an error from a gateway.`;
+}
+
+/** A lag of less is not worth a line. */
+const lagMsMin = 1000;
+
+function lagText({ operations }: Report): string {
+  const lagMs = operations?.tailLagP99Ms ?? 0;
+  return lagMs < lagMsMin
+    ? ''
+    : `Replication was up to ${msText(lagMs)} late: for that long the gateways would serve an old value, or a failed instance as passing.`;
+}
+
+function probesText({ sessions }: Report): string {
+  return sessions?.acrossGateways === undefined
+    ? ''
+    : `Behind a load balancer: ${acrossText(sessions.acrossGateways)}.`;
 }
 
 function spreadText(report: Report): string {
@@ -167,6 +190,18 @@ export function whoText({ reads, clients, foundBy }: ReportDifference): string {
   if (clients.length === 0) return foundBy === 'read' ? '' : 'no client read it';
   const others = clients.length > 3 ? ' and others' : '';
   return `${plural(reads ?? 0, 'read')} by ${clients.slice(0, 3).map(clientText).join(', ')}${others}`;
+}
+
+/** The latest writes that bypassed the gateways. Their keys are named only in a revealed report. */
+export function bypassTexts({ operations }: Report): readonly string[] {
+  const { bypassed = [], bypassWrites = 0, lastBypassAt } = operations ?? {};
+  if (bypassed.length === 0 && lastBypassAt !== undefined)
+    return [
+      `${plural(bypassWrites ?? 0, 'write')}, the last at ${clockText(lastBypassAt)} (-reveal names the keys)`,
+    ];
+  return bypassed
+    .slice(0, 5)
+    .map(({ key, at, deleted }) => `${key}: ${deleted ? 'deleted' : 'written'} at ${clockText(at)}`);
 }
 
 /** The window of a report, with its restarts. */

@@ -1,12 +1,11 @@
-import { wilson95 } from './evidence/intervals.ts';
 import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { lastingCount } from './differences.ts';
 import type { ReportGateName } from './gate-names.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
-import { hitsText, msText, rateText } from './number-text.ts';
+import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits, Thresholds } from './thresholds.ts';
-import { isWindowWhole, wantedRate, windowMsMin } from './traffic.ts';
+import { isWindowWhole, recentMs, wantedRate, windowMsMin } from './traffic.ts';
 
 /**
  * Checks whether a report allows a cutover. `nowMs`: wall clock, for the age of the report. A gate whose figure is not
@@ -39,14 +38,33 @@ export function gatesState(gates: readonly Gate[]): 'green' | 'red' | 'unknown' 
   return counted.length === 0 || counted.some((each) => each.state === 'unknown') ? 'unknown' : 'green';
 }
 
+export const localReadsGateNames: readonly string[] = ['persistent', 'access', 'sessions', 'tail-lag'];
+
 /**
  * The gates of the step to `local-reads`, which is easily undone: whatever makes the verdict DIFFERENT stops it, and so does a
  * late copy, which would serve failed instances as passing. Too little evidence does not stop it.
  */
 export function localReadsGates(gates: readonly Gate[]): readonly Gate[] {
   return gates
-    .filter(({ name }) => ['persistent', 'access', 'sessions', 'tail-lag'].includes(name))
+    .filter(({ name }) => localReadsGateNames.includes(name))
     .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
+}
+
+/** Fewer compared reads, or a shorter time, say little about what clients will get. */
+const [thinReadsMax, thinMsMax] = [1000, 600_000];
+
+/** How little a short shadow proves. Undefined: it was not short. By the rule of three, n equal reads bound the rate at 3 in n. */
+export function thinEvidenceText({ totals: { compared }, coverage }: Report): string | undefined {
+  const spanMs = coverage.continuousMs ?? Infinity;
+  if (compared >= thinReadsMax && spanMs >= thinMsMax) return undefined;
+  const span = spanMs === Infinity ? '' : ` in ${msText(spanMs)}`;
+  const proves =
+    compared < 6
+      ? 'which proves nothing'
+      : compared < thinReadsMax
+        ? `so as many as 1 read in ${Math.floor(compared / 3)} could still differ`
+        : 'which says nothing about clients that read less often';
+  return `only ${plural(compared, 'read of a client was', 'reads of clients were')} compared${span}, ${proves}`;
 }
 
 /** The rules of a report whose reads are being compared. */
@@ -59,9 +77,19 @@ export function readsForBound(bound: number): number {
   return Math.ceil(3 / bound);
 }
 
-const seeReport =
-  '`grapevine migrate report` names the keys and clients. Once the cause is fixed, its `-restart` begins a new window.';
+/** A gate as one sentence: what was found, and what to do about it. */
+export function gateLine({ observed, why }: Pick<Gate, 'observed' | 'why'>): string {
+  return [observed, why].filter(Boolean).join('; ');
+}
 
+const seeReport = '`grapevine migrate report` names the keys and clients';
+const waitForReads = 'wait while clients read';
+const notInReport = (what: string): Judged => ({
+  state: 'unknown',
+  observed: `the report does not tell ${what}`,
+});
+
+/** `observed` and `why` are clauses, which `gateLine` joins. */
 type Judged = {
   readonly state: GateState;
   readonly observed: string;
@@ -71,10 +99,22 @@ type Judged = {
 
 function gate(name: ReportGateName, title: string, limit: string | null, judged: () => Judged): Gate {
   if (limit === null) {
-    return { name, title, state: 'off', observed: '', limit: '', why: 'Left out by the thresholds.' };
+    return { name, title, state: 'off', observed: '', limit: '', why: 'the thresholds turn this gate off' };
   }
   const { state, observed, why = '', waitMs } = judged();
   return { name, title, state, observed, limit, why, ...(waitMs !== undefined && { waitMs }) };
+}
+
+/** `none of 20 reads`, `3 of 20 reads`. */
+function shareText(hits: number, of: number, what: string): string {
+  return `${hits === 0 ? 'none' : count(hits)} of ${plural(of, what)}`;
+}
+
+function unreadGate(report: Report, limits: GateLimits): Judged {
+  const observed = 'no read of a client was compared';
+  return isUnread(report, limits)
+    ? { state: 'green', observed: `${observed} in the whole window, and every entry was compared instead` }
+    : { state: 'unknown', observed, why: waitForReads };
 }
 
 /** Whether no read of a client was compared in a whole window, while the gateways compared everything that is stored. */
@@ -92,13 +132,12 @@ function persistentGate(report: Report, limits: GateLimits): Gate {
     const found = lastingCount(report);
     const observed =
       found > persistent
-        ? plural(found, 'entry differs', 'entries differ')
-        : `${count(found)} in ${plural(compared, 'comparison')}`;
+        ? `${plural(found, 'entry differs', 'entries differ')} permanently`
+        : `${shareText(found, compared, 'compared read')} met a lasting difference`;
     if (found > (persistentMax ?? 0)) return { state: 'red', observed, why: seeReport };
-    if (compared === 0 && !isUnread(report, limits))
-      return { state: 'unknown', observed, why: 'Nothing was compared.' };
+    if (compared === 0) return unreadGate(report, limits);
     if (open + unchecked > 0) {
-      const why = `${count(open + unchecked)} differences are not settled: wait for the last re-check.`;
+      const why = `${plural(open + unchecked, 'difference is', 'differences are')} still being re-checked`;
       return { state: 'unknown', observed, why, waitMs: Math.max(0, ...report.run.recheck.delaysMs) };
     }
     return { state: 'green', observed };
@@ -111,46 +150,34 @@ function accessGate(report: Report, limits: GateLimits): Gate {
   return gate('access', 'Both sides refuse and hide the same', limit, () => {
     const { compared, byKind } = report.totals;
     const hits = byKind['access'] ?? 0;
-    const observed = hitsText(hits, compared, ...wilson95(Math.min(hits, compared), compared));
-    if (hits > (max ?? 0)) {
-      const why = `A client sees more on one side than on the other. ${seeReport}`;
-      return { state: 'red', observed, why };
-    }
-    return compared === 0 && !isUnread(report, limits)
-      ? { state: 'unknown', observed, why: 'Nothing was compared.' }
-      : { state: 'green', observed };
+    const observed = `in ${shareText(hits, compared, 'compared read')}, one side refused or hid what the other showed`;
+    if (hits > (max ?? 0)) return { state: 'red', observed, why: seeReport };
+    return compared === 0 ? unreadGate(report, limits) : { state: 'green', observed };
   });
 }
 
 function nonTransientGate(report: Report, limits: GateLimits): Gate {
-  const { max: bound, reads, spanMs } = wantedRate(report, limits);
-  const ofTraffic =
-    reads === undefined
-      ? ''
-      : `; this limit follows the traffic, which is ${count(reads)} reads in ${msText(spanMs)}`;
-  const limit =
-    limits.nonTransientUpperMax === null ? null : `below ${rateText(bound)} with 95 % confidence${ofTraffic}`;
+  const bound = wantedRate(report, limits);
+  const limit = limits.nonTransientUpperMax === null ? null : `below ${rateText(bound)} with 95 % confidence`;
   return gate('non-transient', 'Share of reads whose difference did not clear', limit, () => {
     const { rate, compared } = report.totals;
+    if (compared === 0) return unreadGate(report, limits);
     const hits = rate.hits ?? report.totals.persistent;
-    const upper = upperOf(rate);
-    const low = lowerOf(rate);
-    const observed = hitsText(hits, compared, low, upper);
-    if (compared > 0 && upper <= bound) return { state: 'green', observed };
-    if (isUnread(report, limits))
-      return { state: 'green', observed, why: 'No read of a client was compared.' };
-    if (low > bound)
-      return { state: 'red', observed, why: 'Even the lower end of the interval is above the limit.' };
-    const missing = Math.max(0, readsForBound(bound) - compared);
+    const reads = plural(compared, 'compared read');
+    if (upperOf(rate) <= bound)
+      return {
+        state: 'green',
+        observed: `${reads} show that less than ${rateText(bound)} of all reads differ`,
+      };
     if (hits > 0) {
-      const why = 'The interval reaches over the limit: more reads, or fewer differences, are needed.';
-      return { state: 'unknown', observed, why };
+      const observed = `${count(hits)} of ${reads} met a difference that has not cleared, and less than ${rateText(bound)} may`;
+      return { state: lowerOf(rate) > bound ? 'red' : 'unknown', observed, why: seeReport };
     }
-    const more = `${count(missing)} more compared reads without a difference would show it`;
-    if (compared === 0 || !report.coverage.continuousMs)
-      return { state: 'unknown', observed, why: `${more}.` };
+    const missing = Math.max(1, readsForBound(bound) - compared);
+    const observed = `${count(compared)} of about ${count(compared + missing)} required reads were compared`;
+    if (!report.coverage.continuousMs) return { state: 'unknown', observed, why: waitForReads };
     const waitMs = (missing / compared) * report.coverage.continuousMs;
-    return { state: 'unknown', observed, why: `${more}: about ${msText(waitMs)} more.`, waitMs };
+    return { state: 'unknown', observed, why: `the rest takes about ${msText(waitMs)}`, waitMs };
   });
 }
 
@@ -159,16 +186,12 @@ function noiseGate(report: Report, { noiseMax: max }: GateLimits): Gate {
   return gate('noise', 'Noise floor: Consul compared with itself', limit, () => {
     const { noise } = report.totals;
     if (noise === undefined || noise.compared === 0)
-      return { state: 'unknown', observed: 'not measured', why: 'The A/A lane compared nothing.' };
-    const observed = hitsText(noise.differed, noise.compared, ...noise.rate.wilson95);
+      return { state: 'unknown', observed: 'Consul was not compared with itself yet', why: waitForReads };
+    const observed = `Consul differed from itself in ${shareText(noise.differed, noise.compared, 'read')}`;
     if (noise.rate.wilson95[0] > (max ?? 1))
-      return {
-        state: 'red',
-        observed,
-        why: 'Consul disagrees with itself: what differs is hard to tell.',
-      };
+      return { state: 'red', observed, why: "check that Consul's servers agree with each other" };
     if (noise.rate.upper95 <= (max ?? 1)) return { state: 'green', observed };
-    return { state: 'unknown', observed, why: `About ${count(readsForBound(max ?? 1))} are needed.` };
+    return { state: 'unknown', observed, why: `about ${count(readsForBound(max ?? 1))} reads are needed` };
   });
 }
 
@@ -183,37 +206,38 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
     const { sweeps = [] } = report.coverage;
     const compared = comparedRules(report);
     const rules = compared.length > 0 ? compared : (report.run.phases ?? []);
-    const why = '`grapevine migrate verify` makes one.';
+    const why = 'run `grapevine migrate verify`';
     if (report.run.mode === 'sweep') {
-      const { unchecked, indeterminate, persistent } = report.totals;
-      const observed = `one sweep of ${count(report.totals.compared)} entries`;
+      const { unchecked, indeterminate, persistent, compared: entries } = report.totals;
+      const observed = `a full comparison found ${count(persistent)} of ${count(entries)} entries to differ`;
       if (persistent > 0) return { state: 'red', observed };
       return { state: unchecked + indeterminate > 0 ? 'unknown' : 'green', observed };
     }
     const missing = rules.filter((rule) => !sweeps.some((each) => isSameRule(each, rule)));
     if (sweeps.length === 0 || missing.length > 0) {
-      const names = missing.map((rule) => ruleName(rule)).join(', ');
-      return { state: 'unknown', observed: `no sweep of ${names === '' ? 'any rule' : names}`, why };
+      const names = missing.map(ruleName).join(', ') || 'any prefix';
+      return { state: 'unknown', observed: `there is no full comparison of ${names}`, why };
     }
     const bad = sweeps.find((each) => each.persistent > 0);
-    if (bad !== undefined)
-      return { state: 'red', observed: `${count(bad.persistent)} differ in ${ruleName(bad)}` };
+    if (bad !== undefined) {
+      const observed = `the full comparison of ${ruleName(bad)} found ${plural(bad.persistent, 'difference')}`;
+      return { state: 'red', observed, why: seeReport };
+    }
     const partial = sweeps.find((each) => each.failure !== '' || each.filtered || each.unchecked > 0);
     if (partial !== undefined) {
       const reason = partial.failure === '' ? 'ACLs hid entries, or not all were settled' : partial.failure;
-      return { state: 'unknown', observed: `${ruleName(partial)}: ${reason}`, why };
+      const observed = `the full comparison of ${ruleName(partial)} is incomplete (${reason})`;
+      return { state: 'unknown', observed, why };
     }
     const oldest = Math.min(...sweeps.map((each) => Date.parse(each.finishedAt)));
     const ageMs = Math.max(0, Date.parse(report.run.finishedAt) - oldest);
-    const of = count(Math.max(rules.length, sweeps.length));
-    const swept = `${count(sweeps.length)} of ${of} rules, oldest ${msText(ageMs)} ago`;
     const changed = report.operations?.changedSinceSweep ?? null;
-    const since = changed === null ? '' : `; ${plural(changed, 'key')} changed since`;
-    const observed = `${swept}${since}`;
+    const since = changed === null ? '' : `, and ${plural(changed, 'key')} changed since`;
+    const observed = `every entry was compared ${msText(ageMs)} ago${since}`;
     if (ageMax !== null && ageMs > ageMax) return { state: 'red', observed, why };
     if (changedMax === null) return { state: 'green', observed };
     if (changed === null)
-      return { state: 'unknown', observed, why: 'How many keys changed since is not known.' };
+      return { state: 'unknown', observed, why: 'it is not known how many keys changed since' };
     return changed <= changedMax ? { state: 'green', observed } : { state: 'red', observed, why };
   });
 }
@@ -223,22 +247,40 @@ function sessionsGate(report: Report, limits: GateLimits): Gate {
   const limit = max === null ? null : `at most ${count(max)} of each`;
   return gate('sessions', 'Session guarantees', limit, () => {
     const { sessions } = report;
-    if (sessions === undefined) return { state: 'unknown', observed: 'not measured' };
-    const each = [sessions.readYourWrites, sessions.monotonicReads];
-    const [own, monotonic] = each.map(
-      ({ violations, checked }) => `${count(violations)} of ${count(checked)}`,
-    );
-    const observed = `${own} reads missed the client's own write, ${monotonic} saw an older value again`;
-    if (each.some((guarantee) => guarantee.violations > (max ?? 0)))
-      return { state: 'red', observed, why: seeReport };
-    const least = Math.min(...each.map((guarantee) => guarantee.checked));
-    const needed = sessionChecksMin ?? 1;
-    if (least < needed && !isWindowWhole(report, limits)) {
-      const why = `Not enough data: ${count(least)} of ${count(needed)} checks.`;
-      return { state: 'unknown', observed, why };
+    if (sessions === undefined) return notInReport('whether clients read their own writes');
+    const { readYourWrites: own, monotonicReads: monotonic, acrossGateways: across } = sessions;
+    if (across !== undefined && Math.max(across.reads.violations, across.cas.violations) > (max ?? 0)) {
+      const why =
+        'clients behind a load balancer would fail in the same way, so check the links between the servers';
+      return { state: 'red', observed: acrossText(across), why };
     }
+    const observed =
+      own.violations + monotonic.violations === 0
+        ? `clients always read their own writes (${plural(own.checked, 'check')}) and never saw an older value again (${plural(monotonic.checked, 'check')})`
+        : `${shareText(own.violations, own.checked, 'read')} missed the client's own write, and ${shareText(monotonic.violations, monotonic.checked, 'read')} saw an older value again`;
+    if (Math.max(own.violations, monotonic.violations) > (max ?? 0))
+      return { state: 'red', observed, why: seeReport };
+    const least = Math.min(own.checked, monotonic.checked);
+    const needed = sessionChecksMin ?? 1;
+    if (least < needed && !isWindowWhole(report, limits))
+      return {
+        state: 'unknown',
+        observed,
+        why: `${count(needed)} checks of each, or a whole window, are needed`,
+      };
     return { state: 'green', observed };
   });
+}
+
+/** What the probes found that act as a client behind a load balancer. */
+export function acrossText({
+  reads,
+  cas,
+}: NonNullable<NonNullable<Report['sessions']>['acrossGateways']>): string {
+  return (
+    `after a test write at one server, ${shareText(reads.violations, reads.checked, 'read')} at the next server missed it, ` +
+    `and ${shareText(cas.violations, cas.checked, '?cas= write')} failed`
+  );
 }
 
 function stalenessGate(report: Report, limits: GateLimits): Gate {
@@ -246,86 +288,132 @@ function stalenessGate(report: Report, limits: GateLimits): Gate {
   const limit = max === null ? null : `p99 at most ${msText(max)}`;
   return gate('staleness', 'How far the gateways are behind Consul', limit, () => {
     const { staleness } = report;
-    if (isUnread(report, limits))
-      return { state: 'green', observed: 'no reads', why: 'No read of a client was compared.' };
+    const why = `${msText(max ?? 0)} is allowed, so check the links to Consul and between the gateways`;
+    if (isUnread(report, limits)) return unreadGate(report, limits);
     if (staleness === undefined || staleness.high.p99 === null || staleness.low.p99 === null) {
       // Lists have no staleness. Where clients read nothing else, the test writes tell.
       const p99 = isWindowWhole(report, limits) ? (report.probes?.writes.p99 ?? null) : null;
-      if (p99 === null) return { state: 'unknown', observed: 'not measured' };
-      return { state: p99 <= (max ?? 0) ? 'green' : 'red', observed: `p99 ${msText(p99)} over test writes` };
+      if (p99 === null)
+        return { state: 'unknown', observed: 'no read of a single key was compared', why: waitForReads };
+      const observed = `99 % of the test writes reached all gateways within ${msText(p99)}`;
+      return p99 <= (max ?? 0) ? { state: 'green', observed } : { state: 'red', observed, why };
     }
     const [low, high] = [staleness.low.p99, staleness.high.p99];
-    const range = low === high ? msText(high) : `between ${msText(low)} and ${msText(high)}`;
-    const observed = `p99 ${range} over ${count(staleness.high.n)} reads`;
-    if (staleness.high.n < (stalenessReadsMin ?? 1) && !isWindowWhole(report, limits)) {
-      const why = `${count((stalenessReadsMin ?? 1) - staleness.high.n)} more reads are needed.`;
-      return { state: 'unknown', observed, why };
-    }
-    if (low > (max ?? 0)) return { state: 'red', observed };
+    const observed = `99 % of ${plural(staleness.high.n, 'read')} were at most ${msText(high)} behind Consul`;
+    if (staleness.high.n < (stalenessReadsMin ?? 1) && !isWindowWhole(report, limits))
+      return {
+        state: 'unknown',
+        observed,
+        why: `${count(stalenessReadsMin ?? 1)} reads, or a whole window, are needed`,
+      };
+    if (low > (max ?? 0)) return { state: 'red', observed, why };
     if (high <= (max ?? 0)) return { state: 'green', observed };
     return {
       state: 'unknown',
       observed,
-      why: 'Writes that bypass the gateways give only bounds, and these reach over the limit.',
+      why: `${msText(max ?? 0)} is allowed, and writes that bypass the gateways cannot be timed more exactly`,
     };
   });
 }
 
 function copyGate(troubles: readonly string[] | null | undefined): Gate {
   return gate('copy-trouble', 'Problems of replication', 'none', () => {
-    if (troubles === null || troubles === undefined) return { state: 'unknown', observed: 'not known' };
+    if (troubles === null || troubles === undefined) return notInReport('whether replication has problems');
     const [first] = troubles;
-    if (first === undefined) return { state: 'green', observed: 'none' };
-    return { state: 'red', observed: plural(troubles.length, 'rule'), why: first };
+    if (first === undefined) return { state: 'green', observed: 'replication has no problem' };
+    return {
+      state: 'red',
+      observed: `replication of ${plural(troubles.length, 'rule')} has a problem`,
+      why: first,
+    };
+  });
+}
+
+/** A gate that one figure must not exceed. */
+interface Ceiling {
+  readonly name: ReportGateName;
+  readonly title: string;
+  readonly value: number | null | undefined;
+  readonly max: number | null;
+  readonly isTime?: true;
+  readonly observed: (value: number) => string;
+  readonly remedy: string;
+  /** When the figure last rose, if it counts only what is recent. */
+  readonly lastAt?: string | undefined;
+}
+
+function ceilingGate(report: Report, { name, title, value, max, isTime, lastAt, ...texts }: Ceiling): Gate {
+  const limit = max === null ? null : `at most ${(isTime ? msText : count)(max)}`;
+  return gate(name, title, limit, () => {
+    if (value === null || value === undefined) return notInReport(`this figure (${title.toLowerCase()})`);
+    const observed = texts.observed(value);
+    if (value <= (max ?? 0)) return { state: 'green', observed };
+    if (lastAt === undefined) return { state: 'red', observed, why: texts.remedy };
+    const waitMs = Math.max(0, Date.parse(lastAt) + recentMs - Date.parse(report.run.finishedAt));
+    const why = `${texts.remedy}, then wait ${msText(waitMs)} or begin a new window with \`grapevine migrate report -restart\``;
+    return { state: 'red', observed: `${observed}, last at ${clockText(lastAt)}`, why, waitMs };
   });
 }
 
 function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
   const { operations } = report;
-  const most = (
-    name: ReportGateName,
-    title: string,
-    value: number | null | undefined,
-    max: number | null,
-    text: (value: number) => string = count,
-    why = '',
-  ): Gate =>
-    gate(name, title, max === null ? null : `at most ${text(max)}`, () => {
-      if (value === null || value === undefined) return { state: 'unknown', observed: 'not known' };
-      return value <= (max ?? 0)
-        ? { state: 'green', observed: text(value) }
-        : { state: 'red', observed: text(value), why };
-    });
-  const queue = operations?.repairQueue;
+  const checkConsul = 'check that the gateways reach Consul';
   return [
-    most('repair-queue', 'Keys waiting for repair', queue?.length, limits.repairQueueMax),
-    most('repair-oldest', 'Oldest key waiting for repair', queue?.oldestMs, limits.repairOldestMsMax, msText),
-    most('tail-lag', 'Replication lag, p99', operations?.tailLagP99Ms, limits.tailLagP99MsMax, msText),
+    ceilingGate(report, {
+      name: 'repair-queue',
+      title: 'Keys waiting for repair',
+      value: operations?.repairQueue?.length,
+      max: limits.repairQueueMax,
+      observed: (keys) => `${plural(keys, 'key waits', 'keys wait')} for repair`,
+      remedy: checkConsul,
+    }),
+    ceilingGate(report, {
+      name: 'repair-oldest',
+      title: 'Oldest key waiting for repair',
+      value: operations?.repairQueue?.oldestMs,
+      max: limits.repairOldestMsMax,
+      isTime: true,
+      observed: (ms) => (ms === 0 ? 'no key waits for repair' : `a key has waited ${msText(ms)} for repair`),
+      remedy: checkConsul,
+    }),
+    ceilingGate(report, {
+      name: 'tail-lag',
+      title: 'Replication lag, p99',
+      value: operations?.tailLagP99Ms,
+      max: limits.tailLagP99MsMax,
+      isTime: true,
+      observed: (ms) =>
+        `replication was up to ${msText(ms)} late (${msText(limits.tailLagP99MsMax ?? 0)} is allowed)`,
+      remedy: 'check the link to Consul',
+      lastAt: operations?.lastLateAt,
+    }),
     copyGate(operations?.copyTroubles),
-    most(
-      'bypass-writes',
-      'Writes that bypass the gateways',
-      operations?.bypassWrites,
-      limits.bypassWritesMax,
-      count,
-      'Some clients still write to Consul directly: point them at a gateway, or deny it by ACL.',
-    ),
-    most(
-      'held-locks',
-      'Locks held at Consul',
-      operations?.heldLocks,
-      limits.heldLocksMax,
-      count,
-      'Have their holders release them, or remove this limit: held locks cross a cutover.',
-    ),
-    most(
-      'unsupported-calls',
-      'Calls of endpoints that the gateways refuse',
-      operations?.unsupportedCalls,
-      limits.unsupportedCallsMax,
-      count,
-      'These clients would break at the cutover.',
-    ),
+    ceilingGate(report, {
+      name: 'bypass-writes',
+      title: 'Writes that bypass the gateways',
+      value: operations?.bypassWrites,
+      max: limits.bypassWritesMax,
+      observed: (writes) => `${writes === 0 ? 'no write' : plural(writes, 'write')} bypassed the gateways`,
+      remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
+      lastAt: operations?.lastBypassAt,
+    }),
+    ceilingGate(report, {
+      name: 'held-locks',
+      title: 'Locks held at Consul',
+      value: operations?.heldLocks,
+      max: limits.heldLocksMax,
+      observed: (locks) => `${plural(locks, 'lock is', 'locks are')} held at Consul`,
+      remedy: 'release them, or remove this limit, since held locks survive a cutover',
+    }),
+    ceilingGate(report, {
+      name: 'unsupported-calls',
+      title: 'Calls of endpoints that the gateways refuse',
+      value: operations?.unsupportedCalls,
+      max: limits.unsupportedCallsMax,
+      observed: (calls) =>
+        `clients made ${calls === 0 ? 'no call' : plural(calls, 'call')} of endpoints that only Consul has`,
+      remedy: 'those calls would fail after the cutover, and `grapevine migrate plan` names the endpoints',
+    }),
   ];
 }
 
@@ -333,18 +421,14 @@ function droppedGate(report: Report, limits: GateLimits): Gate {
   const { droppedShareMax: max } = limits;
   const limit = max === null ? null : `below ${rateText(max)}`;
   return gate('dropped', 'Comparisons dropped', limit, () => {
-    const { compared } = report.totals;
     const dropped = report.totals.dropped ?? 0;
-    const of = compared + dropped;
-    if (of === 0) {
-      const state = isUnread(report, limits) ? 'green' : 'unknown';
-      return { state, observed: 'nothing was to be compared' };
-    }
-    const observed = `${count(dropped)} of ${count(of)} (${rateText(dropped / of)})`;
+    const of = report.totals.compared + dropped;
+    if (of === 0) return unreadGate(report, limits);
+    const observed = `${shareText(dropped, of, 'sampled read')} had to be dropped without a comparison`;
     const isBelow = dropped === 0 || dropped / of < (max ?? 0);
-    return isBelow
-      ? { state: 'green', observed }
-      : { state: 'red', observed, why: 'Sample fewer keys, or allow more comparisons per second.' };
+    const why =
+      'the responses are too large, or `migration.shadow.percent` is too high for the request limit';
+    return isBelow ? { state: 'green', observed } : { state: 'red', observed, why };
   });
 }
 
@@ -353,13 +437,12 @@ function windowGate(report: Report, limits: GateLimits): Gate {
   const limit = min === null ? null : `at least ${msText(min)} without a gap`;
   return gate('window', 'Time compared', limit, () => {
     const { continuousMs } = report.coverage;
-    if (continuousMs === undefined) return { state: 'unknown', observed: 'not measured' };
-    const observed = msText(continuousMs);
+    if (continuousMs === undefined) return notInReport('for how long reads were compared');
+    const observed = `reads were compared for ${msText(continuousMs)}, and ${msText(min ?? 0)} is required`;
     if (continuousMs >= (min ?? 0)) return { state: 'green', observed };
     const waitMs = (min ?? 0) - continuousMs;
-    const shorter =
-      limits.evidenceMs === null ? ' `-evidence 30m` asks for less, and gathers it actively.' : '';
-    return { state: 'unknown', observed, why: `${msText(waitMs)} more are needed.${shorter}`, waitMs };
+    const shorter = limits.evidenceMs === null ? ', or ask for less with `-evidence 30m`' : '';
+    return { state: 'unknown', observed, why: `wait ${msText(waitMs)}${shorter}`, waitMs };
   });
 }
 
@@ -370,66 +453,59 @@ function ageGate(report: Report, { reportAgeMsMax: max }: GateLimits, nowMs: num
     const oldest = Math.min(...[report.run.finishedAt, ...told].map((at) => Date.parse(at)));
     const ageMs = nowMs - oldest;
     if (ageMs < -60_000)
-      return { state: 'unknown', observed: 'from the future', why: 'Clocks disagree: see `clockSkewMsMax`.' };
-    const observed = msText(Math.max(0, ageMs));
+      return { state: 'unknown', observed: 'the report is from the future', why: 'check the clocks' };
+    const observed = `the report is ${msText(Math.max(0, ageMs))} old`;
     return ageMs < (max ?? 0)
       ? { state: 'green', observed }
-      : { state: 'red', observed, why: 'Make a new one: it says how things were.' };
+      : { state: 'red', observed, why: 'make a new one' };
   });
 }
 
 function completeGate(report: Report): Gate {
   return gate('complete', 'Evidence of all gateways', 'every live gateway', () => {
     const { absent } = report.coverage;
-    if (absent === undefined) return { state: 'unknown', observed: 'not known' };
-    if (absent.length === 0) return { state: 'green', observed: count(report.coverage.gateways ?? 0) };
-    return { state: 'unknown', observed: `nothing from ${absent.join(', ')}` };
+    if (absent === undefined) return notInReport('which gateways took part');
+    if (absent.length === 0) return { state: 'green', observed: 'every gateway gave its evidence' };
+    const why = 'start each of them, or remove it with `grapevine force-leave`';
+    return { state: 'unknown', observed: `${absent.join(', ')} gave no evidence`, why };
   });
 }
 
 function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
-  return gate(
-    'rehearsed',
-    'Rehearsed rollback',
-    rehearsed ? 'a rehearsal since the last cutover or rollback' : null,
-    () => {
-      const { phases: rules } = report.run;
-      const rehearsals = report.operations?.rehearsals;
-      if (rules === undefined || rehearsals === null || rehearsals === undefined)
-        return { state: 'unknown', observed: 'not known' };
-      if (rules.length === 0) return { state: 'unknown', observed: 'no rule' };
-      const missing = rules.filter(
-        (rule) => !rehearsals.some((each) => isSameRule(each, rule) && each.term === rule.term),
-      );
-      if (missing.length === 0)
-        return { state: 'green', observed: `${count(rules.length)} of ${count(rules.length)}` };
-      const why = '`grapevine migrate rehearse` does it.';
-      return { state: 'red', observed: `not for ${missing.map(ruleName).join(', ')}`, why };
-    },
-  );
+  const limit = rehearsed ? 'a rehearsal since the last cutover or rollback' : null;
+  return gate('rehearsed', 'Rehearsed rollback', limit, () => {
+    const { phases: rules = [] } = report.run;
+    const rehearsals = report.operations?.rehearsals;
+    if (rules.length === 0 || rehearsals === null || rehearsals === undefined)
+      return notInReport('whether a rollback was rehearsed');
+    const missing = rules.filter(
+      (rule) => !rehearsals.some((each) => isSameRule(each, rule) && each.term === rule.term),
+    );
+    if (missing.length === 0) return { state: 'green', observed: 'a rollback was rehearsed' };
+    const observed = `no rollback was rehearsed for ${missing.map(ruleName).join(', ')}`;
+    return { state: 'red', observed, why: '`grapevine migrate run` rehearses it before the cutover' };
+  });
 }
 
 function sameTermGate(report: Report, { sameTerm }: GateLimits): Gate {
-  return gate(
-    'same-term',
-    'Gateways that have applied this term',
-    sameTerm ? 'every live gateway' : null,
-    () => {
-      const { phases: rules } = report.run;
-      const terms = report.operations?.terms;
-      if (rules === undefined || terms === null || terms === undefined || terms.length === 0)
-        return { state: 'unknown', observed: 'not known' };
-      const behind = rules.flatMap((rule) =>
-        terms.filter((each) => isSameRule(each, rule) && each.term !== rule.term).map((each) => each.gateway),
-      );
-      const unheard = rules.filter((rule) => !terms.some((each) => isSameRule(each, rule)));
-      const gateways = new Set(terms.map((each) => each.gateway)).size;
-      if (behind.length > 0) return { state: 'red', observed: `not ${[...new Set(behind)].join(', ')}` };
-      if (unheard.length > 0)
-        return { state: 'unknown', observed: `nobody told of ${unheard.map(ruleName).join(', ')}` };
-      return { state: 'green', observed: `${count(gateways)} of ${count(gateways)}` };
-    },
-  );
+  const limit = sameTerm ? 'every live gateway' : null;
+  return gate('same-term', 'Gateways that have applied this term', limit, () => {
+    const { phases: rules } = report.run;
+    const terms = report.operations?.terms;
+    if (rules === undefined || terms === null || terms === undefined || terms.length === 0)
+      return notInReport('which step the gateways have applied');
+    const behind = rules.flatMap((rule) =>
+      terms.filter((each) => isSameRule(each, rule) && each.term !== rule.term).map((each) => each.gateway),
+    );
+    const unheard = rules.filter((rule) => !terms.some((each) => isSameRule(each, rule)));
+    if (behind.length > 0) {
+      const observed = `the last step was not applied by ${[...new Set(behind)].join(', ')}`;
+      return { state: 'red', observed, why: '`grapevine migrate status` shows each gateway' };
+    }
+    if (unheard.length > 0)
+      return notInReport(`which step of ${unheard.map(ruleName).join(', ')} the gateways have applied`);
+    return { state: 'green', observed: 'every gateway has applied the last step' };
+  });
 }
 
 export function ruleName(rule: RuleRef): string {

@@ -18,6 +18,8 @@ export type Metric = {
   /** B less A, with its 95 % interval. */
   readonly change: string;
   readonly why: string;
+  /** The likely cause of a metric that is worse, where the metric tells one. */
+  readonly cause?: string;
   /** Neither report measured it. */
   readonly isAbsent: boolean;
   /** It could not be judged, and that does not make the whole result unknown. */

@@ -1,3 +1,4 @@
+import { gateLine } from './gates.ts';
 import { visible } from './html/markup.ts';
 import type { Gate } from './model.ts';
 import type { Comparison } from './diff.ts';
@@ -16,7 +17,7 @@ export function gatesJunit(gates: readonly Gate[], suite: string): string {
   return render(
     suite,
     gates.map((gate) => {
-      const text = `${gate.observed}; asked: ${gate.limit}${gate.why === '' ? '' : `. ${gate.why}`}`;
+      const text = gateLine(gate);
       const name = `${gate.name}: ${gate.title}`;
       switch (gate.state) {
         case 'green':

@@ -22,15 +22,12 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Me
   const planned = [...ratesOf(a, b), ...sharesOf(a, b), ...quantilesOf(a, b)];
   // Of many metrics one would look worse by chance. Intervals are widened after Bonferroni, with Chernoff's bound of the tail.
   const widen = Math.sqrt(2 * Math.log(Math.max(1, planned.length) / 0.05)) / 1.96;
-  const isOneReport = JSON.stringify(a) === JSON.stringify(b);
   return planned.map(({ name, title, judge }) => {
     const found = judge(limits, widen);
     // Lasting differences decide. Few sites have the traffic to pin down every other metric, too.
     const isMinor =
       found.verdict === 'unknown' && !found.isAbsent && !isCensus(a, b) && !name.startsWith('persistent');
-    const judged = { name, title, isMinor, ...found };
-    // A report is the same as itself, however little is known.
-    return isOneReport && !judged.isAbsent ? { ...judged, verdict: 'same', why: '', isMinor: false } : judged;
+    return { name, title, isMinor, ...found };
   });
 }
 

@@ -122,6 +122,11 @@ export const coverage = z.object({
   filteredByAcl: z.object({ source: z.boolean(), target: z.boolean() }).optional(),
   reads: count.optional(),
   writes: count.optional(),
+  failed: count
+    .optional()
+    .describe(
+      "Requests of clients that got an error of the gateway's own, such as that Consul did not respond.",
+    ),
   sampled: count.optional(),
   busy: count
     .optional()
@@ -150,12 +155,14 @@ export const operations = z
   .object({
     repairQueue: z.object({ length: count, oldestMs: ms }).nullable(),
     tailLagP99Ms: ms.nullable(),
+    lastLateAt: time.optional().describe('When the lag last exceeded 5 s.'),
     copyTroubles: z
       .array(z.string())
       .nullable()
       .optional()
       .describe('What is wrong with replication from Consul, rule by rule.'),
     bypassWrites: count.nullable(),
+    lastBypassAt: time.optional().describe('When the last of them was seen.'),
     bypassed: z
       .array(z.object({ key: z.string(), at: time, deleted: z.boolean() }))
       .optional()

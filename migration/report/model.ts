@@ -254,6 +254,10 @@ export const reportModel = z.object({
       readYourWrites: guarantee,
       monotonicReads: guarantee,
       indexRegressions: guarantee,
+      acrossGateways: z
+        .object({ reads: guarantee, cas: guarantee })
+        .optional()
+        .describe('Probes that write at one server of a group, and then read and ?cas= at the next ones.'),
       forgotten: count,
     })
     .optional(),

@@ -1,8 +1,9 @@
 import { shellWord } from '../../compat/cli/terminal/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
-import { decisionOf, nextRules } from './decision.ts';
+import { decisionOf, endedRules, nextRules } from './decision.ts';
 import { differencesOf, lastingCount } from './differences.ts';
 import type { Report } from './model.ts';
+import { durationWord } from './number-text.ts';
 
 export interface NextCommand {
   readonly command: string;
@@ -18,17 +19,13 @@ export function nextCommands(report: Report): readonly NextCommand[] {
   const decision = decisionOf(report);
   const rules = nextRules(report);
   const [rule] = rules;
-  if (decision === undefined || rule === undefined)
-    return [next('migrate status', 'shows the phase of each prefix')];
+  if (decision === undefined || rule === undefined) return withoutStep(report);
   const evidenceMs = report.run.window?.evidenceMs;
-  const evidence =
-    evidenceMs === undefined || decision.phase !== 'cutover' ? '' : ` -evidence ${durationWord(evidenceMs)}`;
-  const step = (each: RuleRef, why: string): NextCommand =>
-    next(`migrate phase ${ruleWords(each)} ${decision.phase}${evidence} -dry-run`, why);
-  if (decision.answer === 'yes')
-    return rules
-      .slice(0, 3)
-      .map((each) => step(each, 'checks the other gates; then run it without -dry-run'));
+  const evidence = evidenceMs === undefined ? '' : ` -evidence ${durationWord(evidenceMs)}`;
+  const run = (flags: string, why: string): NextCommand =>
+    next(`migrate run${subjectWords(report, rules)} -to ${decision.phase}${flags}`, why);
+  const step = (why: string): NextCommand => run(decision.phase === 'cutover' ? evidence : '', why);
+  if (decision.answer === 'yes') return [step('checks the other gates, and makes the step')];
   const stops = (name: string): boolean => decision.gates.includes(name);
   const scope = report.run.scope === undefined ? '' : ` ${ruleWords(report.run.scope)}`;
   const restart = next(
@@ -37,16 +34,33 @@ export function nextCommands(report: Report): readonly NextCommand[] {
   );
   if (decision.answer === 'no') {
     if (lastingCount(report) > 0) return [...repairs(report, scope, rules), restart];
-    return [step(rule, 'says what each red gate needs'), restart];
+    return [next('migrate status', 'shows replication, and names writes that bypass the gateways'), restart];
   }
-  const commands = [
-    stops('rehearsed') && next('migrate rehearse', 'tries a cutover and a rollback on test keys'),
-    evidenceMs === undefined &&
-      stops('window') &&
-      next(`migrate report${scope} -evidence 30m`, 'gathers evidence actively, and accepts 30 minutes of it'),
-    stops('sweep') && next(`migrate verify ${ruleWords(rule)}`, 'compares every entry'),
-  ].filter((each) => each !== false);
-  return commands.length > 0 ? commands : [next(`migrate report${scope}${evidence}`, 'run it again later')];
+  return [
+    step('waits for the open gates, rehearses and verifies, and then asks before the step'),
+    ...(evidenceMs === undefined && stops('window')
+      ? [run(' -evidence 30m', 'the same with 30 minutes of evidence, which the gateways gather actively')]
+      : []),
+  ];
+}
+
+function withoutStep(report: Report): readonly NextCommand[] {
+  const cutOver = endedRules(report).filter(({ phase }) => phase === 'cutover');
+  if (cutOver.length === 0) return [next('migrate status', 'shows the phase of each prefix')];
+  const rollback = next(`migrate run${subjectWords(report, cutOver)} -to local-reads`, 'rolls back');
+  const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;
+  return isAll
+    ? [next('migrate finish', 'ends the migration, and with it the rollback'), rollback]
+    : [rollback];
+}
+
+/** The arguments of `migrate run` for these rules, with a space before each. Without any it covers everything. */
+function subjectWords({ run }: Report, rules: readonly RuleRef[]): string {
+  if (run.scope === undefined && rules.length === run.phases?.length && rules.some(({ of }) => of !== 'kv'))
+    return '';
+  const prefixes = rules.filter(({ of }) => of === 'kv').map(({ prefix }) => prefix);
+  if (prefixes.length === 0) return ' -kind catalog';
+  return prefixes.includes('') ? ' -kind kv' : ` ${prefixes.map(shellWord).join(' ')}`;
 }
 
 const remedies: Readonly<Record<string, NextCommand>> = {
@@ -104,9 +118,4 @@ function afterSweep({ run, coverage, verdict }: Report): readonly NextCommand[] 
 
 function ruleWords({ of, prefix }: RuleRef): string {
   return `${of === 'kv' ? '' : `-kind=${shellWord(of)} `}${shellWord(prefix)}`;
-}
-
-function durationWord(ms: number): string {
-  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
-  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;
 }

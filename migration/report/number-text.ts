@@ -39,6 +39,11 @@ export function msText(value: number): string {
   return hours % 24 === 0 ? `${hours / 24} d` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
+/** `14:02:11 UTC`, of a time in a report. */
+export function clockText(at: string): string {
+  return `${at.slice(11, 19)} UTC`;
+}
+
 /** 1,234 up to ten thousand, then `12.3 k`, `4.56 M`. */
 export function shortCount(value: number): string {
   if (value < 10_000) return count(value);
@@ -53,4 +58,10 @@ export function probabilityText(value: number): string {
   const missing = 1 - value;
   const digits = missing >= 0.1 ? 1 : Math.min(7, Math.max(1, Math.ceil(-Math.log10(missing)) - 1));
   return `${(Math.floor(value * 100 * 10 ** digits) / 10 ** digits).toFixed(digits)} %`;
+}
+
+/** A duration as a flag takes it: `30m`. */
+export function durationWord(ms: number): string {
+  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
+  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1000}s`;
 }

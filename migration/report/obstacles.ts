@@ -20,7 +20,10 @@ export function obstaclesTo(a: Report, b: Report): readonly Obstacle[] {
     sampling.percent === undefined ? sampling.kind : `${sampling.kind}, ${sampling.percent} %`,
   );
   same('re-checks', ({ run }) => run.recheck.delaysMs.map((ms) => `${ms} ms`).join(', ') || 'none');
-  same('gateways', (report) => (report.gateways === undefined ? 'none' : count(report.gateways.length)));
+  // A gateway that is down still belongs to the fleet. That it gave no evidence is a metric.
+  same('gateways', ({ gateways, coverage: { absent = [] } }) =>
+    gateways === undefined ? 'none' : count(gateways.length + absent.length),
+  );
   return obstacles;
 }
 

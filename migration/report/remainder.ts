@@ -55,6 +55,7 @@ export function remainder(outer: Report, inner: Report): Report {
     },
     coverage: {
       ...outer.coverage,
+      failed: outer.coverage.failed && less(outer.coverage.failed, inner.coverage.failed),
       sweeps: (outer.coverage.sweeps ?? []).filter((sweep) => isLater(sweep.finishedAt)),
     },
     totals: {
@@ -159,6 +160,10 @@ function guaranteesLess(outer: Report, inner: Report): Pick<Report, 'sessions' |
       readYourWrites: guarantee(sessions.readYourWrites, inner.sessions?.readYourWrites),
       monotonicReads: guarantee(sessions.monotonicReads, inner.sessions?.monotonicReads),
       indexRegressions: guarantee(sessions.indexRegressions, inner.sessions?.indexRegressions),
+      acrossGateways: sessions.acrossGateways && {
+        reads: guarantee(sessions.acrossGateways.reads, inner.sessions?.acrossGateways?.reads),
+        cas: guarantee(sessions.acrossGateways.cas, inner.sessions?.acrossGateways?.cas),
+      },
     },
     phi: phi && { zone: agreement(phi.zone, inner.phi?.zone), all: agreement(phi.all, inner.phi?.all) },
     lin: lin && { ...lin, rate: rateOf(less(lin.no, inner.lin?.no), less(lin.rate.of, inner.lin?.rate.of)) },

@@ -3,12 +3,19 @@ import { usageInReport } from './usage/usage-text.ts';
 import { decisionReasons, decisionText, verdictWord } from './decision.ts';
 import type { Comparison, RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
-import { findingsOf, isHashed, mismatchText, whenText, whoText, windowTexts } from './findings.ts';
-import { gatesState, ruleName } from './gates.ts';
+import {
+  bypassTexts,
+  findingsOf,
+  isHashed,
+  mismatchText,
+  whenText,
+  whoText,
+  windowTexts,
+} from './findings.ts';
+import { gateLine, gatesState, ruleName } from './gates.ts';
 import { visible } from './html/markup.ts';
 import type { Gate, Report, ReportDifference } from './model.ts';
 import { nextCommands } from './next-commands.ts';
-import { causeOf } from './harm-metrics.ts';
 
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
 
@@ -25,7 +32,7 @@ export function reportText(report: Report): string {
       `Which keys and clients, and why${isHashed(report) ? ' (-reveal names the keys)' : ''}`,
       differences,
     ),
-    ...block('Writes that bypassed the gateways', bypassLines(report)),
+    ...block('Writes that bypassed the gateways', bypassTexts(report)),
     ...block(
       'What to do next',
       nextCommands(report).map(({ command, why }) => `${command}   # ${why}`),
@@ -48,12 +55,6 @@ export function reportText(report: Report): string {
 function block(title: string, lines: readonly string[], isFirst = false): readonly string[] {
   if (lines.length === 0 && !isFirst) return [];
   return [...(isFirst ? [] : ['']), oneLine(title), ...lines.map((line) => `  ${oneLine(line)}`)];
-}
-
-function bypassLines({ operations }: Report): readonly string[] {
-  return (operations?.bypassed ?? [])
-    .slice(0, differencesShown)
-    .map(({ key, at, deleted }) => `${key}: ${deleted ? 'deleted' : 'written'} at ${at.slice(11, 19)} UTC`);
 }
 
 function oneLine(text: string): string {
@@ -85,10 +86,7 @@ export function gatesText(gates: readonly Gate[]): string {
   const order = { red: 0, unknown: 1, green: 2, off: 3 };
   const lines = gates
     .toSorted((a, b) => order[a.state] - order[b.state])
-    .map((gate) => {
-      const asked = gate.state === 'off' ? '' : `${gate.observed} (asked: ${gate.limit})`;
-      return `  ${words[gate.state].padEnd(8)} ${gate.name.padEnd(18)} ${visible(asked)}${gate.why === '' ? '' : ` ${visible(gate.why)}`}`.trimEnd();
-    });
+    .map((gate) => `  ${words[gate.state].padEnd(8)} ${gate.name.padEnd(18)} ${oneLine(gateLine(gate))}`);
   return [first, ...lines].join('\n');
 }
 
@@ -113,6 +111,7 @@ export function comparisonText(comparison: Comparison): string {
       ],
       true,
     ),
+    ...block('Likely causes', causesOf(comparison).length > 1 ? causesOf(comparison) : []),
     ...block('New lasting differences', differenceLines(comparison.newDifferences)),
     ...block('About this comparison', [
       side('Before:', a),
@@ -135,10 +134,19 @@ export function notJudgedText({ metrics }: Comparison): string {
   return `Not enough data to judge: ${titles.slice(0, 3).join('; ')}${more}.`;
 }
 
-export function comparisonHeadline({ result, reasons, newDifferences, metrics }: Comparison): string {
+/** The likely causes of what is worse, the likeliest first. */
+function causesOf({
+  newDifferences,
+  metrics,
+}: Pick<Comparison, 'newDifferences' | 'metrics'>): readonly string[] {
+  const causes = [...newDifferences.map(({ cause }) => cause?.text), ...metrics.map(({ cause }) => cause)];
+  return [...new Set(causes.filter((cause) => cause !== undefined))];
+}
+
+export function comparisonHeadline({ result, reasons, metrics, ...comparison }: Comparison): string {
   const [first = '', ...others] = reasons;
   const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
-  const cause = newDifferences.find((each) => each.cause !== undefined)?.cause?.text ?? causeOf(metrics);
+  const [cause] = causesOf({ ...comparison, metrics });
   const unjudged = metrics.filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent).length;
   const but = unjudged === 0 ? '' : ` ${plural(unjudged, 'metric')} could not be judged.`;
   switch (result) {
@@ -151,6 +159,6 @@ export function comparisonHeadline({ result, reasons, newDifferences, metrics }:
     case 'better':
       return `BETTER: ${first}${more}. Nothing measured is worse.${but}`;
     case 'same':
-      return `SAME: no new lasting difference, and no metric changed measurably.${but}`;
+      return `SAME: no new lasting difference, and no metric that could be judged has changed.${but}`;
   }
 }

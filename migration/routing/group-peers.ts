@@ -62,7 +62,7 @@ export class GroupPeers {
       return { path, isTree: isTree(target), stamp: row?.stamp ?? null };
     });
     const written: Written = { paths, head: isStored ? gateway.ownHead() : null };
-    await Promise.allSettled(this.#peers().map((name) => ask(gateway, name, calls.written, written)));
+    await Promise.allSettled(this.names().map((name) => ask(gateway, name, calls.written, written)));
   }
 
   /** Rule 2: the request with Consul's indexes. Undefined: it has no index of another server. */
@@ -73,7 +73,7 @@ export class GroupPeers {
       .map(({ key, index }) => ({ key, index: Number(index) }))
       .filter(({ key, index }) => getKv(gateway.view, key)?.modifyIndex !== index);
     if (foreign.length === 0) return undefined;
-    const answers = this.#peers().map(async (name) => {
+    const answers = this.names().map(async (name) => {
       const told = await ask(gateway, name, calls.consulIndexes, foreign);
       if (!told.some(Boolean)) throw new Error('this server has shown none of the indexes');
       return told;
@@ -125,7 +125,7 @@ export class GroupPeers {
   }
 
   /** The names of the other live servers of this server's groups. */
-  #peers(): readonly string[] {
+  names(): readonly string[] {
     const { gateway } = this.#context;
     const seated = [...readGroups(gateway.view).values()]
       .filter(

@@ -1,3 +1,4 @@
+import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import { decodeTxn } from '../../compat/routes/txn/decode.ts';
 import {
   failure,
@@ -46,7 +47,7 @@ import { LockedKeys } from '../locks/locked-keys.ts';
 import { LocksAfterCutover } from '../locks/locks-after-cutover.ts';
 import { isListing, MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
-import { noSource, ownReplyOf } from './replies.ts';
+import { noSource, ownReplyOf, replyOf } from './replies.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
@@ -125,14 +126,15 @@ export class KeyRouter {
     const { rules, authority } = isTree ? routingBelow(phases, key) : routingOfKey(phases, key);
     if (rules.length === 0) return undefined;
     if (isMigrating(rules)) countKeyRequest(this.#parts.usage, asked.request);
+    const targets = [isTree ? treeTarget(key) : keyTarget(key)];
     return this.#parts.writes.admit(asked, {
       pause: this.#parts.pauses.pauseOf('kv', key),
       rules,
-      targets: [isTree ? treeTarget(key) : keyTarget(key)],
+      targets,
       route: () => {
         if (authority === undefined) return failure(409, mixedTree(phases, key));
         if (authority === 'here') return this.#decideHere(answerHere(asked));
-        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules) ?? this.#parts.source.pass(asked);
+        return this.#writeAtConsul(asked, rules, { targets, deletes: method === 'DELETE' });
       },
     });
   }
@@ -142,7 +144,15 @@ export class KeyRouter {
     const { request } = asked;
     const own = answerHere(asked);
     if (own.kind !== 'write' || own.command.kind !== 'txn') {
-      return this.#isRefusedHere(asked) ? own : source.passUnruled(asked);
+      if (this.#isRefusedHere(asked)) return own;
+      const passed = source.passUnruled(asked);
+      // Consul may accept what this gateway cannot decode, such as a larger transaction. Then any key may have changed.
+      const afterIndex = this.#context.proxy?.highWater ?? 0;
+      const noteAccepted = ({ status }: ProxiedReply): void => {
+        if (status === 200) this.#parts.dual?.ownWrites.noteUnindexed([treeTarget('')], afterIndex);
+      };
+      if (passed?.kind === 'proxied') passed.reply.then(noteAccepted, () => undefined);
+      return passed;
     }
     const { ops } = own.command;
     if (ops.length === 0) return undefined;
@@ -184,9 +194,51 @@ export class KeyRouter {
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
-        return this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules, own) ?? source.pass(asked);
+        return this.#writeAtConsul(asked, rules, changesOf(ops), own);
       },
     });
+  }
+
+  /** The other live servers of this server's groups, among which a load balancer may choose. */
+  otherServers(): readonly string[] {
+    return this.#peers.names();
+  }
+
+  /** Serves a request about a probe's key as a client's is served in `local-reads`, also while that phase is still to come. */
+  async probe(asked: Asked): Promise<Reply> {
+    const { dual, source } = this.#parts;
+    const { gateway, phases } = this.#context;
+    const key = asked.request.rest;
+    const rule = phases.ofKey(key);
+    if (dual === undefined) return noSource(key);
+    if (rule === undefined || authorityOf(rule.phase) === 'here')
+      return failure(409, `Consul is not authoritative for ${key}`);
+    const own = answerHere(asked);
+    if (own.kind === 'write')
+      return must(this.#writeDual(dual, asked, own.command, [{ ...rule, phase: 'local-reads' }]));
+    if (!this.#isNewerAtSource(key, false)) return replyOf(await ownReplyOf(own, gateway));
+    const passed = source.pass(asked);
+    return passed.kind === 'reply' ? passed : replyOf(await passed.reply);
+  }
+
+  /** A write of keys that Consul owns. `own`: what this gateway's route makes of it. */
+  #writeAtConsul(
+    asked: Asked,
+    rules: readonly PhaseRule[],
+    { targets, deletes }: { readonly targets: readonly WriteTarget[]; readonly deletes: boolean },
+    own?: RouteResult,
+  ): RouteResult | ProxiedRequest {
+    // A deletion has no index, so replication may bring one from `mirror` when `dual` has begun.
+    if (deletes && rules.some(({ phase }) => phase === 'mirror')) this.#noteUnindexed(targets);
+    const guarded = this.#inLockDelay(asked) ?? this.#writeGuarded(asked, rules, own);
+    if (guarded !== undefined) return guarded;
+    if (rules.some(({ phase }) => isDual(phase))) this.#noteUnindexed(targets);
+    return this.#parts.source.pass(asked);
+  }
+
+  /** Keeps a write that is only forwarded from counting as one that bypassed the gateways. */
+  #noteUnindexed(targets: readonly WriteTarget[]): void {
+    this.#parts.dual?.ownWrites.noteUnindexed(targets, this.#context.proxy?.highWater ?? 0);
   }
 
   #stepCheck(keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {

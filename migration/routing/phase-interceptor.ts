@@ -7,6 +7,7 @@ import {
   authorityOf,
   clientRules,
   isCompared,
+  isRehearsalRule,
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
@@ -21,6 +22,7 @@ import { DatacenterRouter } from './datacenter-router.ts';
 import { consulLocks } from '../locks/consul-locks.ts';
 import { familyOf, type Family } from './endpoint-family.ts';
 import { KeyRouter } from './key-router.ts';
+import { watchForOwnError } from './own-errors.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
 import { SourcePass } from './source-pass.ts';
@@ -42,17 +44,19 @@ const notHeard =
 
 /** Says of each request which side answers it, by the phases of the rules. */
 export class PhaseInterceptor implements Interceptor {
+  readonly keys: KeyRouter;
   readonly #context: PartContext;
   readonly #parts: PhaseInterceptorParts;
   readonly #families = new WeakMap<Route, Family>();
   readonly #underWay = new RequestsUnderWay();
   readonly #source: SourcePass;
-  readonly #keys: KeyRouter;
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
   readonly #datacenters: DatacenterRouter;
   /** Whether a client has asked for data without a token, since this process started. */
   hasTokenlessClients = false;
+  /** Is told of each error of this gateway's own that a client gets under a compared rule. */
+  onOwnError: (rule: PhaseRule) => void = () => undefined;
   #stopSource = (): void => undefined;
 
   constructor(context: PartContext, parts: PhaseInterceptorParts) {
@@ -62,19 +66,19 @@ export class PhaseInterceptor implements Interceptor {
     const source = new SourcePass(context, underWay);
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
-    this.#keys = new KeyRouter(context, { ...parts, source, writes, underWay });
+    this.keys = new KeyRouter(context, { ...parts, source, writes, underWay });
     this.#catalog = new CatalogRouter(context, parts.pauses, source, writes);
     this.#datacenters = new DatacenterRouter(context, source);
     this.#queries = new QueryRouter(context, { ...parts, source, writes, underWay });
   }
 
   start(): void {
-    this.#keys.start();
+    this.keys.start();
     this.#stopSource = this.#source.start();
   }
 
   stop(): void {
-    this.#keys.stop();
+    this.keys.stop();
     this.#stopSource();
   }
 
@@ -109,6 +113,22 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   intercept(request: ApiRequest, route: Route, context: RouteContext): Routed {
+    const routed = this.#route(request, route, context);
+    const rule = routed && this.#ruleOfErrors(request, route);
+    if (rule !== undefined && isCompared(rule.phase)) watchForOwnError(routed, () => this.onOwnError(rule));
+    return routed;
+  }
+
+  /** The rule under which the report counts an error. Requests that name no single key count under any compared rule. */
+  #ruleOfErrors(request: ApiRequest, route: Route): PhaseRule | undefined {
+    const { phases } = this.#context;
+    const family = this.#familyOf(route);
+    if (family === 'kv') return phases.ofKey(request.rest);
+    if (family === 'catalog' || family === 'query') return phases.catalog;
+    return phases.rules.find((rule) => rule.of === 'kv' && isCompared(rule.phase) && !isRehearsalRule(rule));
+  }
+
+  #route(request: ApiRequest, route: Route, context: RouteContext): Routed {
     const { phases } = this.#context;
     if (this.isIdle) return undefined;
     const family = this.#familyOf(route);
@@ -124,9 +144,9 @@ export class PhaseInterceptor implements Interceptor {
     if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
     switch (family) {
       case 'kv':
-        return request.method === 'GET' ? this.#keys.read(asked) : this.#keys.write(asked);
+        return request.method === 'GET' ? this.keys.read(asked) : this.keys.write(asked);
       case 'txn':
-        return this.#keys.txn(asked);
+        return this.keys.txn(asked);
       case 'catalog':
         return this.#catalog.route(asked);
       case 'query':
@@ -199,7 +219,7 @@ export class PhaseInterceptor implements Interceptor {
   #rulesOfRead(request: ApiRequest, route: Route): readonly PhaseRule[] {
     if (request.method !== 'GET') return [];
     const family = this.#familyOf(route);
-    if (family === 'kv') return this.#keys.rulesOfRead(request);
+    if (family === 'kv') return this.keys.rulesOfRead(request);
     const { catalog } = this.#context.phases;
     return family === 'catalog' && catalog !== undefined ? [catalog] : [];
   }
@@ -215,7 +235,7 @@ export class PhaseInterceptor implements Interceptor {
 
   /** Routes a request from the beginning, and answers it. */
   async #answer(asked: Asked): Promise<Reply> {
-    const routed = this.intercept(asked.request, asked.route, asked.context) ?? answerHere(asked);
+    const routed = this.#route(asked.request, asked.route, asked.context) ?? answerHere(asked);
     switch (routed.kind) {
       case 'reply':
         return routed;

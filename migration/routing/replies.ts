@@ -33,7 +33,8 @@ export async function replyOf(passed: ProxiedReply): Promise<Reply> {
     else if (!sentHere.has(lower)) headers[name] = value;
   }
   const body = passed.body instanceof Uint8Array ? passed.body : await bytesOf(passed.body);
-  return { kind: 'reply', status: passed.status, body, contentType, headers };
+  const { status, isOwn } = passed;
+  return { kind: 'reply', status, body, contentType, headers, ...(isOwn !== true && { isForwarded: true }) };
 }
 
 const sentHere: ReadonlySet<string> = new Set(['content-length', 'date', 'vary']);

@@ -98,7 +98,9 @@ export function meshVerdict(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   const { found, unread } = left.mesh;
   if (found.length === 0)
-    return unread.length === 0 ? clean('Consul has none') : notChecked('the service mesh', unread.join('; '));
+    return unread.length === 0
+      ? clean('Consul has no service mesh')
+      : notChecked('the service mesh', unread.join('; '));
   return red(
     `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
       'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',

@@ -278,7 +278,8 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await page.getByText('“<b>lunch”').first().waitFor();
     const stopping = card('paused/').getByRole('list', { name: 'Gates that stop paused/ before dual' });
     const red = stopping.locator('[data-state=red]').filter({ hasText: 'copying-runs' });
-    await red.getByText('paused: <b>lunch').waitFor();
+    await red.getByText('replication is paused (<b>lunch)').waitFor();
+    await card('paused/').getByText('grapevine migrate run paused/ -to dual').waitFor();
     await button('Resume replication').click();
     await button('Pause replication…').waitFor();
     await red.waitFor({ state: 'detached' });

@@ -104,8 +104,8 @@ export class StepRunner {
       await this.#untilLastApplied();
       return false;
     }
-    const { from } = await this.untilGreen(next.value);
-    if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects);
+    const { from, gates } = await this.untilGreen(next.value);
+    if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects, gates);
     // These steps compare all data first, which takes minutes in a large store.
     if (authorityOf(from) !== authorityOf(next.value.phase))
       this.say(`${subjectText(next.value)}: comparing both sides, and then pausing writes for the step`);
@@ -145,6 +145,7 @@ export class StepRunner {
   async untilGreen(step: RuleAt): Promise<StepReport> {
     const tried = new Set<string>();
     let last = { text: '', sinceMs: 0 };
+    const firstPassesAtMs = new Map<string, number>();
     let told = { names: '', atMs: 0, againMs: 0 };
     for (;;) {
       const report = await this.#step(step, true);
@@ -171,6 +172,13 @@ export class StepRunner {
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
       if (nowMs - last.sinceMs > patienceMs)
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
+      // Such a gate counts down, which looks like progress. It is none if the cause comes back and the countdown restarts.
+      const recurring = blocking.filter(({ name, passesAtMs }) => {
+        if (passesAtMs === undefined) return false;
+        if (!firstPassesAtMs.has(name)) firstPassesAtMs.set(name, passesAtMs);
+        return passesAtMs - (firstPassesAtMs.get(name) ?? 0) > patienceMs;
+      });
+      if (recurring.length > 0) throw stopped(step, recurring, 'That keeps happening. Fix that');
       const names = blocking.map(({ name }) => name).join();
       if (names !== told.names || nowMs - told.atMs >= told.againMs) {
         const againMs = names === told.names ? Math.min(2 * told.againMs, retellMsMax) : retellMsFirst;
@@ -206,14 +214,15 @@ export class StepRunner {
     this.#warned.add(text);
   }
 
-  /** Asks once for each of the two phases that are hard to undo. */
-  async confirm(phase: Phase, subjects: readonly Subject[]): Promise<void> {
+  /** Asks once for each of the two phases that are hard to undo. `gates`: of the step, for how little evidence it has. */
+  async confirm(phase: Phase, subjects: readonly Subject[], gates: readonly Gate[] = []): Promise<void> {
     if ((phase !== 'cutover' && phase !== 'final') || this.#flags.yes === true || this.#confirmed.has(phase))
       return;
     const what = subjects.map(subjectText).join(', ');
+    const thin = gates.find(({ name, warns }) => name === 'report-persistent' && warns === true);
     this.say(
       phase === 'cutover'
-        ? `The gateways will become authoritative for ${what}. Type "yes" to cut over:`
+        ? `The gateways will become authoritative for ${what}${thin === undefined ? '' : `, although ${thin.detail}`}. Type "yes" to cut over:`
         : `Reverse replication of ${what} will end, and with it the rollback. Type "yes" to continue:`,
     );
     if ((await readLine()) !== 'yes')

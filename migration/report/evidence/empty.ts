@@ -48,7 +48,7 @@ export function emptyCell(): EmptyCell {
 
 export function emptyScope(): EmptyScope {
   return {
-    coverage: { reads: 0, writes: 0, sampled: 0, busy: 0, keys: [] },
+    coverage: { reads: 0, writes: 0, failed: 0, sampled: 0, busy: 0, keys: [] },
     staleness: { low: emptyHistogram(), high: emptyHistogram(), exact: 0, bounded: 0 },
     versionsBehind: Array.from({ length: versionsBehindMax + 1 }, () => 0),
     visibility: { own: emptyBins(), zone: emptyBins(), all: emptyBins() },
@@ -57,6 +57,8 @@ export function emptyScope(): EmptyScope {
       readYourWrites: { checked: 0, violations: 0 },
       monotonicReads: { checked: 0, violations: 0 },
       indexRegressions: { checked: 0, violations: 0 },
+      probeReads: { checked: 0, violations: 0 },
+      probeCas: { checked: 0, violations: 0 },
       forgotten: 0,
     },
     linearizable: { yes: 0, no: 0, unknown: 0, operations: 0 },

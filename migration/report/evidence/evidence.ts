@@ -248,6 +248,18 @@ export class Evidence {
     this.#scope(at).coverage.writes += 1;
   }
 
+  /** A client got an error of this gateway's own. */
+  failedClient(at: ScopeKey): void {
+    this.#scope(at).coverage.failed += 1;
+  }
+
+  /** A request of the probe that goes from server to server. */
+  probedAcross(at: ScopeKey, which: 'probeReads' | 'probeCas', violated: boolean): void {
+    const counts = this.#scope(at).sessions[which];
+    counts.checked += 1;
+    if (violated) counts.violations += 1;
+  }
+
   sampled(at: ScopeKey, keyHmac: string, readMs: number): void {
     const { coverage } = this.#periods.at(readMs).scope(at);
     coverage.sampled += 1;

@@ -165,6 +165,8 @@ export interface ScopeEvidence {
     /** Reads and writes that clients made here, sampled or not. */
     reads: number;
     writes: number;
+    /** Requests that got an error of the gateway's own. */
+    failed: number;
     sampled: number;
     /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
     busy: number;
@@ -220,11 +222,14 @@ export interface SessionCounts {
   monotonicReads: Guarantee;
   /** X-Consul-Index of one question was lower than before. */
   indexRegressions: Guarantee;
+  /** Of the probes that go from server to server: reads of a test write, and `?cas=` with the index of that read. */
+  probeReads: Guarantee;
+  probeCas: Guarantee;
   /** How often what was known of a client had to make room. Its next operation was checked against nothing. */
   forgotten: number;
 }
 
-export type GuaranteeName = Exclude<keyof SessionCounts, 'forgotten'>;
+export type GuaranteeName = 'readYourWrites' | 'monotonicReads' | 'indexRegressions';
 
 /** Counts of one rule in a span of time. Old spans are wider, so that days fit. */
 export interface TimeBucket {

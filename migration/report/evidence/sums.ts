@@ -81,6 +81,7 @@ export function sumScopes(scopes: Iterable<ScopeEvidence>): ScopeSum {
   for (const scope of scopes) {
     sum.coverage.reads += scope.coverage.reads;
     sum.coverage.writes += scope.coverage.writes;
+    sum.coverage.failed += scope.coverage.failed;
     sum.coverage.sampled += scope.coverage.sampled;
     sum.coverage.busy += scope.coverage.busy;
     for (const hash of scope.coverage.keys) addHash(sum.coverage.keys, hash);
@@ -102,6 +103,8 @@ export function sumScopes(scopes: Iterable<ScopeEvidence>): ScopeSum {
     addNumbers(sum.sessions.readYourWrites, scope.sessions.readYourWrites);
     addNumbers(sum.sessions.monotonicReads, scope.sessions.monotonicReads);
     addNumbers(sum.sessions.indexRegressions, scope.sessions.indexRegressions);
+    addNumbers(sum.sessions.probeReads, scope.sessions.probeReads);
+    addNumbers(sum.sessions.probeCas, scope.sessions.probeCas);
     sum.sessions.forgotten += scope.sessions.forgotten;
     addNumbers(sum.linearizable, scope.linearizable);
     sum.gamma.writes += scope.gamma.writes;

@@ -14,7 +14,8 @@ import { isSameRule, type EvidenceWindow } from '../evidence/window.ts';
 import type { Report } from '../model.ts';
 import type { RunFacts } from '../run-facts.ts';
 import { buildReport } from '../build.ts';
-import { localReadsGates } from '../gates.ts';
+import { gateLine, localReadsGates, thinEvidenceText } from '../gates.ts';
+import { durationWord } from '../number-text.ts';
 import { reportQuery, type ReportQuery } from '../query.ts';
 import { defaultThresholds, type Thresholds } from '../thresholds.ts';
 import type { Shadow } from '../shadow/shadow.ts';
@@ -23,6 +24,7 @@ import { isTrial, type MigrationPart, type PartContext } from '../../ports/parts
 import type { ConsulReader } from '../../consul/read/consul-reader.ts';
 import type { Peers } from '../../fleet/peers.ts';
 import type { Gate } from '../../gates/gates.ts';
+import { BalancedProbe } from './balanced-probe.ts';
 import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';
 import { openFleetUsage, type FleetUsage } from './fleet-usage.ts';
 import { LagSamples } from './lag-samples.ts';
@@ -30,9 +32,12 @@ import { schemaProblem, type probeOrder, type restartOrder } from '../../operato
 import { Probes } from './probes.ts';
 import { mayRead, withDescriptions } from './report-clients.ts';
 import { isInForce, WindowRestarts } from './report-windows.ts';
-import { openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
+import { highest, openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
 
-export interface FleetReportParts extends Omit<ReportFactParts, 'lags' | 'windowStartMs' | 'refusedBefore'> {
+export interface FleetReportParts extends Omit<
+  ReportFactParts,
+  'lags' | 'windowStartMs' | 'refusedBefore' | 'runningEvidenceMs'
+> {
   readonly shadow: Shadow;
   readonly peers: Peers;
   readonly zones: () => Zones;
@@ -59,8 +64,16 @@ export interface FleetReport extends MigrationPart {
   readonly usage: FleetUsage;
   restart(order: z.infer<typeof restartOrder>): Promise<MigrationAnswer>;
   probe(order: z.infer<typeof probeOrder>): Promise<MigrationAnswer>;
-  /** The gates of the report for a step to `local-reads` or `cutover`. With `evidenceMs` a cutover probes first. */
-  gates(of: MigrationKind, prefix: string, to: Phase, evidenceMs?: number): Promise<readonly Gate[]>;
+  /**
+   * The gates of the report for a step to `local-reads` or `cutover`. With a number as `evidenceMs` a cutover probes first.
+   * `running` is for those who only watch: it takes the `-evidence` of a command that is making steps, if there is one.
+   */
+  gates(
+    of: MigrationKind,
+    prefix: string,
+    to: Phase,
+    evidenceMs?: number | 'running',
+  ): Promise<readonly Gate[]>;
 }
 
 /** Gates of a report that a step has itself, with the values of the moment. */
@@ -78,6 +91,8 @@ const withoutKeyGates = {
 const selfEveryMs = 60_000;
 const selfMsMax = 1000;
 const lagEveryMs = 1000;
+/** A command that waits for a step asks for its gates every second, except while it verifies or rehearses. */
+const commandRunsMs = 60_000;
 const restartsShown = 5;
 /** Covers the first two re-checks of a difference. */
 const stepSettleMs = 6000;
@@ -86,7 +101,13 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   const { gateway, phases, settings, copier } = context;
   const lags = new LagSamples();
   const usage = openFleetUsage(context, parts.requests.usage);
-  const probes = new Probes(context, parts.shadow);
+  const probes = new Probes(
+    context,
+    parts.shadow,
+    new BalancedProbe(context, { ...parts, keys: parts.requests.interceptor.keys }),
+  );
+  /** Of the last step or dry run that this gateway judged. */
+  let command: { readonly evidenceMs: number | undefined; readonly untilMs: number } | undefined;
   /** The calls of refused endpoints that had been counted when this process heard of a restart, by its time. */
   let refused = new Map<number, Readonly<Record<string, number>>>();
   const restarts = new WindowRestarts(gateway, (all) => {
@@ -102,6 +123,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     // The call does not tell the catalog from the rule of all keys: the later restart of the two counts.
     windowStartMs: (prefix) =>
       Math.max(restarts.startMs({ of: 'kv', prefix }), restarts.startMs({ of: 'catalog', prefix })),
+    runningEvidenceMs: () => (gateway.monoMs() < (command?.untilMs ?? 0) ? command?.evidenceMs : undefined),
     refusedBefore: (startMs) => refused.get(startMs) ?? {},
   });
   const changed = new ChangedSinceSweep({
@@ -147,8 +169,15 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       phases.source?.timeline ?? 0,
     );
 
-  /** `scope`: of one rule alone. `caller`: who asks for keys in clear. */
-  const report = async (scope: Scope | undefined, query: ReportQuery, caller?: Caller): Promise<Report> => {
+  /**
+   * `scope`: of one rule alone. `caller`: who asks for keys in clear. `isOfStep`: it decides a step, which never borrows the
+   * `-evidence` of another command.
+   */
+  const report = async (
+    scope: Scope | undefined,
+    query: ReportQuery,
+    { caller, isOfStep = false }: { readonly caller?: Caller; readonly isOfStep?: boolean },
+  ): Promise<Report> => {
     const window = windowOf(scope, query);
     const isChosen = (query.since ?? query.from ?? query.to) !== undefined;
     const [evidence, told] = await Promise.all([
@@ -229,7 +258,9 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       gate: {
         ...defaultThresholds.gate,
         windowMsMin: settings.reportWindowMs,
-        evidenceMs: query.evidence ?? null,
+        evidenceMs:
+          query.evidence ??
+          (isOfStep || isChosen ? null : highest([...told.values()].map(({ evidenceMs }) => evidenceMs))),
         ...(scope?.of === 'catalog' ? withoutKeyGates : {}),
       },
     };
@@ -267,7 +298,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       if ((query.data.from ?? 0) > gateway.clock.now())
         return { status: 400, body: 'from is in the future; times without a zone are UTC' };
       return scoped(query.data, async (scope) => {
-        const made = await report(scope, query.data, caller);
+        const made = await report(scope, query.data, { caller });
         if (what === 'report') {
           const used =
             scope?.of === 'catalog'
@@ -301,28 +332,25 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
         of,
         prefix: isCutover || of === 'catalog' ? prefix : (phases.ofKey(prefix)?.prefix ?? prefix),
       };
-      const isActive = isCutover && evidenceMs !== undefined;
+      const isOfStep = evidenceMs !== 'running';
+      if (isOfStep) command = { evidenceMs, untilMs: gateway.monoMs() + commandRunsMs };
+      const isActive = isCutover && typeof evidenceMs === 'number';
       if (isActive) await probe(scope, evidenceMs);
-      const { gate = [], totals } = await report(
-        scope,
-        isActive ? { evidence: evidenceMs, settle: stepSettleMs } : {},
-      );
-      return (isCutover ? gate : localReadsGates(gate))
-        .filter(({ name, state }) => state !== 'off' && !gatesOfSteps.has(name))
-        .map(({ name, state, observed, limit, why }) => ({
-          name: `report-${name}`,
-          state: state === 'green' ? 'green' : state === 'red' ? 'red' : 'unknown',
-          detail: `${observed} (required: ${limit})${why === '' ? '' : `: ${why}`}`,
-          ...(name === 'persistent' && state === 'green' && thinEvidence(totals.compared)),
-        }));
+      const made = await report(scope, isActive ? { evidence: evidenceMs, settle: stepSettleMs } : {}, {
+        isOfStep,
+      });
+      return stepGatesOf(made, isCutover);
     },
     start: () => {
       restarts.start();
+      parts.requests.interceptor.onOwnError = (rule) => parts.shadow.failed(rule);
       timer = setInterval(() => {
         if (!copier.isHere || parts.tail === undefined) return;
-        for (const { of, prefix } of phases.rules) {
-          const lagMs = parts.tail.progress(of, prefix)?.lagMs;
-          if (lagMs !== undefined && Number.isFinite(lagMs)) lags.add(gateway.clock.now(), lagMs);
+        // The lag of the initial copy, or of a fault in `dual`, is no evidence of what clients would get.
+        for (const rule of comparedOf(undefined)) {
+          const lagMs = parts.tail.progress(rule.of, rule.prefix)?.lagMs;
+          if (lagMs !== undefined && Number.isFinite(lagMs))
+            lags.add(rule, { atMs: gateway.clock.now(), lagMs });
         }
       }, lagEveryMs);
       timer.unref();
@@ -332,22 +360,27 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       clearInterval(timer);
       return Promise.resolve();
     },
-    status: () => ({ lagP99Ms: lags.p99Ms() }),
+    status: () => {
+      const now = { atMs: gateway.clock.now(), lagMs: Infinity };
+      return { lagP99Ms: highest(phases.rules.map((rule) => lags.lagOf(rule, 0, now)?.p99Ms)) };
+    },
   };
 }
 
-/** Fewer compared reads than this say little about what clients will get. */
-const readsMin = 1000;
-
-/** The warning of a step that rests on few compared reads. By the rule of three, n equal reads bound the rate at 3 in n. */
-function thinEvidence(compared: number): Pick<Gate, 'warns' | 'detail'> | undefined {
-  if (compared >= readsMin) return undefined;
-  const proves =
-    compared < 6
-      ? 'That proves nothing'
-      : `As many as 1 read in ${Math.floor(compared / 3)} could still differ`;
-  const detail = `only ${compared} reads of clients were compared. ${proves}: for more evidence, wait while clients read`;
-  return { warns: true, detail };
+function stepGatesOf(report: Report, isCutover: boolean): readonly Gate[] {
+  const { gate = [], run } = report;
+  const evidenceMs = run.window?.evidenceMs;
+  const thin = thinEvidenceText(report);
+  return (isCutover ? gate : localReadsGates(gate))
+    .filter(({ name, state }) => state !== 'off' && !gatesOfSteps.has(name))
+    .map(({ name, state, waitMs, ...texts }) => ({
+      name: `report-${name}`,
+      state: state === 'green' || state === 'red' ? state : 'unknown',
+      detail: gateLine(texts),
+      ...(state === 'red' && waitMs !== undefined && { passesAtMs: Date.parse(run.finishedAt) + waitMs }),
+      ...(name === 'window' && evidenceMs !== undefined && { evidence: durationWord(evidenceMs) }),
+      ...(name === 'persistent' && state === 'green' && thin !== undefined && { warns: true, detail: thin }),
+    }));
 }
 
 /** When reads under a rule were first compared, as far as its history goes. */

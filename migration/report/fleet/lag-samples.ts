@@ -1,25 +1,43 @@
-/** How long samples are kept, milliseconds, and how many at most. */
-const windowMs = 600_000;
-const samplesMax = 6000;
+import { isSameRule, type RuleRef } from '../evidence/window.ts';
+import { defaultThresholds } from '../thresholds.ts';
+import { recentMs } from '../traffic.ts';
 
-/** How far copying was behind Consul in the last ten minutes. */
+interface Sample {
+  /** Wall clock. */
+  readonly atMs: number;
+  readonly lagMs: number;
+}
+
+export interface Lag {
+  /** The 99th percentile. */
+  readonly p99Ms: number;
+  /** When the lag last exceeded the default limit of the gate `tail-lag`. Undefined: it did not. */
+  readonly lastLateMs: number | undefined;
+}
+
+/** How far the replication of each rule was behind Consul in the last ten minutes. */
 export class LagSamples {
-  readonly #samples: { readonly atMs: number; readonly lagMs: number }[] = [];
+  readonly #rules: { readonly rule: RuleRef; readonly samples: Sample[] }[] = [];
 
-  /** `atMs`: wall clock. */
-  add(atMs: number, lagMs: number): void {
-    this.#samples.push({ atMs, lagMs });
-    while (this.#samples.length > samplesMax || (this.#samples[0]?.atMs ?? atMs) < atMs - windowMs) {
-      this.#samples.shift();
-    }
+  add({ of, prefix }: RuleRef, sample: Sample): void {
+    const samples = this.#of({ of, prefix });
+    if (samples === undefined) this.#rules.push({ rule: { of, prefix }, samples: [sample] });
+    else samples.push(sample);
+    while ((samples?.[0]?.atMs ?? Infinity) < sample.atMs - recentMs) samples?.shift();
   }
 
-  /** The 99th percentile of the samples from `fromMs` on; null: there are none yet. */
-  p99Ms(fromMs = 0): number | null {
-    const sorted = this.#samples
-      .filter(({ atMs }) => atMs >= fromMs)
-      .map(({ lagMs }) => lagMs)
-      .toSorted((a, b) => a - b);
-    return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * 0.99))] ?? null;
+  /** The lag of a rule from `fromMs` on. A window that has no sample yet is judged by `now`, the lag at this moment. */
+  lagOf(rule: RuleRef, fromMs: number, now: Sample): Lag | undefined {
+    const kept = (this.#of(rule) ?? []).filter(({ atMs }) => atMs >= Math.max(fromMs, now.atMs - recentMs));
+    const samples = kept.length === 0 && Number.isFinite(now.lagMs) ? [now] : kept;
+    const sorted = samples.map(({ lagMs }) => lagMs).toSorted((a, b) => a - b);
+    const p99Ms = sorted[Math.floor(sorted.length * 0.99)];
+    const limitMs = defaultThresholds.gate.tailLagP99MsMax ?? Infinity;
+    if (p99Ms === undefined) return undefined;
+    return { p99Ms, lastLateMs: samples.findLast(({ lagMs }) => lagMs > limitMs)?.atMs };
+  }
+
+  #of(rule: RuleRef): Sample[] | undefined {
+    return this.#rules.find((each) => isSameRule(each.rule, rule))?.samples;
   }
 }

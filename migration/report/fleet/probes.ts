@@ -2,6 +2,7 @@ import { plural } from '../../../compat/cli/terminal/format.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import { addValue, emptyHistogram, type Histogram } from '../evidence/histogram.ts';
+import type { BalancedProbe } from './balanced-probe.ts';
 import type { Shadow } from '../shadow/shadow.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { gatewayKey, gatewayKeys } from '../../consul/rules/gateway-keys.ts';
@@ -29,18 +30,21 @@ const arriveMsMax = 5_000;
 
 /**
  * Gathers evidence actively, where clients are too quiet to give it soon. Every gateway repeats the distinct reads of its
- * clients and times writes of its own, and the copier compares every entry. All of it uses the migration token.
+ * clients, times writes of its own, and acts as a client behind a load balancer. The copier compares every entry. All of it
+ * uses the migration token.
  */
 export class Probes {
   readonly #context: PartContext;
   readonly #shadow: Shadow;
+  readonly #balanced: BalancedProbe;
   readonly #rounds = new Map<string, Round>();
   /** Test writes share one key, so one series runs at a time. */
   #writing: Promise<unknown> = Promise.resolve();
 
-  constructor(context: PartContext, shadow: Shadow) {
+  constructor(context: PartContext, shadow: Shadow, balanced: BalancedProbe) {
     this.#context = context;
     this.#shadow = shadow;
+    this.#balanced = balanced;
     serve(context.gateway, calls.probe, (request) => this.#probeHere(request));
   }
 
@@ -108,16 +112,25 @@ export class Probes {
         () => '',
         (error: unknown) => `test writes failed: ${errorText(error)}`,
       );
-    this.#writing = written;
+    const rule = this.#context.phases.rules.find(
+      (each) => of === 'kv' && each.of === of && each.prefix === prefix,
+    );
+    const balanced = written
+      .then(() => rule && this.#balanced.run(rule))
+      .then(
+        () => '',
+        (error: unknown) => `writes were not read back at other gateways: ${errorText(error)}`,
+      );
+    this.#writing = balanced;
     // One after the other, so that the reads do not slow the writes that are timed.
-    const writeFailure = await written;
+    const [writeFailure, balancedFailure] = await Promise.all([written, balanced]);
     const [{ repeated, differed, undecided }, swept] = await Promise.all([
       this.#shadow.repeatReads(of, prefix),
       sweep ? this.#shadow.verify(of, prefix) : undefined,
     ]);
     const readFailure =
       undecided === 0 ? '' : `${plural(undecided, 'request')} of clients could not be repeated and decided`;
-    const failure = [writeFailure, readFailure].filter(Boolean).join('; ');
+    const failure = [writeFailure, balancedFailure, readFailure].filter(Boolean).join('; ');
     this.#shadow.probed({ of, prefix, finishedMs: gateway.clock.now(), repeated, differed, writes, failure });
     const isSweepClean =
       swept === undefined || (swept.failure === '' && swept.persistent + swept.unchecked === 0);

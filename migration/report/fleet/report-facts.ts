@@ -1,4 +1,4 @@
-import { isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isCompared, isRehearsalRule, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { KeyCopyBack } from '../../reverse/keys/key-copy-back.ts';
 import type { BypassControl } from '../bypass/bypass.ts';
 import type { RunFacts } from '../run-facts.ts';
@@ -8,7 +8,7 @@ import type { LastRehearsal } from '../../fleet/last-rehearsal.ts';
 import type { Peers } from '../../fleet/peers.ts';
 import { locksBelow } from '../../locks/held-locks.ts';
 import { lastMoveMs } from '../../fleet/last-move.ts';
-import type { LagSamples } from './lag-samples.ts';
+import type { Lag, LagSamples } from './lag-samples.ts';
 import { askAll, liveGateways, repliesOf, serve } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import { problemLengthMax, type GatewayFacts } from '../../calls/schemas.ts';
@@ -25,6 +25,8 @@ export interface ReportFactParts {
   readonly windowStartMs: (prefix: string) => number;
   /** Calls of refused endpoints up to that time, by path. */
   readonly refusedBefore: (startMs: number) => Readonly<Record<string, number>>;
+  /** The `-evidence` of a command that is making steps through this gateway. */
+  readonly runningEvidenceMs: () => number | undefined;
   /** Of this program. */
   readonly version: string;
 }
@@ -39,7 +41,7 @@ export function openReportFacts(
   /** Trouble with the catalog does not concern the keys below a prefix. */
   const copyTroubles = (asked: string): string[] =>
     phases.rules.flatMap(({ of, prefix }) => {
-      const problem = parts.tail?.progress(of, prefix)?.problem;
+      const problem = troubleOf(parts.tail, { of, prefix });
       if (problem === undefined || (of === 'catalog' && asked !== '')) return [];
       // A report is shown to tokens that may not read the services.
       const shown = problem.replace(
@@ -52,27 +54,58 @@ export function openReportFacts(
     phases.rules
       .filter((rule) => rule.of === 'kv' && rule.prefix.startsWith(prefix) && isCompared(rule.phase))
       .reduce((sum, rule) => sum + (parts.tail?.progress('kv', rule.prefix)?.items ?? 0), 0);
+  /** The rules that the step of a prefix, or of the catalog, moves. */
+  const lagsBelow = (asked: string, startMs: number): readonly Lag[] =>
+    phases.rules
+      .filter((rule) => !isRehearsalRule(rule))
+      .filter((rule) => (rule.of === 'kv' ? rule.prefix.startsWith(asked) : asked === ''))
+      .flatMap((rule) => {
+        const lagMs = isCompared(rule.phase) ? parts.tail?.progress(rule.of, rule.prefix)?.lagMs : undefined;
+        return parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.now(), lagMs: lagMs ?? Infinity }) ?? [];
+      });
   const own = (prefix: string): GatewayFacts => {
     const last = parts.rehearsals.last();
     const startMs = parts.windowStartMs(prefix);
     const before = parts.refusedBefore(startMs);
     const refused = Object.entries(parts.requests.interceptor.unsupportedEndpoints);
+    const lags = copier.isHere ? lagsBelow(prefix, startMs) : [];
+    const bypass = parts.bypass.bypass(prefix, startMs);
     return {
       version: parts.version,
       repairs: parts.requests.intents.repairsBelow(prefix),
-      lagP99Ms: copier.isHere ? parts.lags.p99Ms(startMs) : null,
+      lagP99Ms: highest(lags.map(({ p99Ms }) => p99Ms)),
+      lastLateMs: highest(lags.map(({ lastLateMs }) => lastLateMs)),
+      lastBypassMs: bypass.some[0]?.atMs ?? null,
+      evidenceMs: parts.runningEvidenceMs() ?? null,
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
       keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
       usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
       quarantined: parts.reverse.state(prefix)?.quarantined ?? 0,
-      bypass: parts.bypass.bypass(prefix, startMs).count,
+      bypass: bypass.count,
       rehearsals: last === undefined ? [] : [last],
     };
   };
   serve(gateway, calls.reportFacts, own);
 
   return async (prefix) => repliesOf(await askAll(gateway, liveGateways(gateway), calls.reportFacts, prefix));
+}
+
+/** Why the replication of a rule does not go on. */
+function troubleOf(
+  tail: TailControl | undefined,
+  { of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>,
+): string | undefined {
+  const progress = tail?.progress(of, prefix);
+  if (progress === undefined) return undefined;
+  if (tail?.paused !== undefined) return `replication is paused (${tail.paused})`;
+  const held = 'the mass-delete breaker holds deletions back ("grapevine migrate status" shows them)';
+  return progress.problem ?? (progress.breaker === undefined ? undefined : held);
+}
+
+export function highest(values: readonly (number | null | undefined)[]): number | null {
+  const known = values.filter((value) => typeof value === 'number');
+  return known.length === 0 ? null : Math.max(...known);
 }
 
 /** What the report shows of the operation of a migration. */
@@ -82,8 +115,11 @@ export function operationsOf(
   facts: readonly GatewayFacts[],
 ): Omit<NonNullable<RunFacts['operations']>, 'changedSinceSweep'> {
   const known = <T>(values: readonly (T | null)[]): readonly T[] => values.filter((value) => value !== null);
-  const lags = known(facts.map(({ lagP99Ms }) => lagP99Ms));
-  const locks = known(facts.map(({ heldLocks }) => heldLocks));
+  const timeOf = (of: 'lastLateMs' | 'lastBypassMs'): string | undefined => {
+    const ms = highest(facts.map((each) => each[of]));
+    return ms === null ? undefined : new Date(ms).toISOString();
+  };
+  const contested = facts.reduce((sum, { quarantined }) => sum + quarantined, 0);
   const troubles = known(facts.map(({ copyTroubles }) => copyTroubles ?? null));
   const terms = peers.list().flatMap(({ member, facts: told }) =>
     (told?.rules ?? []).map(({ of, prefix, step }) => {
@@ -98,12 +134,13 @@ export function operationsOf(
       oldestMs: Math.max(0, ...facts.map(({ repairs }) => repairs.oldestMs)),
     },
     copyTroubles: troubles.length === 0 ? null : [...new Set(troubles.flat())],
-    tailLagP99Ms: lags.length === 0 ? null : Math.max(...lags),
+    tailLagP99Ms: highest(facts.map(({ lagP99Ms }) => lagP99Ms)),
+    lastLateAt: timeOf('lastLateMs'),
     // Every gateway knows what all have found.
-    bypassWrites:
-      facts.reduce((sum, { quarantined }) => sum + quarantined, 0) +
-      Math.max(0, ...facts.map(({ bypass }) => bypass)),
-    heldLocks: locks.length === 0 ? null : Math.max(...locks),
+    bypassWrites: contested + Math.max(0, ...facts.map(({ bypass }) => bypass)),
+    // A contested key waits for an operator, not for time to pass.
+    lastBypassAt: contested === 0 ? timeOf('lastBypassMs') : undefined,
+    heldLocks: highest(facts.map(({ heldLocks }) => heldLocks)),
     unsupportedCalls: facts
       .flatMap(({ usedEndpoints }) => Object.values(usedEndpoints))
       .reduce((sum, count) => sum + count, 0),

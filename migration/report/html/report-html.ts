@@ -10,7 +10,7 @@ import { page } from './page.ts';
 import { aboutSection, runSection } from './run-section.ts';
 import { samplesSection } from './samples-section.ts';
 import { foldedSection, section } from './section.ts';
-import { banner, differences, findings, nextSteps, stamps } from './summary-section.ts';
+import { banner, bypassed, differences, findings, nextSteps, stamps } from './summary-section.ts';
 import {
   boundText,
   comparedColumn,
@@ -34,6 +34,7 @@ export function reportHtml(report: Report): string {
     stamps(report),
     findings(report),
     differences(report),
+    bypassed(report),
     nextSteps(report),
     timeline(report),
     usage(report),

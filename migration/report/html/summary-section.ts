@@ -3,6 +3,7 @@ import { endOf, decisionOf, decisionReasons, decisionText, verdictWord } from '.
 import { differencesOf, keyText, lastingCount } from '../differences.ts';
 import {
   boundText,
+  bypassTexts,
   findingsOf,
   isHashed,
   mismatchText,
@@ -27,7 +28,7 @@ const rowsShown = 4;
 export function banner(report: Report): Markup {
   const answer = decisionOf(report)?.answer;
   const { result } = report.verdict;
-  const isOver = endOf(report) !== undefined && result !== 'different';
+  const isOver = endOf(report) !== undefined;
   const look =
     answer === undefined
       ? isOver
@@ -79,6 +80,11 @@ export function differences(report: Report): Child {
         html`<p class="hint">Keys are hashed. Make the report with <code>-reveal</code> to name them.</p>`,
     ])
   );
+}
+
+export function bypassed(report: Report): Child {
+  const lines = bypassTexts(report);
+  return lines.length > 0 && section('bypassed', 'Writes that bypassed the gateways', list(lines));
 }
 
 export function differencesTable(rows: readonly ReportDifference[]): Markup {

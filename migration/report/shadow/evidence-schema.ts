@@ -19,6 +19,8 @@ const histogram = z.object({
 
 const byOutcome = z.object({ transient: count, persistent: count });
 const guarantee = z.object({ checked: count, violations: count });
+/** Older gateways do not count it. */
+const laterGuarantee = guarantee.default(() => ({ checked: 0, violations: 0 }));
 const agreement = z.object({ asked: count, agreed: count, unknown: count });
 const bins = z
   .array(z.object({ tMs: count, fresh: count, stale: count, unknown: count }))
@@ -63,8 +65,9 @@ const scopeEvidence = z.object({
     writes: count,
     sampled: count,
     keys: z.array(count).max(1_000),
-    // Older gateways do not count it.
+    // Older gateways do not count these two.
     busy: count.default(0),
+    failed: count.default(0),
   }),
   staleness: z.object({ low: histogram, high: histogram, exact: count, bounded: count }),
   versionsBehind: z.array(count).max(64),
@@ -74,6 +77,8 @@ const scopeEvidence = z.object({
     readYourWrites: guarantee,
     monotonicReads: guarantee,
     indexRegressions: guarantee,
+    probeReads: laterGuarantee,
+    probeCas: laterGuarantee,
     forgotten: count,
   }),
   linearizable: z.object({ yes: count, no: count, unknown: count, operations: count }),

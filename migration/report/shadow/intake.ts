@@ -1,5 +1,6 @@
 import { promisify } from 'node:util';
 import { errorText } from '../../../src/kernel/error-text.ts';
+import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import type { NodeNames } from '../../consul/rules/gateway-names.ts';
 import { gunzip, gunzipSync } from 'node:zlib';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
@@ -311,7 +312,8 @@ export class Intake {
     const { phases, evidence, sourceVersions, guarantees, isSampledKey, visibility } = this.#options;
     const { key, index, sourceMs, hereMs, startedMs } = write;
     const rule = phases.ofKey(key);
-    if (rule === undefined) return;
+    // A probe is no client.
+    if (rule === undefined || isGatewayKey(key)) return;
     evidence.wrote(rule);
     if (index === 0) {
       evidence.note(

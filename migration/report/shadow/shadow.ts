@@ -14,6 +14,7 @@ import type {
   EvidenceSnapshot,
   ProbeEvidence,
   Sampling,
+  ScopeKey,
   SweepEvidence,
 } from '../evidence/snapshot.ts';
 import { sumCells } from '../evidence/sums.ts';
@@ -21,7 +22,7 @@ import { allTime, type EvidenceWindow } from '../evidence/window.ts';
 import { answerIgnoreRules } from '../rules/ignore-rules.ts';
 import { Redactor } from '../rules/redactor.ts';
 import { BothSides } from './answers/both-sides.ts';
-import { openGatewayReader } from './answers/gateway-reader.ts';
+import { openGatewayReader, type GatewayReader } from './answers/gateway-reader.ts';
 import type { AnswerComparison } from './answers/compare-answers.ts';
 import type { Question } from './answers/question.ts';
 import { Comparisons } from './comparisons.ts';
@@ -62,6 +63,9 @@ export interface ShadowOptions {
 }
 
 export interface Shadow extends MigrationPart, EvidenceSink {
+  /** Counts an error of this gateway's own that a client got under a rule. */
+  failed(rule: ScopeKey): void;
+  readonly asked: GatewayReader['asked'];
   /** What this gateway has counted in a window. Left out: in all time. */
   ownEvidence(window?: EvidenceWindow): EvidencePart;
   /**
@@ -75,6 +79,7 @@ export interface Shadow extends MigrationPart, EvidenceSink {
   repeatReads(of: MigrationKind, prefix: string): Promise<Repeated>;
   /** Adds a round of probes to the evidence. */
   probed(probe: ProbeEvidence): void;
+  readonly probedAcross: Evidence['probedAcross'];
   /** Compares all entries below a rule, and adds the result to the evidence. Never rejects. */
   verify(of: MigrationKind, prefix: string, onDone?: (result: SweepResult) => void): Promise<SweepEvidence>;
   /** Sets the share of keys whose reads are compared. */
@@ -354,6 +359,8 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     wants: (request, rules) => intake.wants(request, rules),
     observed: (read) => intake.observed(read),
     acknowledged: (write) => intake.acknowledged(write),
+    asked: gatewayReader.asked,
+    failed: (rule) => intake.guarded(() => evidence.failedClient(rule)),
     mark: (what, detail) =>
       intake.guarded(() => evidence.mark({ atMs: clock.now(), what, detail: detail.slice(0, 512) })),
     start: () => {
@@ -412,6 +419,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       });
     },
     probed: (probe) => evidence.probed(probe),
+    probedAcross: (...outcome) => evidence.probedAcross(...outcome),
     verify: async (of, prefix, onDone) => {
       if (consul === undefined) {
         const nowMs = clock.now();

@@ -21,7 +21,10 @@ export function usageLines(usage: Immutable<UsageSummary>, shownMax: number): re
       : `With the present zones, ${percent(localShare.present)} of ${plural(writes, 'write')} ${since} would stay in their region.`,
     ...list(
       `With these zones it would be ${percent(localShare.suggested)} ("grapevine migrate zones -apply" delegates them):`,
-      zones.map(({ prefix, owner, region }) => `${prefixText(prefix)} to ${owner} (${region})`),
+      zones.map(
+        ({ prefix, owner, region }) =>
+          `${prefixText(prefix)} to ${owner === region ? `the group ${owner}` : `${owner} (${region})`}`,
+      ),
     ),
     ...list(
       'Written from several regions:',

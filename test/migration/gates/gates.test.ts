@@ -104,7 +104,7 @@ describe('the gates of a cutover', () => {
   test('name a gateway that is left out, and do not wait for it', () => {
     const gateways = [allGreen.gateways[0]!, { ...allGreen.gateways[1]!, alive: false, without: true }];
     const [gate] = gatesOf({ ...allGreen, gateways });
-    expect(gate).toMatchObject({ state: 'green', detail: '1, without g2' });
+    expect(gate).toMatchObject({ state: 'green', detail: 'all 1 have applied the last step, without g2' });
   });
 });
 

@@ -100,7 +100,7 @@ describeRealConsul('what a migration leaves at Consul', () => {
     await walk('', ['mirror', 'dual', 'shadow', 'local-reads'], kind);
     expect(await gate('no-service-mesh', '', 'cutover', kind)).toMatchObject({
       state: 'green',
-      detail: 'Consul has none',
+      detail: 'Consul has no service mesh',
     });
     const Service = {
       Service: 'web-proxy',

@@ -136,7 +136,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       await there.ask('DELETE', '/v1/kv/app/some/gone');
       const gates = await g3.cli('migrate', 'phase', 'app/', 'dual');
       expect(gates.code).toBe(1);
-      expect(said(gates)).toMatch(/copying-runs: paused: the disk is full/);
+      expect(said(gates)).toMatch(/copying-runs: replication is paused \(the disk is full\)/);
 
       const found = await g3.cli('migrate', 'verify', 'app/some/', '-json');
       expect(found.code).toBe(1);

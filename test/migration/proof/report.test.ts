@@ -162,7 +162,7 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
       ).toBe(403);
       await fleet.until('the lag of the pause has passed', async () => {
         const { gates } = await step('local-reads', { dryRun: true });
-        return Number.parseInt(gates.find(({ name }) => name === 'mirror-lag')?.detail ?? '', 10) < 1000;
+        return /is \d{1,3} ms behind/.test(gates.find(({ name }) => name === 'mirror-lag')?.detail ?? '');
       });
       const { stdout } = await migrate('report', 'app/', '-restart', '-reason', 'copying was resumed');
       expect(stdout).toMatch(

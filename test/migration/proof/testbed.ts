@@ -193,6 +193,9 @@ export class Testbed {
         const { code, text } = await this.migrate('phase', prefix, phase, ...override);
         last = text;
         if (code === 0 || text.includes(`is in phase ${phase}`)) return true;
+        // A fault in `shadow` counts against this gate for ten minutes. The fault is over, so an operator begins a new window.
+        if (/NO +report-tail-lag/.test(text))
+          await this.migrate('report', '-restart', '-reason', 'the fault is over', '-settle', '0s');
         throw new Error(text);
       },
       stepMsMax,

@@ -66,12 +66,12 @@ describe('a report built from evidence', () => {
     expect(day.verdict).toEqual({ result: 'equal', reasons: [] });
     expect(day.gate?.find((gate) => gate.name === 'non-transient')).toMatchObject({
       state: 'green',
-      limit: expect.stringContaining('reads in 24 h'),
+      limit: 'below 0.053 % with 95 % confidence',
     });
     const hour = buildReport(syntheticEvidence({ reads: 20, transient: 0, hours: 1 }), facts());
     expect(hour.gate?.find((gate) => gate.name === 'non-transient')).toMatchObject({
       state: 'unknown',
-      why: expect.stringMatching(/would show it: about 1\d h more/),
+      why: expect.stringMatching(/the rest takes about 1\d h/),
     });
   });
 
@@ -152,7 +152,10 @@ describe('a report built from evidence', () => {
     const parts = clean.parts.slice(0, 2).map((part) => ({ ...part, untilMs: endMs - 7_200_000 }));
     const report = buildReport({ ...clean, parts }, facts());
     expect(report.notes).toContain('Gateway gw-3 gave no evidence.');
-    expect(report.gate?.find((gate) => gate.name === 'age')).toMatchObject({ state: 'red', observed: '2 h' });
+    expect(report.gate?.find((gate) => gate.name === 'age')).toMatchObject({
+      state: 'red',
+      observed: 'the report is 2 h old',
+    });
   });
 
   test('gives its samples as one line of JSON each', () => {

@@ -1,11 +1,15 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { buildReport } from '../../../migration/report/build.ts';
 import { decisionOf, verdictWord } from '../../../migration/report/decision.ts';
 import { compareReports } from '../../../migration/report/diff.ts';
 import type { Report } from '../../../migration/report/model.ts';
-import { comparisonHeadline } from '../../../migration/report/report-text.ts';
+import { parseReport } from '../../../migration/report/parse.ts';
+import { comparisonHeadline, reportText } from '../../../migration/report/report-text.ts';
 import type { RunFacts } from '../../../migration/report/run-facts.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
+import { projectRoot } from '../../support/agent-process.ts';
 import { facts, syntheticEvidence, type Process } from './synthetic.ts';
 
 function report(
@@ -36,10 +40,51 @@ test.each([
 });
 
 test('a gate that turns red makes the diff WORSE', () => {
-  const after = report('after', { seed: 2 }, { copyTroubles: ['kv "": Consul has no leader'] });
+  const after = report('after', { seed: 2 }, { repairQueue: { length: 1, oldestMs: 10 } });
   expect(compareReports(clean, after, defaultThresholds).reasons).toEqual([
-    'gate report-copy-trouble: green before, red after',
+    'gate report-repair-queue: green before, red after',
   ]);
+  const unsure = report('before', {}, { repairQueue: null });
+  expect(compareReports(unsure, after, defaultThresholds).result).toBe('worse');
+});
+
+test.each<
+  readonly [what: string, before: Partial<RunFacts['operations']>, after: Partial<RunFacts['operations']>]
+>([
+  ['a lag that is no longer known', {}, { tailLagP99Ms: null }],
+  ['a gate that is no longer known', {}, { terms: [] }],
+  ['a high lag that was not known before', { tailLagP99Ms: null }, { tailLagP99Ms: 4000 }],
+  ['an improvement beside a figure that is no longer known', { bypassWrites: 44 }, { copyTroubles: null }],
+])('%s makes the diff UNKNOWN, and neither SAME nor BETTER', (_, before, after) => {
+  const comparison = compareReports(
+    report('before', {}, before),
+    report('after', { seed: 2 }, after),
+    defaultThresholds,
+  );
+  expect(comparison).toMatchObject({ result: 'unknown', exitCode: 4 });
+});
+
+test.each(['de4e47c', '64beaa3b', 'f88db4f2'])(
+  'a report of %s is shown, and compares with one of today in both orders',
+  (release) => {
+    const read = parseReport(
+      readFileSync(join(projectRoot(), 'test/released', release, 'report.json'), 'utf8'),
+    );
+    if (!read.ok) throw new Error(read.error);
+    const old = read.value;
+    expect(reportText(old)).toContain('What clients would notice');
+    const late = report('late', {}, { bypassWrites: 44 + 3 * (old.operations?.bypassWrites ?? 0) });
+    const compared = (a: Report, b: Report): string =>
+      comparisonHeadline(compareReports(a, b, defaultThresholds, { force: true }));
+    expect(compared(old, late)).toMatch(/^WORSE/);
+    expect(compared(late, old)).not.toMatch(/^(SAME|BETTER)/);
+    expect(compared(old, old)).toMatch(/^SAME/);
+  },
+);
+
+test('paused replication refuses local-reads', () => {
+  const paused = report('paused', {}, { copyTroubles: ['kv "": replication is paused (maintenance)'] });
+  expect(decisionOf(paused)).toMatchObject({ answer: 'no', gates: ['copy-trouble'] });
 });
 
 test('a copy that is 8 s late refuses local-reads, and the report is not headed EQUAL', () => {

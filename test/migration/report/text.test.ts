@@ -68,7 +68,7 @@ describe('a report as text', () => {
       /^DIFFERENT: No, .* may not go to local-reads\.\n[^]*^What clients would notice[^]*^Which keys and clients[^]*^What to do next/m,
     );
     expect(text.split('\n').length).toBeLessThanOrEqual(30);
-    expect(text).toContain('gate report-persistent');
+    expect(text).toContain('report-persistent: 308 of 148,500 compared reads met a lasting difference');
   });
 
   test('states a bound in plain words', () => {
@@ -87,7 +87,10 @@ describe('a report as text', () => {
     const rules = known.rules.map((rule) => ({ ...rule, phase: 'local-reads' }));
     const report = buildReport(syntheticEvidence(process), { ...known, rules });
     expect(reportText(report)).toMatch(/^UNKNOWN: Not yet: .* may go to cutover in about 20 h/);
-    expect(commandsOf(report)).toEqual(['grapevine migrate report -evidence 30m']);
+    expect(commandsOf(report)).toEqual([
+      'grapevine migrate run app/ config/ locks/ -to cutover',
+      'grapevine migrate run app/ config/ locks/ -to cutover -evidence 30m',
+    ]);
   });
 
   test('never calls a difference lasting that is still being re-checked', () => {
@@ -128,13 +131,13 @@ describe('a report as text', () => {
     expect(text).toContain('\\u001b[2Jgone\\u202e');
   });
 
-  test('lists red gates first, then unknown ones, with their limits', () => {
+  test('lists red gates first, then unknown ones, each as a sentence', () => {
     const lines = gatesText(bad.gate ?? []).split('\n');
     expect(lines[0]).toMatch(/^RED: \d+ of \d+ gates do not hold/);
     const states = lines.slice(1).map((line) => line.trim().split(' ')[0] ?? '');
     const order = ['RED', 'UNKNOWN', 'GREEN', 'off'];
     expect(states).toEqual(states.toSorted((a, b) => order.indexOf(a) - order.indexOf(b)));
-    expect(lines[1]).toContain('asked:');
+    expect(lines[1]).toMatch(/persistent +308 of 148,500 compared reads met a lasting difference; /);
   });
 
   test('begins a comparison with its result, and lists worse metrics first', () => {
@@ -164,8 +167,8 @@ describe('the next command', () => {
     expect(commandsOf({ ...bad, differences }).join()).toMatch(commands);
   });
 
-  test('is a dry run of the next phase where the report allows it', () => {
-    expect(commandsOf(good)).toContain('grapevine migrate phase app/ local-reads -dry-run');
+  test('is `migrate run` where the report allows it', () => {
+    expect(commandsOf(good)).toEqual(['grapevine migrate run app/ config/ locks/ -to local-reads']);
   });
 
   test('quotes words of the file for the shell', () => {

@@ -248,7 +248,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       const { gates } = await step('cutover', { prefix, dryRun: true });
       expect(gates.find(({ name }) => name === 'report-sweep')).toMatchObject({
         state: 'green',
-        detail: expect.stringMatching(/^1 of 1 rules, .*; 5 keys changed since \(required: every rule/),
+        detail: expect.stringMatching(/^every entry was compared .* ago, and 5 keys changed since$/),
       });
       writers = new Writers([fleet.gateway('g2')], prefix);
       const order = { prefix, phase: 'cutover', override: true, reason: 'test' };

@@ -4,6 +4,7 @@ import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { answerHere } from '../../../compat/routes/answer-here.ts';
+import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Reply } from '../../../compat/wire/http.ts';
@@ -93,15 +94,16 @@ export class MigrationProcess {
   }
 
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
-  order(
-    what: 'step' | 'panic' | 'pause' | 'quarantine-drop' | 'accept-source',
-    body: object,
-    done: (status: number, body: unknown) => void,
-  ): void {
+  order(what: MigrationOrder, body: object, done: (status: number, body: unknown) => void): void {
     this.#enter(async () => {
       const answer = await this.#migration.port.order(what, body, unrestricted);
       done(answer.status, answer.body);
     });
+  }
+
+  /** An operator's question; calls `done` with the answer, unless the process ends before. */
+  ask(what: MigrationQuestion, query: Readonly<Record<string, string>>, done: (body: unknown) => void): void {
+    this.#enter(async () => done((await this.#migration.port.ask(what, query, unrestricted)).body));
   }
 
   /** A client's request, as the gateway's HTTP server handles it; calls `done` unless the process ends before. */
@@ -148,7 +150,10 @@ export class MigrationProcess {
           const { kind } = await this.#process.port.confirm({ kind: 'key', key: match.rest });
           if (kind !== 'confirmed') return { status: 500, text: 'No cluster leader' };
         }
-        return answerOf(wholeAnswer(result.evaluate(this.#gateway.store, new Set())));
+        const answer = wholeAnswer(result.evaluate(this.#gateway.store, new Set()));
+        if (this.#options.shadowPercent > 0)
+          this.#migration.interceptor.observerOf?.(asked, route)?.({ ...answer, tookMs: 0 });
+        return answerOf(answer);
       }
       default:
         throw new Error(`a ${result.kind} cannot be simulated`);

@@ -1,3 +1,4 @@
+import { gatewayKey } from '../../../migration/consul/rules/gateway-keys.ts';
 import { groupOrigin } from '../../../src/state/groups.ts';
 import { isReplicated, Kind } from '../../../src/state/kinds.ts';
 import type { GatewayMachine } from '../../../src/node/gateway-machine.ts';
@@ -231,6 +232,8 @@ export class Observer {
     const zone = zoneOfKey(gateway.machine?.replica.zones ?? [], key);
     // Any gateway may relay values of a lent zone.
     if (zone === undefined || zone.lent === true) return;
+    // Any gateway may also relay the key of a probe, which Consul owns (term 0) even while the root zone is not lent.
+    if (term === 0 && key.startsWith(gatewayKey.probe(''))) return;
     const name = `${zone.prefix} term ${term}`;
     const owner = this.#owners.get(name);
     if (owner === undefined) this.#owners.set(name, writer);

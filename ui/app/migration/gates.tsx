@@ -1,7 +1,7 @@
 import { Chip, type Tone } from '../parts/chip.tsx';
 import { visible } from '../parts/text.ts';
 import { counted, ruleName } from './format.ts';
-import type { Gate, RuleChecks } from './rule-checks.ts';
+import { runningEvidence, type Gate, type RuleChecks } from './rule-checks.ts';
 import type { Rule } from './status.ts';
 
 const words = { green: '✓ green', red: '✕ red', unknown: '? unknown' } as const;
@@ -72,10 +72,20 @@ export function NextSteps({
             To {visible(to)} <GateCount gates={gates} />
           </h4>
           <Gates gates={gates} of={`${name} before ${to}`} />
+          <p class="hint">
+            In a terminal: <code>{visible(runCommand(rule, to, runningEvidence(checks)))}</code>
+          </p>
         </section>
       ))}
     </div>
   );
+}
+
+/** The command that the manual teaches for a step. */
+function runCommand({ kind, prefix }: Rule, to: string, evidence: string | undefined): string {
+  const quoted = /^[\w/.][\w/.-]*$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
+  const subject = prefix === '' ? `-kind ${kind}` : quoted;
+  return `grapevine migrate run ${subject} -to ${to}${evidence === undefined ? '' : ` -evidence ${evidence}`}`;
 }
 
 export function GateCount({ gates }: { readonly gates: readonly Gate[] }) {

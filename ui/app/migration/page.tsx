@@ -16,7 +16,7 @@ import { order } from './orders.ts';
 import { Overview, type OverviewOrder } from './overview.tsx';
 import { useHistory, usePageLog } from './page-log.ts';
 import { PlanDialog } from './plan-dialog.tsx';
-import { readRuleChecks } from './rule-checks.ts';
+import { readRuleChecks, runningEvidence } from './rule-checks.ts';
 import { IdleRule, RuleCard, ruleKey, type RuleOrder, type RuleProps } from './rule-card.tsx';
 import { phases, readStatus, type Rule, type View } from './status.ts';
 import { StepDialog, type StepTarget } from './step-dialog.tsx';
@@ -53,7 +53,10 @@ export function MigrationPage() {
   };
   const openStep = (target: StepTarget, phase: string): void => {
     const gateways = view?.gateways.map(({ name }) => name) ?? [];
-    open((props) => <StepDialog {...props} target={target} phase={phase} gateways={gateways} />);
+    const evidence = phase === 'cutover' ? runningEvidence(checks.get(ruleKey(target))) : undefined;
+    open((props) => (
+      <StepDialog {...props} target={target} phase={phase} gateways={gateways} evidence={evidence} />
+    ));
   };
   const orderOf = (rule: Rule, what: RuleOrder): void => {
     if (what.kind === 'step') openStep(rule, what.phase);

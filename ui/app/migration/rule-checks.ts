@@ -12,6 +12,8 @@ export interface Gate {
   readonly opens: string | null;
   /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
   readonly passedBy: string | null;
+  /** The `-evidence` by which it was judged. */
+  readonly evidence: string | null;
 }
 
 export type RuleChecks = ReturnType<typeof readChecks>;
@@ -60,6 +62,12 @@ function readChecks(look: Fields) {
   };
 }
 
+/** The `-evidence` of a `migrate run` that is waiting for the rule's cutover. */
+export function runningEvidence(checks: RuleChecks | undefined): string | undefined {
+  const gates = checks?.ways.flatMap((way) => way.gates) ?? [];
+  return gates.find(({ evidence }) => evidence !== null)?.evidence ?? undefined;
+}
+
 export function readGate(each: unknown): Gate {
   const gate = fields(each);
   return {
@@ -70,5 +78,6 @@ export function readGate(each: unknown): Gate {
     warns: gate['warns'] === true,
     opens: text(gate['opens']),
     passedBy: text(gate['passedBy']),
+    evidence: text(gate['evidence']),
   };
 }

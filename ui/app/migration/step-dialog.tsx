@@ -20,12 +20,14 @@ interface Props extends DialogProps {
   readonly target: StepTarget;
   readonly phase: string;
   readonly gateways: readonly string[];
+  /** As `-evidence`. */
+  readonly evidence: string | undefined;
 }
 
 type State = 'looking' | 'asking' | 'making' | 'made';
 
 /** Shows the dry run of a step, asks for a reason, and then makes the step. */
-export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
+export function StepDialog({ target, phase, gateways, evidence, onClose, tell }: Props) {
   const [state, setState] = useState<State>('looking');
   const [report, setReport] = useState<Report>();
   const [problem, setProblem] = useState<string>();
@@ -53,6 +55,7 @@ export function StepDialog({ target, phase, gateways, onClose, tell }: Props) {
       override: !dryRun && override,
       ...(!dryRun && override && skip.length > 0 && { skip }),
       without,
+      evidence,
       ...(dryRun || opens === '' ? {} : { opens }),
     });
     const found = answer.ok ? readReport(answer.body) : undefined;

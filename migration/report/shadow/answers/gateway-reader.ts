@@ -1,5 +1,5 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
-import { answerHere } from '../../../../compat/routes/answer-here.ts';
+import { answerHere, type Asked } from '../../../../compat/routes/answer-here.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
@@ -29,7 +29,11 @@ export interface GatewayReader {
   read(path: string, caller: Caller): Promise<SideAnswer | 'too-large' | undefined>;
   /** The gateway as a connection, which readers of Consul's whole API take. It shows everything. */
   readonly connection: Requester;
+  /** A request as the router would hand it to its route. Undefined: it names no endpoint, or the gateway does not answer yet. */
+  readonly asked: (request: InProcessRequest) => Asked | undefined;
 }
+
+type InProcessRequest = Pick<ApiRequest, 'method' | 'body' | 'caller' | 'token'> & { readonly url: string };
 
 export interface GatewayReaderOptions {
   readonly gateway: GatewayPort;
@@ -42,25 +46,8 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
   const router = new Router(routes);
 
   const handle = (method: Method, url: string, body: Uint8Array, caller: Caller): RouteResult | undefined => {
-    const ports = context();
-    const cut = url.indexOf('?');
-    const path = decodeURIComponent(cut < 0 ? url : url.slice(0, cut));
-    const match = router.match(path);
-    const query = Query.parse(cut < 0 ? '' : url.slice(cut + 1));
-    if (ports === undefined || match?.route.methods[method] === undefined || query === undefined)
-      return undefined;
-    const request: ApiRequest = {
-      method,
-      path,
-      rest: match.rest,
-      query,
-      body,
-      header: () => undefined,
-      remoteAddress: '127.0.0.1',
-      token: '',
-      caller,
-    };
-    return answerHere({ request, route: match.route, context: ports });
+    const asked = askedInProcess(router, context(), { method, url, body, caller, token: '' });
+    return asked && answerHere(asked);
   };
 
   /** Makes little more of a body than `bytesMax`. */
@@ -83,6 +70,7 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
   };
 
   return {
+    asked: (given) => askedInProcess(router, context(), given),
     read: async (path, caller) => {
       const answer = await request({ method: 'GET', path, bytesMax: unpackedBytesMax }, caller);
       return answer !== undefined && answer.body.length > unpackedBytesMax ? 'too-large' : answer;
@@ -102,6 +90,28 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
       },
     },
   };
+}
+
+function askedInProcess(
+  router: Router,
+  context: RouteContext | undefined,
+  { url, ...given }: InProcessRequest,
+): Asked | undefined {
+  const cut = url.indexOf('?');
+  const path = decodeURIComponent(cut < 0 ? url : url.slice(0, cut));
+  const match = router.match(path);
+  const query = Query.parse(cut < 0 ? '' : url.slice(cut + 1));
+  if (context === undefined || match?.route.methods[given.method] === undefined || query === undefined)
+    return undefined;
+  const request = {
+    ...given,
+    path,
+    rest: match.rest,
+    query,
+    header: () => undefined,
+    remoteAddress: '127.0.0.1',
+  };
+  return { request, route: match.route, context };
 }
 
 function sideAnswer(
