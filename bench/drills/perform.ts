@@ -47,13 +47,11 @@ async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>>
     return { fleet, hosts: fleet.hosts };
   }
   const source = await ReferenceFleet.start({ ...options, system: 'consul', layout: 'one region' });
-  const serverConfig = { migration: { shadow: { percent: 100 } } };
-  const fleet = await ReferenceFleet.start({ source, serverConfig, prepare });
+  const fleet = await ReferenceFleet.start({ source, prepare });
   await fleet.run(['migrate', 'run', `-to=${drill.phase}`]);
-  for (const [n, host] of source.hosts.entries()) {
+  for (const [n, host] of source.hosts.entries())
     for (const server of fleet.servers) if (server !== fleet.servers[n]) network.turnAway(server, host);
-    await fleet.swap(host);
-  }
+  await Promise.all(source.hosts.map((host) => fleet.swap(host)));
   network.heal();
   return { fleet, hosts: source.hosts };
 }
@@ -70,7 +68,10 @@ async function perform(drill: Drill): Promise<Outcome> {
   const { fleet, hosts } = await startFleet(drill);
   const clients = new Clients(fleet, hosts);
   const { seen, ledger, discovery } = clients;
-  await clients.start();
+  await clients.start().catch((cause: unknown) => {
+    console.log(seen.failures);
+    throw new Error('the clients were not served before the fault', { cause });
+  });
   const leader = await leaderOf(fleet, 'eu');
   const standby = must(fleet.servers.find((server) => server !== leader));
   const harm = (...some: readonly Machine[]): void => some.forEach((machine) => seen.harmed.add(machine));

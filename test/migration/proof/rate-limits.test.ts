@@ -15,7 +15,7 @@ describeRealConsul(
 
     test('refuses requests of the migration, but no renewal through the gateway, up to a cutover and back', async () => {
       const limits = { request_limits: { mode: 'enforcing', read_rate: 20, write_rate: 4 } };
-      const consul = await startRealConsul({ config: { limits } });
+      const consul = await startRealConsul({ config: { limits, log_level: 'debug' } });
       processes.push(consul);
       const gateway = await startGateway({ config: { migration: { source: [consul.url] } } });
       processes.push(gateway);
@@ -41,9 +41,7 @@ describeRealConsul(
       expect(results).toMatchObject([done, done]);
       expect([...statuses]).toEqual([200]);
       expect((await client.key('app/leader', 'consistent'))?.session).toBe(ID);
-      expect((await (await fetch(`${consul.url}/v1/agent/metrics`)).text()) + consul.output()).toMatch(
-        /rate_limit\.exceeded|exceeded allowed rate limit/,
-      );
+      expect(consul.output().includes('exceeded allowed rate limit')).toBe(true);
       client.close();
     }, 300_000);
   },
