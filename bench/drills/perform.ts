@@ -66,7 +66,7 @@ async function recover({ fleet, hosts, clients }: Scene): Promise<void> {
 
 async function perform(drill: Drill): Promise<Outcome> {
   const { fleet, hosts } = await startFleet(drill);
-  const clients = new Clients(fleet, hosts);
+  const clients = new Clients(fleet, hosts, drill.phase !== undefined);
   const { seen, ledger, discovery } = clients;
   await clients.start().catch((cause: unknown) => {
     console.log(seen.failures);

@@ -16,15 +16,19 @@ const hostsWithClients = 4;
 /** All clients of a drill. They are the same for Grapevine and for Consul, and use the token `app`. */
 export class Clients {
   readonly seen = new Observations();
-  readonly ledger = new Ledger(this.seen);
+  readonly ledger: Ledger;
   readonly discovery: Discovery;
   readonly #fleet: ReferenceFleet;
   readonly #hosts: readonly Machine[];
   readonly #balancer: Place;
   readonly #counter = new Counter(this.seen);
   readonly #history: History;
+  readonly #isMigrating: boolean;
 
-  constructor(fleet: ReferenceFleet, hosts: readonly Machine[]) {
+  /** In a migration the writers send a quarter of their writes, because Consul and the gateways both store each write. */
+  constructor(fleet: ReferenceFleet, hosts: readonly Machine[], isMigrating: boolean) {
+    this.#isMigrating = isMigrating;
+    this.ledger = new Ledger(this.seen, isMigrating ? 1000 : undefined);
     this.#fleet = fleet;
     this.#hosts = hosts;
     this.discovery = new Discovery(this.seen, hosts);
@@ -59,7 +63,7 @@ export class Clients {
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       holdLock(this.seen, balancer, first),
-      ...['a', 'b', 'c'].map((name) => this.#history.addClient(name, first)),
+      ...['a', 'b', 'c'].map((name) => this.#history.addClient(name, first, this.#isMigrating ? 800 : 200)),
     ]);
     await this.untilServed(60_000);
     this.seen.failures.clear();

@@ -32,12 +32,12 @@ export class History {
   }
 
   /** Its session belongs to the host, and has neither TTL nor checks, so that no fault ends it. */
-  async addClient(name: string, host: Place): Promise<void> {
+  async addClient(name: string, host: Place, thinkMs: number): Promise<void> {
     const request = { Checks: [], NodeChecks: [] };
     const { ID: session } = await host.client.json<{ ID: string }>('/v1/session/create', request);
     const rng = new Rng(name);
     let count = 0;
-    this.#seen.repeat(200, async () => {
+    this.#seen.repeat(thinkMs, async () => {
       const key = `eu/history/${Math.floor(performance.now() / keyLifeMs)}`;
       const [server, value] = [rng.pick(this.#servers()), `${name}-${count++}`];
       const kind = rng.pick(['read', 'put', 'cas', 'acquire', 'release'] as const);

@@ -1,16 +1,16 @@
 import type { Machine } from '../../../test/support/reference/machine.ts';
 import type { Observations, Place } from './observations.ts';
 
-const writeEveryMs = 250;
-
 /** Writers of keys that are written once, and the list of what was acknowledged to them. */
 export class Ledger {
   readonly #seen: Observations;
   readonly #acknowledged = new Map<string, string>();
   readonly #writers: { readonly place: Place; readonly times: number[] }[] = [];
+  readonly #writeEveryMs: number;
 
-  constructor(seen: Observations) {
+  constructor(seen: Observations, writeEveryMs = 250) {
     this.#seen = seen;
+    this.#writeEveryMs = writeEveryMs;
   }
 
   /** It starts each write on time, also while earlier ones wait. After every fourth it reads its own write. */
@@ -29,7 +29,7 @@ export class Ledger {
         this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
     };
     let count = 0;
-    this.#seen.repeat(writeEveryMs, () => this.#seen.track(write(count++)));
+    this.#seen.repeat(this.#writeEveryMs, () => this.#seen.track(write(count++)));
   }
 
   /** Notes an acknowledged write that no writer made. */
