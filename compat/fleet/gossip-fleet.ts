@@ -172,7 +172,7 @@ export class GossipFleet implements FleetPort {
 
   get unfit(): string {
     const { machine, loop } = this.#options;
-    if (loop.isStalled) return stalledText;
+    if (loop.isBehind) return stalledText;
     const group = machine.groups.leaderlessGroup();
     return group === undefined ? '' : `this server hears no leader of its group ${group}`;
   }

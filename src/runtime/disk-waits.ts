@@ -36,6 +36,7 @@ export class DiskWaits {
   readonly #options: DiskWaitsOptions;
   #isLate = false;
   #isStalled = false;
+  #lastMs = 0;
 
   constructor(options: DiskWaitsOptions) {
     this.#options = options;
@@ -51,6 +52,11 @@ export class DiskWaits {
     return this.#isStalled;
   }
 
+  /** How long the last wait took. */
+  get lastMs(): number {
+    return this.#lastMs;
+  }
+
   /** Calls once, when a transaction may begin. */
   whenIdle(call: () => void): void {
     const { disk, timers, nowMs, onSlow } = this.#options;
@@ -64,7 +70,7 @@ export class DiskWaits {
     disk.whenIdle(() => {
       cancel();
       this.#isLate = this.#isStalled = false;
-      const ms = nowMs() - beganMs;
+      const ms = (this.#lastMs = nowMs() - beganMs);
       if (ms >= reportedMs) onSlow?.(ms);
       call();
     });

@@ -76,6 +76,9 @@ interface Batch {
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
 const batchMsMax = 3;
 
+/** After a slow flush it may run for as long as that took, up to a limit. Otherwise inputs would come faster than batches take them. */
+const [slowFlushMs, slowBatchMsMax] = [50, 100];
+
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
 
@@ -105,6 +108,8 @@ export class DriveLoop {
   #nextSlice: (() => boolean) | undefined;
   /** Set while a commit is not on disk yet: who waits for that. */
   #afterFlush: (() => void)[] | undefined;
+  /** How many queued inputs have waited through a stall. */
+  #backlog = 0;
   #nextToken = 1;
   #scheduled = false;
   #stopped = false;
@@ -130,7 +135,10 @@ export class DriveLoop {
           if (!this.#stopped) options.machine.whileFlushing?.(ms, now());
           this.#sendEarly();
         },
-        onStalled: () => this.#stallListeners.forEach((listener) => this.#isolated(listener)),
+        onStalled: () => {
+          this.#backlog = Infinity;
+          this.#stallListeners.forEach((listener) => this.#isolated(listener));
+        },
         onSlow: onSlowDisk,
         onError: (error) => this.#fail(error),
       });
@@ -148,6 +156,11 @@ export class DriveLoop {
   /** Whether a flush has taken seconds so far. */
   get isStalled(): boolean {
     return this.#diskWaits?.isStalled === true;
+  }
+
+  /** Whether the disk has stalled, or the inputs that piled up meanwhile are still ahead of new ones. */
+  get isBehind(): boolean {
+    return this.isStalled || (this.#backlog > 0 && this.#queue.length > 0);
   }
 
   /** Calls `listener` whenever `isStalled` turns true. */
@@ -445,7 +458,8 @@ export class DriveLoop {
   #step(batch: Batch): void {
     const { machine, now, batchMax = 1024 } = this.#options;
     let at = now();
-    const endMs = at.monoMs + batchMsMax;
+    const waitedMs = this.#diskWaits?.lastMs ?? 0;
+    const endMs = at.monoMs + (waitedMs < slowFlushMs ? batchMsMax : Math.min(waitedMs, slowBatchMsMax));
     for (const input of this.#queue) {
       machine.step(input, at);
       at = now();
@@ -453,6 +467,7 @@ export class DriveLoop {
     }
     machine.endBatch(at);
     batch.touched = machine.takeTouched();
+    this.#backlog = Math.max(Math.min(this.#backlog, this.#queue.length) - batch.inputs.length, 0);
     this.#queue = this.#queue.slice(batch.inputs.length);
   }
 }

@@ -6,6 +6,9 @@ import { MemoryStore } from '../support/memory-store.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { DriveLoop, type DriveLoopOptions } from '../../src/runtime/drive-loop.ts';
 import type { CommandOutcome } from '../../src/state/command.ts';
+import type { Instant } from '../../src/kernel/instant.ts';
+import type { Disk } from '../../src/state/store.ts';
+import { until } from '../support/until.ts';
 import { Machine, put, textOf } from '../node/machine.ts';
 import { replicaMachine } from '../support/replica-machine.ts';
 
@@ -66,6 +69,32 @@ describe('the drive loop', () => {
     for (const key of 'abcde') loop.propose(put(key, '1'), () => answered.push(`${key}${store.commits}`));
     await turns(4);
     expect(answered).toEqual(['a1', 'b1', 'c2', 'd2', 'e3']);
+  });
+
+  test('after a stall of the disk batches are longer, and the loop is behind until all that waited is done', async () => {
+    let monoMs = 0;
+    let idle: (() => void) | undefined;
+    let isBusy = true;
+    const store = new WatchedStore();
+    const { replica } = new Machine(store);
+    const disk: Disk = {
+      transact: (work) => (store.transact(work), false),
+      isBusy: () => isBusy,
+      whenIdle: (call) => (isBusy ? void (idle = call) : call()),
+      hurry: () => undefined,
+    };
+    const now = (): Instant => ({ wallUs: 1, monoMs: (monoMs += 2) });
+    const { loop } = setUp({ machine: replicaMachine(replica), store: Object.assign(store, { disk }), now });
+    store.commits = 0;
+    const behind: boolean[] = [];
+    for (let i = 0; i < 120; i++)
+      loop.propose(put(`k${i}`, '1'), () => (behind[store.commits - 1] = loop.isBehind));
+    monoMs += 3000;
+    await until(() => loop.isStalled);
+    isBusy = false;
+    idle?.();
+    await turns(10);
+    expect(behind).toEqual([true, true, false]);
   });
 
   test('proposals of one turn share one commit and are answered in their order', async () => {
