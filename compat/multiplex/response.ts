@@ -97,6 +97,7 @@ export class MultiplexedResponse extends EventEmitter {
 
   /** The agent's client has read so many bytes. */
   widen(bytes: number): void {
+    if (this.writableFinished || this.destroyed) return;
     const wasFull = this.writableLength > 0;
     this.#window = Math.min(this.#window + bytes, windowBytes);
     this.#sendData();

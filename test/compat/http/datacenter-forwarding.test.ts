@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { unpackReply } from '../../../compat/http/datacenter-forwarding.ts';
+import { responseBytesMax, unpackReply } from '../../../compat/http/datacenter-forwarding.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
+import { Frame } from '../../../compat/multiplex/frames.ts';
+import { MultiplexedResponse } from '../../../compat/multiplex/response.ts';
 import { HttpFixture } from './http-fixture.ts';
 import { ForwardedRequests } from '../../../compat/http/forwarded-requests.ts';
 
@@ -42,4 +44,37 @@ test('a ping ends the blocking queries that it names', async () => {
   await gateway.untilWaiting(1);
   await call({ cancel: ['one'] });
   expect([await ended, gateway.live.stats.waiting]).toEqual(['the request was cancelled', 0]);
+});
+
+test('a response of 64 MiB is offered in parts, and a longer one gets an error that names the limit', async () => {
+  const replyTo = async (bytes: number): Promise<ReturnType<typeof unpackReply>> => {
+    const forwarded = new ForwardedRequests((_, response) =>
+      response.writeHead(200, []).end(Buffer.alloc(bytes)),
+    );
+    const call = (value: object): Promise<Uint8Array> => forwarded.answer(Buffer.from(JSON.stringify(value)));
+    const reply = unpackReply(
+      await call({ id: 'long', method: 'GET', url: '/v1/kv/', headers: {}, body: '' }),
+    );
+    await call({ cancel: ['long'] });
+    return reply;
+  };
+  expect(await replyTo(responseBytesMax)).toMatchObject({ status: 200, bytes: 64 * 2 ** 20 });
+  const { status, body } = await replyTo(responseBytesMax + 1);
+  expect([status, Buffer.from(body).toString()]).toEqual([
+    500,
+    expect.stringContaining('larger than 64 MiB'),
+  ]);
+});
+
+test('a response ends once, although its reader goes on reporting what it has read', () => {
+  const sent: Frame[] = [];
+  const response = new MultiplexedResponse(
+    { frames: { send: (type) => void sent.push(type) } },
+    0,
+    undefined,
+  );
+  response.writeHead(200, []).write('a');
+  response.end('b');
+  for (const bytes of [1, 1]) response.widen(bytes);
+  expect(sent).toEqual([Frame.head, Frame.data, Frame.data, Frame.end]);
 });
