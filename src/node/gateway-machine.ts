@@ -304,9 +304,7 @@ export class GatewayMachine {
       case 'withdraw':
         return this.groups.withdraw(input.token, input.leaves, now);
       case 'leave':
-        // Token 0 belongs to no request, so a stop does not wait for the WAN, which may be cut.
-        this.wan?.swim.leave(0, now.monoMs);
-        return this.swim.leave(input.token, now.monoMs);
+        return this.#leave(input.token, now);
       case 'force-leave': {
         const result = this.#forceLeave(input.name, input.prune);
         this.#effects.push({ kind: 'force-left', token: input.token, result });
@@ -350,6 +348,14 @@ export class GatewayMachine {
     this.#effects = this.#early;
     work();
     this.#effects = pending;
+  }
+
+  /** A stop does not wait for the WAN, which may be cut, unless no other gateway of this datacenter could pass the news on. */
+  #leave(token: number, { monoMs }: Instant): void {
+    const isAlone = this.swim.liveCount() <= 1 && this.wan !== undefined;
+    // Token 0 belongs to no request.
+    this.wan?.swim.leave(isAlone ? token : 0, monoMs);
+    this.swim.leave(isAlone ? 0 : token, monoMs);
   }
 
   #forceLeave(name: string, prune: boolean): 'done' | 'unknown' {

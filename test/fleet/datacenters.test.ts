@@ -156,4 +156,18 @@ describe('two datacenters', () => {
     },
     testMsMax,
   );
+
+  test(
+    'the last gateway of one tells the other that it leaves',
+    async () => {
+      await b1.put('/v1/agent/leave');
+      await b1.agent.exited();
+      await one.until('it has left', async () =>
+        (await a1.json<{ Name: string; Status: number }[]>('/v1/agent/members?wan=1')).some(
+          ({ Name, Status }) => Name === 'b1.dc2' && Status === 3,
+        ),
+      );
+    },
+    testMsMax,
+  );
 });
