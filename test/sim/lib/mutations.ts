@@ -49,6 +49,20 @@ const changingHands: Partial<Plan> = {
   mix: { ...quiet, put: 1, consistentRead: 2 },
 };
 
+/** A group of three that writes all the time. */
+const busyGroup: Partial<Plan> = {
+  gateways: 3,
+  groupSize: 3,
+  zones: 0,
+  activeMs: 12_000,
+  faultEveryMs: 1500,
+  thinkMs: 30,
+  valueBytes: 0,
+  keysPerPrefix: 2,
+  links: {},
+  mix: { ...quiet, put: 3, consistentRead: 1, localRead: 6 },
+};
+
 interface CaughtMutation extends Mutation {
   /** A seed with which the checks notice the defect. */
   readonly seed: string;
@@ -85,6 +99,27 @@ export const mutations: readonly CaughtMutation[] = [
       const { transact } = disk;
       disk.transact = (work) => transact(work, () => {}) && false;
     },
+  },
+  {
+    name: "a group's slot goes without a flush, as its merge does",
+    seed: '1',
+    faults: ['power-cut'],
+    plan: busyGroup,
+    machine: (_machine, { store }) => {
+      const put = store.put.bind(store);
+      store.put = (row) =>
+        store.withoutFlush(() => {
+          put(row);
+          return row.kind === Kind.seat && row.key.endsWith('slot');
+        });
+    },
+  },
+  {
+    name: 'after a loss of power, a server serves reads before it has merged its slot again',
+    seed: '1',
+    faults: ['crash', 'power-cut'],
+    plan: busyGroup,
+    machine: ({ groups }) => void Object.defineProperty(groups, 'mayHaveLostMerge', { value: false }),
   },
   {
     name: 'a new owner answers consistent reads while the last writes of the old one are being flushed',

@@ -177,7 +177,7 @@ export class Observer {
 
   #onCommit(gateway: SimGateway, changes: readonly Change[]): void {
     const { nowMs, ledger, group } = this.#fleet;
-    const { newest } = this.#life(gateway);
+    const { newest, shownSeq } = this.#life(gateway);
     // A gateway may write a register twice under one stamp. Only its last value is ever read or sent.
     const isReplaced = (row: Row, at: number): boolean =>
       this.#fleet.writerOf(gateway, row)?.nodeId === gateway.nodeId &&
@@ -196,7 +196,13 @@ export class Observer {
       const before = newest.get(name);
       // A late relay may store an older tombstone where a newer one was collected. The key stays deleted.
       const staysDeleted = held === undefined && before?.value === null && after.value === null;
-      if (before !== undefined && isAbove(before, after) && !staysDeleted && !isSetAside(gateway, before)) {
+      // A lost merge is repeated entry by entry, so a register passes through its earlier versions in that slot.
+      const isMergedAgain =
+        after.seq <= shownSeq && this.#fleet.writerOf(gateway, after)?.nodeId === group.id;
+      const isBack = isMergedAgain
+        ? held !== undefined && isAbove(held, after)
+        : before !== undefined && isAbove(before, after);
+      if (before !== undefined && isBack && !staysDeleted && !isSetAside(gateway, before)) {
         this.problem(`${gateway.name}: a register went back from ${rowText(before)} to ${rowText(after)}`);
       }
       newest.set(name, after);
