@@ -193,3 +193,14 @@ describe('a host', () => {
     await eventually(async () => (await passingNodes()).join() === 'web-1');
   });
 });
+
+test('after the loss of the primary datacenter, the steps of datacenters.md make the ACLs of dc2 writable', async () => {
+  const secondary = must(serversOf('dc2')[0]);
+  const create = (): Promise<unknown> => secondary.api.json('/v1/acl/policy', { Name: 'after-the-loss' });
+  await Promise.all(serversOf('dc1').map((each) => each.kill()));
+  await expect(create()).rejects.toThrow('500');
+  await fleet.run(['follow', 'dc1', '-acl', '-stop'], secondary);
+  await fleet.run(['share', '-acl'], secondary);
+  expect(await create()).toHaveProperty('Name', 'after-the-loss');
+  expect((await secondary.client(fleet.tokens.app).put('/v1/kv/after-the-loss')).text).toBe('true');
+});
