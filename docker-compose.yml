@@ -2,17 +2,19 @@
 #
 #   docker compose up --build --detach
 #
-# The UI is at http://127.0.0.1:8510/ui/migration, and Consul's at http://127.0.0.1:8500. The steps:
+# The UI is at http://127.0.0.1:8510/ui/migration, and Consul's at http://127.0.0.1:8500. Both ask for the token that
+# `docker compose exec eu-1 cat root.token` prints. The steps:
 #
 #   docker compose exec eu-1 grapevine migrate plan
 #   docker compose exec eu-1 grapevine migrate run -to shadow
 #   docker compose exec eu-1 grapevine migrate report
 #   docker compose exec eu-1 grapevine migrate run -to cutover -evidence 30s -yes
-#   docker compose exec eu-1 grapevine migrate finish -yes
+#   docker compose exec eu-1 grapevine migrate finish -yes -from=http://consul:8500
 #
 # `docker compose logs clients` shows what clients notice, and `docker compose down --volumes` removes everything.
 #
-# It is for trying things out: there are no ACLs, and gossip is encrypted only if you set GOSSIP_KEY (see .env.example).
+# The gateways run the files of deploy/fleet, with TLS and ACLs. It is still for trying things out: the UIs and Consul use plain HTTP,
+# all containers can read all secrets, and gossip is encrypted only if you set GOSSIP_KEY (see .env.example).
 
 x-image: &image
   build: .
@@ -21,47 +23,75 @@ x-image: &image
 x-gateway: &gateway
   <<: *image
   restart: unless-stopped
+  working_dir: /etc/grapevine.d
+  environment:
+    CONSUL_HTTP_TOKEN_FILE: root.token
   depends_on:
-    consul:
-      condition: service_healthy
+    seed:
+      condition: service_completed_successfully
 
+x-mounts:
+  - &secrets secrets:/etc/grapevine.d:ro
+  - &fleet ./deploy/fleet:/fleet:ro
+  - &demo ./scripts/demo:/grapevine/demo:ro
+
+x-files:
+  - &server -config-file=/fleet/server.hcl
+  - &migration -config-file=/fleet/migration.hcl
+  - &eu -config-file=/fleet/eu.hcl
+  - &us -config-file=/fleet/us.hcl
+
+# What an operator adds to those files.
 x-settings: &settings >-
-  -hcl=datacenter = "dc1"
-  data_dir = "/var/lib/grapevine"
-  client_addr = "0.0.0.0"
+  -hcl=client_addr = "0.0.0.0"
+  ports { http = 8500 }
   encrypt = "${GOSSIP_KEY:-}"
   retry_join = ["eu-1", "eu-2", "eu-3"]
-  retry_interval = "2s"
-  ui_config { enabled = true }
   grapevine { allow_plaintext_gossip = true }
   migration { source = "http://consul:8500" shadow { percent = 100 } limits { hold = "10s" } }
 
 # The demo's data and clients. The image's health check is for gateways.
 x-script: &script
   <<: *image
-  entrypoint: ['node', 'demo/compose.ts']
-  volumes:
-    - ./scripts/demo:/grapevine/demo:ro
+  entrypoint: ['node', '/grapevine/demo/compose.ts']
+  working_dir: /etc/grapevine.d
+  environment:
+    NODE_EXTRA_CA_CERTS: tls/ca.pem
+  volumes: [*demo, *secrets, *fleet]
   healthcheck:
     disable: true
 
 services:
+  # A new volume belongs to the image's user only where the image has a directory of that user.
+  secrets:
+    <<: *image
+    entrypoint: ['sh', '/grapevine/demo/compose-secrets.sh']
+    command: ['eu-1', 'eu-2', 'eu-3', 'us-1']
+    working_dir: /var/lib/grapevine
+    volumes: [*demo, 'secrets:/var/lib/grapevine']
+    healthcheck:
+      disable: true
+
   consul:
     image: hashicorp/consul:1.21
-    command: agent -server -bootstrap -ui -node=consul -data-dir=/consul/data -client=0.0.0.0 -bind=0.0.0.0
+    command: agent -server -bootstrap -ui -node=consul -data-dir=/consul/data -client=0.0.0.0 -bind=0.0.0.0 -config-file=/etc/grapevine.d/consul.json
     ports:
       - '127.0.0.1:8500:8500'
     volumes:
       - consul-data:/consul/data
+      - *secrets
+    depends_on:
+      secrets:
+        condition: service_completed_successfully
     healthcheck:
-      test: ['CMD', 'consul', 'operator', 'raft', 'list-peers']
+      test: ['CMD', 'consul', 'operator', 'raft', 'list-peers', '-token-file=/etc/grapevine.d/root.token']
       interval: 5s
       timeout: 3s
       retries: 12
 
   seed:
     <<: *script
-    command: ['seed', 'http://consul:8500']
+    command: ['seed', 'http://consul:8500', '/fleet/policies/migration.hcl']
     depends_on:
       consul:
         condition: service_healthy
@@ -69,39 +99,35 @@ services:
   # The three servers of region eu found the datacenter together, as a group that survives the loss of one.
   eu-1:
     <<: *gateway
-    command: ['agent', '-server', '-bootstrap-expect=3', '-node=eu-1', '-region=eu', *settings]
+    command: ['agent', '-node=eu-1', *server, *migration, *eu, *settings]
     ports:
       - '127.0.0.1:8510:8500'
-    volumes:
-      - eu-1-data:/var/lib/grapevine
+    volumes: ['eu-1-data:/var/lib/grapevine', *secrets, *fleet]
 
   eu-2:
     <<: *gateway
-    command: ['agent', '-server', '-bootstrap-expect=3', '-node=eu-2', '-region=eu', *settings]
+    command: ['agent', '-node=eu-2', *server, *migration, *eu, *settings]
     ports:
       - '127.0.0.1:8520:8500'
-    volumes:
-      - eu-2-data:/var/lib/grapevine
+    volumes: ['eu-2-data:/var/lib/grapevine', *secrets, *fleet]
 
   eu-3:
     <<: *gateway
-    command: ['agent', '-server', '-bootstrap-expect=3', '-node=eu-3', '-region=eu', *settings]
+    command: ['agent', '-node=eu-3', *server, *migration, *eu, *settings]
     ports:
       - '127.0.0.1:8530:8500'
-    volumes:
-      - eu-3-data:/var/lib/grapevine
+    volumes: ['eu-3-data:/var/lib/grapevine', *secrets, *fleet]
 
   us-1:
     <<: *gateway
-    command: ['agent', '-node=us-1', '-region=us', *settings]
+    command: ['agent', '-node=us-1', *server, *migration, *us, *settings]
     ports:
       - '127.0.0.1:8540:8500'
-    volumes:
-      - us-1-data:/var/lib/grapevine
+    volumes: ['us-1-data:/var/lib/grapevine', *secrets, *fleet]
 
   clients:
     <<: *script
-    command: ['work', 'http://eu-1:8500', 'http://eu-2:8500', 'http://eu-3:8500', 'http://us-1:8500']
+    command: ['work', 'https://eu-1:8501', 'https://eu-2:8501', 'https://eu-3:8501', 'https://us-1:8501']
     init: true
     restart: unless-stopped
     depends_on:
@@ -116,3 +142,4 @@ volumes:
   eu-2-data:
   eu-3-data:
   us-1-data:
+  secrets:

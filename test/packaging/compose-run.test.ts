@@ -1,6 +1,6 @@
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import {
@@ -29,6 +29,9 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
   const place = mkdtempSync(join(tmpdir(), 'compose-'));
   const [program, ...before] = gatewayCommand();
   const agents = new Map<string, AgentProcess>();
+  const secrets = join(place, 'secrets');
+  const rootToken = (): string => readFileSync(join(secrets, 'root.token'), 'utf8').trim();
+  const get = (url: string): Promise<Response> => fetch(url, { headers: { 'X-Consul-Token': rootToken() } });
   const stopClients = new AbortController();
   let gossip: PortBlock;
   let consul: AgentProcess;
@@ -37,6 +40,14 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
   const local = (arg: string): string =>
     arg
       .replace(/http:\/\/([\w-]+):8500/g, (_, name: string) => must(agents.get(name), name).url)
+      .replace(
+        /https:\/\/([\w-]+):8501/g,
+        (_, name: string) => `https://127.0.0.1:${agents.get(name)?.ports.grpc}`,
+      )
+      .replace('ports { http = 8500 }', '')
+      .replace('/etc/grapevine.d', secrets)
+      .replace('/fleet/', join(projectRoot(), 'deploy/fleet/'))
+      .replace(`${ofImage('WORKDIR')}/demo`, join(place, 'demo'))
       .replace(/retry_join = .*?]/, (list) =>
         list.replace(/eu-\d/g, (name) => `127.0.0.1:${gossip.port(gateways.indexOf(name))}`),
       )
@@ -52,13 +63,14 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
     const args = agentArgs(compose, service).map((arg) => local(arg).replace(volume, dataDir));
     const agent = await startAgent(
       {
-        command: command[0],
+        command: 'env',
         namePrefix: service,
         startMsMax: 90_000,
         isServing: async (url, signal) =>
           (await fetch(`${url}${ready}`, { signal }).catch(() => undefined))?.ok === true,
-        args: (configFile) => [...command.slice(1), ...args, `-config-file=${configFile}`],
-        config: ({ ports: { http, dns, server, serfLan, serfWan } }) => ({
+        args: (configFile) => ['-C', secrets, ...command, ...args, `-config-file=${configFile}`],
+        config: ({ ports: { http, dns, server, serfLan, serfWan, grpc } }) => ({
+          data_dir: dataDir,
           bind_addr: '127.0.0.1',
           disable_update_check: true,
           performance: { raft_multiplier: 1 },
@@ -68,6 +80,7 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
             server,
             serf_wan: serfWan,
             ...withoutGrpc(),
+            ...(service !== 'consul' && { https: grpc }),
             serf_lan: service === 'consul' ? serfLan : gossip.port(gateways.indexOf(service)),
           },
         }),
@@ -78,21 +91,31 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
     return agent;
   }
 
-  /** In a directory that has only what the image and the service's mount give it. */
   function runScript(service: string): Promise<CommandResult> {
-    const [from = '', to = ''] = services[service]?.volumes[0]?.split(':') ?? [];
-    cpSync(join(projectRoot(), from), to.replace(ofImage('WORKDIR'), place), { recursive: true });
-    writeFileSync(join(place, 'package.json'), '{ "type": "module" }');
-    const args = [
-      ...(services[service]?.entrypoint ?? []).slice(1),
-      ...agentArgs(compose, service).map(local),
-    ];
-    return runCommand(process.execPath, args, { cwd: place, signal: stopClients.signal });
+    const [name = '', ...args] = [
+      ...(services[service]?.entrypoint ?? []),
+      ...agentArgs(compose, service),
+    ].map(local);
+    const PATH = [place, dirname(process.execPath), process.env['PATH']].join(':');
+    const env = { ...services[service]?.environment, PATH };
+    return runCommand(name, args, { cwd: secrets, env, signal: stopClients.signal });
   }
 
   beforeAll(async () => {
+    // The scripts get only what the image and their mounts give them.
+    cpSync(join(projectRoot(), 'scripts/demo'), join(place, 'demo'), { recursive: true });
+    writeFileSync(join(place, 'package.json'), '{ "type": "module" }');
+    writeFileSync(join(place, 'grapevine'), `#!/bin/sh\nexec ${gatewayCommand().join(' ')} "$@"\n`, {
+      mode: 0o755,
+    });
+    mkdirSync(secrets);
+    expect(await runScript('secrets')).toMatchObject({ code: 0 });
     gossip = await takePortBlock();
     consul = await start('consul', [consulBinary()], '/v1/catalog/nodes');
+    await until(async () => (await get(`${consul.url}/v1/acl/token/self`)).ok);
+    // Every `docker compose up` runs these again.
+    for (const service of ['seed', 'secrets', 'seed'])
+      expect(await runScript(service)).toMatchObject({ code: 0 });
     await Promise.all(gateways.map((name) => start(name, [program, ...before], '/v1/grapevine/ready')));
     gateway = must(agents.get('eu-1'), 'eu-1');
   }, 180_000);
@@ -106,7 +129,7 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
   test("the source's health check holds", async () => {
     const [kind, name, ...args] = services['consul']?.healthcheck?.test ?? [];
     expect([kind, name]).toEqual(['CMD', 'consul']);
-    const ran = await runCommand(consulBinary(), args, { env: { CONSUL_HTTP_ADDR: consul.url } });
+    const ran = await runCommand(consulBinary(), args.map(local), { env: { CONSUL_HTTP_ADDR: consul.url } });
     expect(ran.code).toBe(0);
   });
 
@@ -115,7 +138,7 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
     expect([node, flag]).toEqual(['node', '-e']);
     const at = (port: number): string => script.replace(':8500/', `:${port}/`);
     expect(await runCommand(process.execPath, ['-e', at(gateway.httpPort)])).toMatchObject({ code: 0 });
-    expect(await runCommand(process.execPath, ['-e', at(gateway.ports.grpc)])).toMatchObject({ code: 1 });
+    expect(await runCommand(process.execPath, ['-e', at(gateway.ports.serfLan)])).toMatchObject({ code: 1 });
   });
 
   test("the image's own command is understood: what stops it is not the flags", async () => {
@@ -125,23 +148,23 @@ describeRealConsul('the services of docker-compose.yml, run as processes', () =>
     expect(ran.stderr).toContain('/nowhere.json');
   });
 
-  test("Consul is seeded, clients work through the gateways, and the steps of the file's head reach a report", async () => {
-    expect(await runScript('seed')).toMatchObject({ code: 0 });
+  test("clients work through the gateways, and the steps of the file's head reach a report", async () => {
     const clients = runScript('clients');
-    await until(async () => (await fetch(`${consul.url}/v1/kv/app/carts/?keys`)).ok);
+    await until(async () => (await get(`${consul.url}/v1/kv/app/carts/?keys`)).ok);
     const steps = [...composeText().matchAll(/^# +docker compose exec eu-1 grapevine (.*)$/gm)].map(
       ([, line = '']) => line,
     );
     let printed = '';
     for (const line of steps.slice(0, Number(process.env['GRAPEVINE_COMPOSE_STEPS'] ?? 3))) {
-      const ran = await runCommand(program, [...before, ...line.split(' ')], {
-        env: { CONSUL_HTTP_ADDR: gateway.url },
+      const ran = await runCommand(program, [...before, ...local(line).split(' ')], {
+        cwd: secrets,
+        env: { ...services['eu-1']?.environment, CONSUL_HTTP_ADDR: gateway.url },
       });
       expect({ line, said: ran.code === 0 ? '' : ran.stdout + ran.stderr }).toEqual({ line, said: '' });
       printed += ran.stdout;
     }
     expect(printed).toMatch(/Done\. In phase shadow.*What clients would notice/s);
-    expect(await (await fetch(`${gateway.url}/v1/grapevine/groups`)).json()).toMatchObject([
+    expect(await (await get(`${gateway.url}/v1/grapevine/groups`)).json()).toMatchObject([
       { Region: 'eu', Size: 3 },
     ]);
     expect((await fetch(`${gateway.url}/ui/migration`)).status).toBe(200);

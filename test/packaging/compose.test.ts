@@ -28,18 +28,19 @@ function textOf(stage: readonly Instruction[], name: string): string {
 
 describe('docker-compose.yml', () => {
   test('has Consul, its data, gateways and clients, and no server waits for another', () => {
-    expect(Object.keys(services)).toEqual(['consul', 'seed', ...gateways, 'clients']);
+    expect(Object.keys(services)).toEqual(['secrets', 'consul', 'seed', ...gateways, 'clients']);
     expect(Object.keys(services['clients']?.depends_on ?? {})).toEqual(['seed', 'eu-1']);
     for (const name of gateways) {
       expect(services[name]).toMatchObject({ build: '.', image: 'grapevine:local' });
-      expect(services[name]?.depends_on).toEqual({ consul: { condition: 'service_healthy' } });
+      expect(services[name]?.depends_on).toEqual({ seed: { condition: 'service_completed_successfully' } });
       // Gateways are asked by the check of their image.
       expect(services[name]?.healthcheck).toBeUndefined();
     }
-    for (const name of ['seed', 'clients']) expect(services[name]?.healthcheck).toEqual({ disable: true });
+    for (const name of ['secrets', 'seed', 'clients'])
+      expect(services[name]?.healthcheck).toEqual({ disable: true });
   });
 
-  test('publishes on loopback only, each port once: neither side asks for a token', () => {
+  test('publishes on loopback only, each port once: both UIs use plain HTTP', () => {
     const published = Object.values(services).flatMap((service) => service.ports ?? []);
     expect(new Set(published).size).toBe(5);
     for (const port of published) expect(port).toMatch(/^127\.0\.0\.1:\d+:8500$/);
@@ -50,7 +51,7 @@ describe('docker-compose.yml', () => {
 
   test('keeps data in volumes that are declared, one each, where the programs are told to put it', async () => {
     const mounts = ['consul', ...gateways].map((name) => services[name]?.volumes[0]?.split(':') ?? []);
-    expect(mounts.map(([volume]) => volume)).toEqual(Object.keys(volumes));
+    expect([...mounts.map(([volume]) => volume), 'secrets']).toEqual(Object.keys(volumes));
     expect(agentArgs(compose, 'consul')).toContain(`-data-dir=${mounts[0]?.[1]}`);
     for (const [at, name] of gateways.entries()) {
       const { dataDir } = await configOf(agentArgs(compose, name));

@@ -23,6 +23,8 @@ const composeForm = z.strictObject({
       build: z.string().optional(),
       command: z.union([z.string(), texts]),
       entrypoint: texts.optional(),
+      working_dir: z.string().optional(),
+      environment: z.record(z.string(), z.string()).optional(),
       init: z.boolean().optional(),
       restart: z.enum(['no', 'always', 'on-failure', 'unless-stopped']).optional(),
       ports: texts.optional(),
@@ -71,14 +73,22 @@ export function agentArgs(compose: Compose, service: string): readonly string[] 
 export async function configOf(args: readonly string[]): Promise<AgentConfig> {
   const command = new Command().exitOverride().addOption(listFlag('hcl', 'text', ''));
   for (const option of agentOptions()) command.addOption(option);
-  const [agent, ...flags] = args;
+  const [agent, ...given] = args;
+  const fileFlag = '-config-file=/fleet/';
+  const flags = given.filter((flag) => !flag.startsWith(fileFlag));
+  const paths = given.flatMap((flag) =>
+    flag.startsWith(fileFlag) ? join(projectRoot(), 'deploy/fleet', flag.slice(fileFlag.length)) : [],
+  );
   if (agent !== 'agent') throw new Error(`it runs ${agent}`);
   command.parse(
     flags.map((flag) => `-${flag.includes('=') ? flag : `${flag}=true`}`),
     { from: 'user' },
   );
   const { hcl = [], ...values } = command.opts<{ readonly hcl?: readonly string[] }>();
-  const loaded = await loadAgentConfig({ ...noOptions, hcl, flags: flagsToFragment(values) }, containerHost);
+  const loaded = await loadAgentConfig(
+    { ...noOptions, paths, hcl, flags: flagsToFragment(values) },
+    containerHost,
+  );
   if (!loaded.ok) throw new Error(renderProblems(loaded.error.problems));
   return loaded.value;
 }
