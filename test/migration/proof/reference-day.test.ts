@@ -103,6 +103,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     commands.push('snapshot save');
     await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
     await type('migrate', 'report', '-evidence=2s');
+    const unconfirmed = await fleet.command(['migrate', 'run', '-to=cutover', '-evidence=2s']);
+    expect(unconfirmed.stdout).toMatch(/authoritative for .*, although only .* compared .*Type "yes"/);
     const cutOver = (): Promise<string> => type('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes');
     await cutOver();
     await refused('-from', 'finish', '-yes');

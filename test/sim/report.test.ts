@@ -1,0 +1,240 @@
+import { decode } from '@msgpack/msgpack';
+import { expect, test } from '@jest/globals';
+import type { MigrationOrder, MigrationQuestion } from '../../compat/routes/grapevine/migration-port.ts';
+import type { Method } from '../../compat/wire/http.ts';
+import type { Overview } from '../../migration/gates/gate-overview.ts';
+import type { Gate } from '../../migration/gates/gates.ts';
+import { remedyOf } from '../../migration/operators/run-steps.ts';
+import { compareReports } from '../../migration/report/diff.ts';
+import type { Report } from '../../migration/report/model.ts';
+import { parseReport } from '../../migration/report/parse.ts';
+import { comparisonText, reportText } from '../../migration/report/report-text.ts';
+import { defaultThresholds } from '../../migration/report/thresholds.ts';
+import type { StepReport } from '../../migration/steps/step-coordinator.ts';
+import { must } from '../../src/kernel/assert.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { Rng } from './lib/rng.ts';
+import { play, prefix, type Scene } from './lib/scene.ts';
+
+// The report of a group of three in `local-reads`, which compares every read.
+
+class Site {
+  readonly scene: Scene;
+  readonly #rng = new Rng('clients');
+
+  constructor(scene: Scene) {
+    this.scene = scene;
+  }
+
+  order<T>(what: MigrationOrder, body: object): Promise<T> {
+    return this.#until((done) =>
+      this.#at(this.scene.other).order(what, body, (_, answer) => done(answer as T)),
+    );
+  }
+
+  ask<T>(what: MigrationQuestion, query: Readonly<Record<string, string>> = {}): Promise<T> {
+    return this.#until((done) => this.#at(this.scene.other).ask(what, query, (answer) => done(answer as T)));
+  }
+
+  request(at: SimGateway, method: Method, key: string, value?: string): Promise<number> {
+    return this.#until((done) =>
+      this.#at(at).request(method, `/v1/kv/${prefix}${key}`, value, ({ status }) => done(status)),
+    );
+  }
+
+  async report(): Promise<Report> {
+    const read = parseReport(JSON.stringify(await this.ask('report', { prefix, settle: '6s' })));
+    if (!read.ok) throw new Error(read.error);
+    return read.value;
+  }
+
+  async gate(name: string, phase: string, more: object = {}): Promise<Gate> {
+    const { gates } = await this.order<StepReport>('step', { prefix, phase, dryRun: true, ...more });
+    return must(gates.find((gate) => gate.name === name));
+  }
+
+  async step(phase: string): Promise<void> {
+    const made = await this.order<StepReport>('step', { prefix, phase, override: true, reason: 'test' });
+    expect(made).toMatchObject({ result: 'done' });
+  }
+
+  restart(): Promise<unknown> {
+    return this.order('report-restart', { prefix, reason: 'a new window' });
+  }
+
+  /** Clients behind a load balancer make 60 requests a second, of which one in 25 is a write. */
+  async work(requests: number): Promise<void> {
+    const { fleet, pass } = this.scene;
+    for (let made = 0; made < requests; made += 1) {
+      const process = this.#at(must(fleet.gateways[made % 3]));
+      const url = `/v1/kv/${prefix}app/${Math.floor(this.#rng.range(0, 20))}`;
+      if (this.#rng.chance(0.04)) process.request('PUT', url, `${fleet.nowMs}`, () => {});
+      else process.request('GET', url, undefined, () => {});
+      if (made % 6 === 5) await pass(this.#rng.range(50, 150));
+    }
+  }
+
+  /** No gateway reaches Consul for a while. Resolves when replication has caught up. */
+  async cutLinks(ms: number): Promise<void> {
+    const { fleet, pass } = this.scene;
+    for (const gateway of fleet.gateways) fleet.migration.links.cut(gateway, ms);
+    await pass(ms + 15_000);
+  }
+
+  #at(gateway: SimGateway) {
+    return must(this.scene.fleet.migration.process(gateway));
+  }
+
+  async #until<T>(begin: (done: (value: T) => void) => void): Promise<T> {
+    const results: T[] = [];
+    begin((value) => results.push(value));
+    for (let ms = 0; results.length === 0 && ms < 120_000; ms += 50) await this.scene.pass(50);
+    return must(results[0]);
+  }
+}
+
+const atSite = (script: (site: Site) => Promise<void>): Promise<unknown> =>
+  play((scene) => script(new Site(scene)), 3, { shadowPercent: 100 });
+
+test('twenty pairs of clean windows are all the SAME, with the default thresholds', async () => {
+  await atSite(async (site) => {
+    await site.work(500);
+    const reports: Report[] = [];
+    while (reports.length <= 20) {
+      await site.restart();
+      await site.work(1110);
+      reports.push(await site.report());
+    }
+    const pairs = reports
+      .slice(1)
+      .map((after, at) => compareReports(must(reports[at]), after, defaultThresholds));
+    expect(pairs).toHaveLength(20);
+    expect(pairs.filter(({ result }) => result !== 'same').map(comparisonText)).toEqual([]);
+  });
+}, 300_000);
+
+test('probes go from server to server as a client does, and their failures close the gate sessions', async () => {
+  await atSite(async (site) => {
+    const { fleet } = site.scene;
+    const probed = async (): Promise<Report> => {
+      await site.restart();
+      await site.order('report-probe', { prefix, evidence: '1s' });
+      return site.report();
+    };
+    await site.step('shadow');
+    const clean = await probed();
+    const passed = { checked: 12, violations: 0 };
+    expect(clean).toMatchObject({
+      sessions: { acrossGateways: { reads: passed, cas: passed } },
+      coverage: { reads: 0, writes: 0 },
+      decision: { answer: 'yes' },
+    });
+    expect(await site.ask('report')).toMatchObject({ coverage: { writes: 0 } });
+    expect(fleet.migration.source.ask('GET', '/v1/kv/_gw/probe/?keys')).not.toContain('probe');
+
+    // The servers no longer tell each other of writes and indexes, as those of an earlier release do not.
+    for (const { process } of fleet.gateways) {
+      const serve = must(process.services.migration);
+      process.services.migration = (body, from) =>
+        ['written', 'consul-indexes'].includes((decode(body) as { topic: string }).topic)
+          ? Promise.reject(new Error('it does not know that call'))
+          : serve(body, from);
+    }
+    const broken = await probed();
+    expect(broken.decision).toMatchObject({ answer: 'no', gates: ['sessions'] });
+    expect(reportText(broken)).toMatch(
+      /^DIFFERENT: No.*\n.*report-sessions: after a test write at one server/,
+    );
+    expect((await site.gate('report-sessions', 'local-reads')).state).toBe('red');
+    expect(comparisonText(compareReports(clean, broken, defaultThresholds))).toMatch(
+      /^WORSE: .* Likely cause: the servers of a group do not reach each other/,
+    );
+    await site.step('local-reads');
+  });
+}, 120_000);
+
+test("the report counts the errors that gateways made, and not Consul's own", async () => {
+  await atSite(async (site) => {
+    const { fleet, other } = site.scene;
+    expect(await site.request(other, 'PUT', 'app/lock?acquire=adf4238a-882b-9ddc-4a9d-5b6758e4159e')).toBe(
+      500,
+    );
+    expect((await site.report()).coverage.failed).toBe(0);
+    fleet.migration.links.cut(other, 100_000);
+    expect([
+      await site.request(other, 'PUT', 'app/1', 'x'),
+      await site.request(other, 'GET', 'app/2?consistent'),
+    ]).toEqual([500, 500]);
+    fleet.migration.links.heal();
+    expect(reportText(await site.report())).toContain('2 requests of clients got an error from a gateway');
+  });
+}, 120_000);
+
+test('lag counts only while reads are compared, and its gate passes by the time that it names', async () => {
+  await atSite(async (site) => {
+    const { pass } = site.scene;
+    await site.step('shadow');
+    await site.step('dual');
+    await site.cutLinks(12_000);
+    await site.step('shadow');
+    await pass(3000);
+    expect((await site.gate('report-tail-lag', 'local-reads')).state).toBe('green');
+
+    await site.cutLinks(12_000);
+    const late = await site.gate('report-tail-lag', 'local-reads');
+    expect([late.state, remedyOf(late)]).toEqual(['red', 'wait']);
+    expect(late.detail).toMatch(
+      /^replication was up to .* late .*, last at \d\d:\d\d:\d\d UTC; .* then wait 9 min/,
+    );
+    const askedMs = Date.parse((await site.report()).run.finishedAt);
+    await pass(must(late.passesAtMs) - askedMs);
+    expect((await site.gate('report-tail-lag', 'local-reads')).state).toBe('green');
+    await site.step('local-reads');
+  });
+}, 120_000);
+
+test("the report and the UI's gates follow the -evidence of a running command, and no other step does", async () => {
+  await atSite(async (site) => {
+    const shown = async (): Promise<string | undefined> =>
+      (await site.ask<Overview>('gates')).rules
+        .flatMap(({ ways }) => ways.flatMap(({ gates }) => gates))
+        .find(({ evidence }) => evidence !== undefined)?.evidence;
+    expect(await site.gate('report-window', 'cutover', { evidence: '30m' })).toMatchObject({
+      state: 'unknown',
+    });
+    expect(await shown()).toBe('30m');
+    expect(reportText(await site.report())).toContain(
+      `grapevine migrate run ${prefix} -to cutover -evidence 30m`,
+    );
+    await site.scene.pass(61_000);
+    expect([await shown(), (await site.report()).run.window?.evidenceMs]).toEqual([undefined, undefined]);
+
+    await site.gate('report-window', 'cutover', { evidence: '30m' });
+    expect((await site.gate('report-window', 'cutover')).evidence).toBeUndefined();
+  });
+}, 120_000);
+
+test('a short shadow says how little it proves, and after the cutover the report keeps its figures', async () => {
+  await atSite(async (site) => {
+    await site.work(30);
+    await site.scene.pass(2000);
+    const { compared } = (await site.report()).totals;
+    expect(await site.gate('report-persistent', 'cutover')).toMatchObject({
+      warns: true,
+      detail: expect.stringMatching(
+        `^only ${compared} reads of clients were compared in .* could still differ$`,
+      ),
+    });
+    await site.step('cutover');
+    await site.work(30);
+    await site.scene.pass(3_000);
+    for (const query of [{}, { prefix }]) {
+      const text = reportText(await site.ask<Report>('report', query));
+      expect(text).toMatch(
+        /^CUT OVER: The gateways are authoritative for lent-0\/, and a rollback is possible/,
+      );
+      expect(text).toContain(`No lasting difference in ${compared} reads`);
+      expect(text).toContain(`grapevine migrate run ${prefix} -to local-reads`);
+    }
+  });
+}, 120_000);
