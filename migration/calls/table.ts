@@ -174,7 +174,8 @@ export const calls = {
     topic: 'consul-indexes',
     request: z.array(z.object({ key: z.string(), index: z.number() })),
     reply: z.array(z.number()),
-    limitMs: () => 1000,
+    // Without this reply a valid `?cas=` fails, which is worse than a slow one.
+    limitMs: () => 3000,
   }),
 
   // Consul's ACLs
