@@ -22,6 +22,7 @@ export interface MigrationProcessOptions {
   readonly time: VirtualTime;
   readonly log: (fields: object, text: string) => void;
   readonly holdMsMax: number;
+  readonly requestsPerSecondMax: number;
   readonly shadowPercent: number;
 }
 
@@ -58,7 +59,7 @@ export class MigrationProcess {
               addresses: [sourceAddress(gateway)],
               token: '',
               tls: {},
-              requestsPerSecondMax: 10_000,
+              requestsPerSecondMax: options.requestsPerSecondMax,
               connectionsMax: 64,
               timeoutMs: 10_000,
             },

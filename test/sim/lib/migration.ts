@@ -119,6 +119,7 @@ export class Migration {
         time: this.time,
         log,
         holdMsMax,
+        requestsPerSecondMax: this.#fleet.plan.requestsPerSecondMax,
         shadowPercent: this.#fleet.plan.shadowPercent,
       }),
     );

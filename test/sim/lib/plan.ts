@@ -68,6 +68,8 @@ export interface Plan {
   readonly migratesCatalog: boolean;
   /** The share of reads that the migration compares with Consul. */
   readonly shadowPercent: number;
+  /** `migration.limits.requests_per_second` */
+  readonly requestsPerSecondMax: number;
   /** How many of the first gateways are a group; 0 for none. */
   readonly groupSize: number;
 }
@@ -134,6 +136,7 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       catalog: sometimes(3, 0.4),
     },
     lentZones: limits.lent === true ? rng.between(1, 2) : 0,
+    requestsPerSecondMax: 10_000,
     groupSize: 0,
     valueBytes: rng.pick([0, 0, 2000, 300_000]),
     roams: rng.chance(0.5),

@@ -38,6 +38,8 @@ export function sourceAddress({ name }: SimGateway): string {
  * the gateway has given the request up by then.
  */
 export class SourceLinks {
+  /** Is called when a gateway sends a request. */
+  onRequest: (gateway: string) => void = () => {};
   readonly #options: SourceLinksOptions;
   readonly #cutUntilMs = new Map<string, number>();
 
@@ -57,6 +59,7 @@ export class SourceLinks {
     const { queue, rng, source, gateways, lifeOf, enter } = this.#options;
     const gateway = gateways.find((each) => each.name === name);
     const life = gateway && lifeOf(gateway);
+    this.onRequest(name);
     let isGivenUp = false;
     let leave = (): void => {};
     const pass = (work: () => void): void => {
