@@ -20,12 +20,16 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorState } from '../../../src/state/migration/mirror.ts';
 import type { MigrationSource } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { Phases } from '../../ports/parts.ts';
 import { ConnectionError } from '../http/connection.ts';
 import type { ConsulReader, Server, SourceSelf } from '../read/consul-reader.ts';
 import { sourceIdentity } from './cluster-id.ts';
 
 type Reader = Pick<ConsulReader, 'address' | 'self' | 'servers'>;
+
+/** The register, as this replica has it now. */
+interface Agreed {
+  readonly source: MigrationSource | undefined;
+}
 
 /** The cluster that responds now. */
 export interface Sighting {
@@ -62,17 +66,13 @@ const serversMax = 64;
 
 export class ConsulIdentity {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
-  readonly #phases: Pick<Phases, 'source'>;
+  readonly #phases: Agreed;
   readonly #givenId: string | undefined;
   /** The servers that passed the last `check`, and the id and timeline that the fleet had agreed on then. */
   #checked: { readonly agreed: string; readonly servers: readonly string[] } | undefined;
 
   /** `givenId`: `migration.source_id`, with which an operator declares that whatever responds is the agreed cluster. */
-  constructor(
-    gateway: Pick<GatewayPort, 'view' | 'propose'>,
-    phases: Pick<Phases, 'source'>,
-    givenId: string | undefined,
-  ) {
+  constructor(gateway: Pick<GatewayPort, 'view' | 'propose'>, phases: Agreed, givenId: string | undefined) {
     this.#gateway = gateway;
     this.#phases = phases;
     this.#givenId = givenId;
