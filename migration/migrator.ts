@@ -70,6 +70,7 @@ import { openTermKeyRestore } from './steps/term-key-restore.ts';
 import { untilApplied } from './steps/until-applied.ts';
 import { openConsul } from './consul/consul.ts';
 import { ConsulIdentity } from './consul/cluster/consul-identity.ts';
+import type { PartsStatus } from './status.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -89,6 +90,11 @@ export interface Migrator {
   /** To be called before the state machine ends. */
   stop(): Promise<void>;
 }
+
+/** Parts by their names in the status. Those that programs read have a typed status. */
+type NamedParts = Readonly<Record<string, MigrationPart>> & {
+  readonly [Name in keyof PartsStatus]?: MigrationPart<PartsStatus[Name]>;
+};
 
 /** What a migration needs of the process around it. */
 export interface MigratorHost extends ShadowOptions {
@@ -165,7 +171,7 @@ export function openMigrator(
     });
   const shadow: Shadow = openShadow(context, host);
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
-  const named: Readonly<Record<string, MigrationPart>> = {
+  const named: NamedParts = {
     ...(sessions && { sessions }),
     dual: requests,
     // In a trial every write reaches the gateway by replication, and none bypasses it.

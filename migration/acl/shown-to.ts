@@ -5,13 +5,12 @@ import type {
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
 import { deniedText, readsCatalog, readsEverything } from '../../compat/routes/rights.ts';
-import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { Overview } from '../gates/gate-overview.ts';
-import type { HostCounts } from '../operators/hosts.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../report/fleet/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
+import type { GatewayAnswer, RuleStatus, StatusBody } from '../status.ts';
 
 // Operators see the names of keys, nodes and services that their token may read at Consul. Counts are of all: they are what
 // a step is decided by. Answers may come from a gateway of another release, so each field may be missing.
@@ -36,7 +35,7 @@ export function lacksForKeys(caller: Caller, keys: readonly string[]): string | 
 const hidden = '<hidden>';
 
 const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, caller: Caller) => unknown>> = {
-  status: (body: StatusBody, caller) => ({
+  status: (body: Partial<StatusBody>, caller) => ({
     ...body,
     gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
     ...(body.hosts?.left && {
@@ -107,32 +106,16 @@ function planShown(plan: Plan, caller: Caller): Plan {
   };
 }
 
-/** Of a rule's replication in either direction. */
-interface Replication {
-  readonly uncopied?: UncopiedKeys | null;
-  readonly problem?: string | null;
-}
+/** A rule's replication in either direction. */
+type Replication = NonNullable<RuleStatus['tail' | 'reverse']>;
 
-/** The parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
-interface GatewayStatus {
-  readonly status?: {
-    readonly rules?: readonly { readonly tail?: Replication | null; readonly reverse?: Replication | null }[];
-    readonly parts?: {
-      readonly bypass?: { readonly some?: readonly { readonly key: string }[] };
-    };
-  } | null;
-}
-interface StatusBody {
-  readonly hosts?: HostCounts | null;
-  readonly gateways?: readonly GatewayStatus[];
-}
-
-function statusShown(gateway: GatewayStatus, caller: Caller): GatewayStatus {
+/** Filters the parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
+function statusShown(gateway: GatewayAnswer, caller: Caller): GatewayAnswer {
   if (!gateway.status) return gateway;
   const { parts, rules } = gateway.status;
   const seen = <T extends { readonly key: string }>(some: readonly T[]): readonly T[] =>
     some.filter(({ key }) => sees(caller, key));
-  const shown = (side: Replication): Replication => ({
+  const shown = <T extends Replication>(side: T): T => ({
     ...side,
     ...(side.uncopied && { uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } }),
     ...(side.problem && hidesIn(side.problem, caller) && { problem: withoutNames(side.problem) }),

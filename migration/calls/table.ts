@@ -20,6 +20,7 @@ import {
   rehearsalSchema,
 } from './schemas.ts';
 import type { Exchange } from './shared-value.ts';
+import type { GatewayStatus } from '../status.ts';
 
 // Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
 // one, and give each new field a default.
@@ -223,7 +224,12 @@ export const calls = {
     limitMs: () => 5000,
   }),
   /** It is shown as it is, so that fields of a later release are not lost. */
-  status: call({ topic: 'control-status', request: nothing, reply: z.custom<object>(), limitMs: () => 5000 }),
+  status: call({
+    topic: 'control-status',
+    request: nothing,
+    reply: z.custom<GatewayStatus>(),
+    limitMs: () => 5000,
+  }),
   /** How often clients used each endpoint that the gateways refuse. */
   usedEndpoints: call({
     topic: 'used-endpoints',

@@ -7,6 +7,7 @@ import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
 import { Task } from '../ports/task.ts';
+import type { PartsStatus } from '../status.ts';
 
 /** How often Consul's identity is checked: until the fleet has agreed on a cluster, and afterwards. Milliseconds. */
 const foundEveryMs = 2000;
@@ -16,7 +17,7 @@ const checkEveryMs = 15_000;
  * Starts a migration: the copier records which cluster the fleet migrates, and writes the first rules, in `passthrough`.
  * Afterwards it keeps Consul's default ACL policy up to date, and reports if its `migration.source` names another cluster.
  */
-export function openFounding(context: ConsulContext): MigrationPart {
+export function openFounding(context: ConsulContext): MigrationPart<PartsStatus['founding']> {
   const { gateway, phases, copier, consul, identity } = context;
   let seenId: string | undefined;
 

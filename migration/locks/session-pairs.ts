@@ -32,6 +32,7 @@ import { movingFacts } from './moving-facts.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
 import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
+import type { PartsStatus } from '../status.ts';
 
 /** Bounds the size of a commit that stores Consul's sessions. */
 const sessionsPerCommit = 128;
@@ -44,7 +45,7 @@ export interface SessionStrategy {
   adopt(id: string): Promise<void>;
 }
 
-export interface SessionPairs extends SessionStrategy, MigrationPart {
+export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus['sessions']> {
   /** Resolves once every session of Consul has its twin here. Rejects after `waitMs` with a text for people. */
   ready(waitMs: number): Promise<void>;
   /**
@@ -133,7 +134,7 @@ class Pairs implements SessionPairs {
     await this.#looping;
   }
 
-  status(): object {
+  status(): PartsStatus['sessions'] {
     return {
       mode: this.#mode,
       paired: this.#twins.ids.size,

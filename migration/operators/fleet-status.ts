@@ -7,6 +7,7 @@ import type { StepCoordinator } from '../steps/step-coordinator.ts';
 import { openHostCounts } from './hosts.ts';
 import { askAll, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import type { GatewayStatus, StatusBody } from '../status.ts';
 
 export interface FleetStatusParts extends GateFactParts {
   readonly coordinator: StepCoordinator;
@@ -15,10 +16,10 @@ export interface FleetStatusParts extends GateFactParts {
 }
 
 /** Serves the status of this gateway to the others. Returns how to read the status of the fleet, as `migrate status` shows it. */
-export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<object> {
+export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<StatusBody> {
   const { gateway, phases, copier } = context;
 
-  const own = (): object => ({
+  const own = (): GatewayStatus => ({
     node: gateway.nodeName,
     runner: copier.nodeName ?? null,
     hasSource: hasConsul(context),
@@ -55,9 +56,7 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
     }));
     return {
       source: phases.source ?? null,
-      /** The gateways have imported Consul's ACLs, and enforce their own copy. */
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
-      /** Gateways that answer everybody though Consul has ACLs. */
       openGateways: context.openGateways?.names() ?? [],
       runner: copier.nodeName ?? null,
       rules: phases.rules.map((rule) => ({

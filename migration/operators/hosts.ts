@@ -4,14 +4,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { readAgents } from '../consul/read/inventory.ts';
 import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-
-/** How far the hosts are swapped, as `migrate status` shows it. */
-export interface HostCounts {
-  /** Light agents, failed ones included. */
-  readonly swapped: number;
-  /** Consul's client agents that are alive. Null: Consul does not tell. */
-  readonly left: ReplyOf<typeof calls.hostsLeft>;
-}
+import type { HostCounts } from '../status.ts';
 
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
@@ -23,7 +16,7 @@ const answerMsMax = 1000;
 export function openHostCounts(context: PartContext): () => Promise<HostCounts> {
   const { gateway, copier, consul } = context;
 
-  const readLeft = async (): Promise<HostCounts['left']> => {
+  const readLeft = async (): Promise<ReplyOf<typeof calls.hostsLeft>> => {
     const agents = consul && (await readAgents(consul));
     if (agents?.ok !== true) return null;
     return { count: agents.value.clients.length, names: agents.value.clients.slice(0, namesMax) };

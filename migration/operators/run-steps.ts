@@ -1,6 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { phases, rehearsalPrefix, type MigrationKind, type Phase } from '../../src/state/migration/phases.ts';
 import type { Gate } from '../gates/gates.ts';
+import type { StatusBody } from '../status.ts';
 
 // What `migrate run` does next. It keeps no state, so a run can be interrupted and repeated.
 
@@ -114,14 +115,12 @@ export function remedyOf({ name, state, passesAtMs }: Gate): 'rehearse' | 'verif
   return state === 'unknown' || passesAtMs !== undefined || passing.has(name) ? 'wait' : 'operator';
 }
 
-export interface FinishedFacts {
-  readonly rules: readonly Record<keyof RuleAt, string>[];
-  readonly source?: { readonly acl?: string } | null;
-  readonly ownAcls?: boolean;
-}
-
 /** Whether a status shows a migration that needs Consul no more: everything is `final`, and the ACLs are imported. */
-export function isFinishedStatus({ rules, source, ownAcls }: FinishedFacts): boolean {
+export function isFinishedStatus({
+  rules,
+  source,
+  ownAcls,
+}: Pick<StatusBody, 'rules' | 'source' | 'ownAcls'>): boolean {
   return (
     rules.some(({ kind }) => kind === 'catalog') &&
     rules.every(({ prefix, phase }) => phase === 'final' || prefix === rehearsalPrefix) &&

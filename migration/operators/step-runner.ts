@@ -1,5 +1,4 @@
-import { createInterface } from 'node:readline/promises';
-import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
+import type { RehearsalReport } from './rehearse.ts';
 import {
   nextStep,
   remedyOf,
@@ -7,21 +6,39 @@ import {
   withZones,
   type RuleAt,
   type Subject,
-} from '../../../migration/operators/run-steps.ts';
-import { isEqual, type Verification } from '../../../migration/report/fleet/verification.ts';
-import type { Gate } from '../../../migration/gates/gates.ts';
-import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
-import { indexFallsText } from '../../../migration/steps/phase-order.ts';
-import type { ZoneRow } from '../../../compat/fleet/fleet-json.ts';
-import { systemClock } from '../../../migration/ports/clock.ts';
-import { duration, terminalText } from '../../../compat/cli/terminal/format.ts';
-import { authorityOf, phases, type Phase } from '../../../src/state/migration/phases.ts';
-import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
-import { CommandFailure, during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
-import { Api } from '../../../compat/cli/shared/api.ts';
-import { renderRehearsal, renderVerification } from './live-text.ts';
+  isFinishedStatus,
+  subjectsOf,
+} from './run-steps.ts';
+import { isEqual, type Verification } from '../report/fleet/verification.ts';
+import type { Gate } from '../gates/gates.ts';
+import type { StepReport } from '../steps/step-coordinator.ts';
+import { indexFallsText } from '../steps/phase-order.ts';
+import { systemClock } from '../ports/clock.ts';
+import { duration, terminalText } from '../../compat/cli/terminal/format.ts';
+import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
+import { CommandFailure } from '../../compat/cli/shared/failure.ts';
+import { finishedText } from '../../src/state/migration/commands.ts';
+import type { StatusBody } from '../status.ts';
 
-export interface StepFlags extends ClientFlags {
+/** How a run reaches a gateway and its operator. */
+export interface RunHost {
+  /** Sends a request to the gateway, and returns the JSON of its response. Rejects with a CommandFailure. */
+  request<T>(method: string, path: string, body?: object): Promise<T>;
+  say(text: string): void;
+  /** '' at the end of the input. */
+  readLine(): Promise<string>;
+  renderRehearsal(report: RehearsalReport): string;
+  renderVerification(found: Verification): string;
+}
+
+/** The fields of `/v1/grapevine/zones` that a run reads. */
+interface ZoneRow {
+  readonly Prefix: string;
+  readonly OwnerID: string;
+  readonly ExternalNodes?: boolean;
+}
+
+export interface RunOptions {
   readonly yes?: boolean;
   readonly skip?: readonly string[];
   readonly without?: readonly string[];
@@ -29,7 +46,6 @@ export interface StepFlags extends ClientFlags {
   readonly hold?: string;
   readonly evidence?: string;
   readonly patience?: number;
-  readonly json?: boolean;
 }
 
 const pollMs = 1000;
@@ -48,24 +64,30 @@ const attemptsMax = 3;
 export class StepRunner {
   /** The steps that were made. */
   readonly steps: StepReport[] = [];
-  readonly #api: Api;
-  readonly #flags: StepFlags;
+  readonly #host: RunHost;
+  readonly #flags: RunOptions;
   readonly #confirmed = new Set<Phase>();
   readonly #warned = new Set<string>();
   #hasReachedGateway = false;
 
-  constructor(flags: StepFlags) {
-    this.#api = new Api(flags);
+  constructor(host: RunHost, flags: RunOptions) {
+    this.#host = host;
     this.#flags = flags;
   }
 
-  /** With `-json` standard output has only the result. */
   say(text: string): void {
-    (this.#flags.json === true ? console.error : console.log)(terminalText(text));
+    this.#host.say(text);
   }
 
-  async rules(): Promise<readonly RuleAt[]> {
-    return (await this.ask<{ readonly rules: readonly RuleAt[] }>('GET', 'status')).rules;
+  status(): Promise<StatusBody> {
+    return this.ask<StatusBody>('GET', 'status');
+  }
+
+  /** `migrate run`: takes these prefixes to a phase. Without prefixes it takes all rules, or all of one kind. */
+  async run(prefixes: readonly string[], kind: MigrationKind | undefined, to: Phase): Promise<void> {
+    const status = await this.status();
+    if (isFinishedStatus(status) && to !== 'final') throw new CommandFailure(`Refused: ${finishedText}`);
+    await this.all(subjectsOf(status.rules, prefixes, kind), to);
   }
 
   async all(subjects: readonly Subject[], to: Phase): Promise<void> {
@@ -98,7 +120,7 @@ export class StepRunner {
     const zones = (await this.ask<readonly ZoneRow[]>('GET', '/v1/grapevine/zones'))
       .filter(({ ExternalNodes }) => !ExternalNodes)
       .map(({ Prefix, OwnerID }) => ({ prefix: Prefix, owner: OwnerID }));
-    const next = nextStep(await this.rules(), withZones(subjects, zones), to);
+    const next = nextStep((await this.status()).rules, withZones(subjects, zones), to);
     if (!next.ok) throw new Stopped(next.error);
     if (next.value === undefined) {
       await this.#untilLastApplied();
@@ -195,14 +217,14 @@ export class StepRunner {
   async #rehearse(): Promise<void> {
     this.say('Rehearsing a cutover and a rollback');
     const report = await this.ask<RehearsalReport>('PUT', 'rehearse', {});
-    if (!report.ok) throw new CommandFailure(renderRehearsal(report));
+    if (!report.ok) throw new CommandFailure(this.#host.renderRehearsal(report));
   }
 
   async #verify(subject: Subject): Promise<void> {
     this.say(`Comparing ${subjectText(subject)} with Consul`);
     const { kind, prefix } = subject;
     const found = await this.ask<Verification>('PUT', 'verify', kind === 'kv' ? { kind, prefix } : { kind });
-    if (!isEqual(found)) throw new Stopped(renderVerification(found));
+    if (!isEqual(found)) throw new Stopped(this.#host.renderVerification(found));
   }
 
   #warn(gates: readonly Gate[]): void {
@@ -225,7 +247,7 @@ export class StepRunner {
         ? `The gateways will become authoritative for ${what}${thin === undefined ? '' : `, although ${thin.detail}`}. Type "yes" to cut over:`
         : `Reverse replication of ${what} will end, and with it the rollback. Type "yes" to continue:`,
     );
-    if ((await readLine()) !== 'yes')
+    if ((await this.#host.readLine()) !== 'yes')
       throw new CommandFailure(`Stopped before ${phase}. Confirm it, or give -yes`);
     this.#confirmed.add(phase);
   }
@@ -248,7 +270,7 @@ export class StepRunner {
   /** `what`: a path below `/v1/grapevine/migration/`, or one that starts with a slash. */
   async ask<T>(method: string, what: string, body?: object): Promise<T> {
     const path = what.startsWith('/') ? what : `/v1/grapevine/migration/${what}`;
-    const answer = await during('Error migrating', this.#api.own<T>(method, path, body));
+    const answer = await this.#host.request<T>(method, path, body);
     this.#hasReachedGateway = true;
     return answer;
   }
@@ -272,27 +294,4 @@ function stopped(step: RuleAt, gates: readonly Gate[], advice: string): CommandF
       ].join('\n'),
     ),
   );
-}
-
-/** '' at the end of the input. */
-async function readLine(): Promise<string> {
-  const lines = createInterface({ input: process.stdin });
-  try {
-    for await (const line of lines) return line.trim();
-    return '';
-  } finally {
-    lines.close();
-  }
-}
-
-/** Runs a command, and sets the exit code. With `-json` it prints whether it is done, and the steps that it made. */
-export async function runSteps(
-  flags: StepFlags,
-  command: (runner: StepRunner) => Promise<void>,
-): Promise<void> {
-  let runner: StepRunner | undefined;
-  const code = await exitCodeOf(() => command((runner = new StepRunner(flags))));
-  if (flags.json === true)
-    console.log(JSON.stringify({ done: code === 0, steps: runner?.steps ?? [] }, null, 2));
-  process.exitCode = code;
 }

@@ -167,12 +167,12 @@ export interface TailProgress {
 }
 
 /** A part of the migration of one gateway. */
-export interface MigrationPart {
+export interface MigrationPart<Status extends object = object> {
   start(): void;
   /** Resolves when nothing of the part runs any more. */
   stop(): Promise<void>;
   /** What `migrate status` shows of the part: a JSON object. */
-  status(): object;
+  status(): Status;
 }
 
 /** A read of a client as it was answered, to be compared with the other side. */

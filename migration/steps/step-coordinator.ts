@@ -30,6 +30,7 @@ import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
 import { ask } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { LogPosition } from '../calls/schemas.ts';
+import type { StepsStatus } from '../status.ts';
 
 /** What came of an order to make a step. */
 export interface StepReport {
@@ -103,7 +104,7 @@ export class StepCoordinator {
     this.#parts = parts;
   }
 
-  get status(): object {
+  get status(): StepsStatus {
     return { busy: this.#busy ?? null, stage: this.#stage ?? null, lastMove: this.#lastMove ?? null };
   }
 

@@ -1,12 +1,8 @@
 import { expect, test } from '@jest/globals';
-import {
-  migrationTroubles,
-  renderStep,
-  type RuleStatus,
-  type StatusBody,
-} from '../../bin/cli/migrate/live-text.ts';
+import { migrationTroubles, renderStep } from '../../bin/cli/migrate/live-text.ts';
 import { renderWhy, type Why } from '../../bin/cli/fleet/why.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
+import type { RuleStatus, StatusBody } from '../../migration/status.ts';
 
 const report: StepReport = {
   kind: 'kv',

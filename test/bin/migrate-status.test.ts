@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
-import { renderStatus, type StatusBody } from '../../bin/cli/migrate/live-text.ts';
+import { renderStatus } from '../../bin/cli/migrate/live-text.ts';
+import type { StatusBody } from '../../migration/status.ts';
 
 const rule = {
   kind: 'kv',
@@ -9,7 +10,7 @@ const rule = {
   sinceMs: 0,
   reason: '',
   overridden: [],
-};
+} as const;
 const body: StatusBody = {
   source: { id: 'dc1', timeline: 0, acl: 'deny' },
   runner: 'g1',

@@ -2,12 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import type { StatusBody } from '../../bin/cli/migrate/live-text.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
+import type { StatusBody } from '../../migration/status.ts';
 
 jest.setTimeout(300_000);
 

@@ -7,10 +7,10 @@ import { enterpriseProblem } from '../../../migration/consul/cluster/source-fit.
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { startTrial, type Trial } from '../../gateway/trial.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
-import type { RuleStatus } from '../migrate/live-text.ts';
 import { reportHost } from '../migrate/report.ts';
 import type { ConsulFlags } from '../migrate/source-flags.ts';
 import { withReadOnlyConsul } from './read-only-consul.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 export type TryFlags = ConsulFlags &
   FetchedFlags & {
@@ -82,25 +82,16 @@ async function compare(trial: Trial, flags: TryFlags, host: Host): Promise<ExitC
   return report.verdict.result === 'different' ? 1 : 0;
 }
 
-interface TrialStatus {
-  readonly gateways: readonly {
-    readonly status: {
-      readonly rules: readonly RuleStatus[];
-      readonly parts: { readonly founding: { readonly problem: string | null } };
-    } | null;
-  }[];
-}
-
 /** Shows the progress of the initial copy, and why it does not go on. */
 async function untilCopied(trial: Trial, { signal, clock, progress }: Host): Promise<void> {
   const said = new Set<string>();
   while (!signal.aborted) {
-    const { rules = [], parts } = (await ask<TrialStatus>(trial, 'status')).gateways[0]?.status ?? {};
+    const { rules = [], parts } = (await ask<StatusBody>(trial, 'status')).gateways[0]?.status ?? {};
     if (rules.length === 2 && rules.every(({ phase }) => phase === 'shadow')) return;
     const keys = rules.find(({ kind }) => kind === 'kv')?.tail;
     if (keys?.itemsTotal)
       progress.step({ phase: 'copying keys', done: keys.items, total: keys.itemsTotal, detail: '' });
-    for (const problem of [parts?.founding.problem, ...rules.map(({ tail }) => tail?.problem)]) {
+    for (const problem of [parts?.founding?.problem, ...rules.map(({ tail }) => tail?.problem)]) {
       if (!problem || said.has(problem)) continue;
       said.add(problem);
       progress.line(`The initial copy waits: ${problem}`);

@@ -7,9 +7,10 @@ import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import type { Api } from '../../../compat/cli/shared/api.ts';
-import { migrationTroubles, type StatusBody } from '../migrate/live-text.ts';
+import { migrationTroubles } from '../migrate/live-text.ts';
 import type { StatusView } from '../../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from './render-status.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 interface StatusFlags extends ClientFlags, JsonFlag {
   readonly watch?: boolean;

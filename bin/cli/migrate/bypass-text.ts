@@ -1,21 +1,10 @@
-import type { BypassWrite } from '../../../migration/report/bypass/found-writes.ts';
 import { printable } from '../../../compat/cli/shared/table.ts';
-
-/** The part of a migration's status that lists writes which bypassed the gateways. */
-export interface BypassStatus {
-  readonly gateways: readonly {
-    readonly status: {
-      readonly parts?: {
-        readonly bypass?: { readonly recent: number; readonly some: readonly BypassWrite[] };
-      };
-    } | null;
-  }[];
-}
+import type { StatusBody } from '../../../migration/status.ts';
 
 const keysShown = 10;
 
 /** Each key with the time of its last such write, the newest first. Empty if there was none. */
-export function bypassLines({ gateways }: BypassStatus): readonly string[] {
+export function bypassLines({ gateways }: Pick<StatusBody, 'gateways'>): readonly string[] {
   const told = gateways.flatMap(({ status }) => status?.parts?.bypass ?? []);
   // Every gateway knows what all gateways have found.
   const recent = Math.max(0, ...told.map((each) => each.recent));

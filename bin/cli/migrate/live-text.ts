@@ -2,7 +2,6 @@ import { isFinishedStatus } from '../../../migration/operators/run-steps.ts';
 import { defaultTokenAdvice } from '../../../migration/acl/verdicts-gate.ts';
 import { nodeNameText, swapOrderText } from '../../../migration/swap/swap-order.ts';
 import { indexFallsText } from '../../../migration/steps/phase-order.ts';
-import type { HostCounts } from '../../../migration/operators/hosts.ts';
 import type { Plan } from '../../../migration/operators/plan.ts';
 import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
@@ -14,79 +13,13 @@ import {
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { KvRemark } from '../../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../../migration/report/usage/usage-text.ts';
-import { uncopiedText, type UncopiedKeys } from '../../../migration/consul/rules/uncopied-keys.ts';
+import { uncopiedText } from '../../../migration/consul/rules/uncopied-keys.ts';
 import { bytes, duration, shellWord } from '../../../compat/cli/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
+import type { RuleStatus, StatusBody } from '../../../migration/status.ts';
 
 // The texts that the commands of a live migration print.
-
-/** What one gateway tells of a rule. */
-export interface RuleStatus {
-  readonly kind: string;
-  readonly prefix: string;
-  readonly phase: string;
-  readonly step: number;
-  readonly open?: number;
-  readonly older?: number;
-  readonly tail?: {
-    readonly backfilled: boolean;
-    readonly items: number;
-    readonly itemsTotal?: number | null;
-    readonly itemsPerSecond: number;
-    readonly lagMs: number | null;
-    readonly etaMs?: number | null;
-    readonly throttledBy: readonly string[];
-    readonly breaker?: string | null;
-    readonly uncopied?: UncopiedKeys | null;
-    readonly problem?: string | null;
-  } | null;
-  readonly repairs?: { readonly keys: number; readonly oldestMs: number };
-  readonly reverse?: {
-    readonly pending: number;
-    readonly lagMs: number | null;
-    readonly quarantined: number;
-    readonly lost: boolean;
-    readonly uncopied?: UncopiedKeys | null;
-    readonly problem?: string | null;
-  } | null;
-}
-
-/** The answer of `GET /v1/grapevine/migration/status`. */
-export interface StatusBody {
-  readonly source: { readonly id: string; readonly timeline: number; readonly acl?: string } | null;
-  /** Whether the fleet's own ACLs count, rather than those of the source. Left out by earlier releases. */
-  readonly ownAcls?: boolean;
-  /** Gateways that answer everybody though the source has ACLs. Left out by earlier releases. */
-  readonly openGateways?: readonly string[];
-  /** Left out by earlier releases. */
-  readonly hosts?: HostCounts | null;
-  /** The copier's node name. */
-  readonly runner: string | null;
-  readonly rehearsal?: { readonly atMs: number; readonly ok: boolean; readonly by?: string } | null;
-  readonly rules: readonly {
-    readonly kind: string;
-    readonly prefix: string;
-    readonly phase: string;
-    readonly step: number;
-    readonly sinceMs: number;
-    readonly reason: string;
-    readonly overridden: readonly string[];
-    /** The rule of a rehearsal. */
-    readonly rehearsal?: boolean;
-  }[];
-  readonly gateways: readonly {
-    readonly name: string;
-    readonly alive: boolean;
-    readonly problem: string | null;
-    readonly status: {
-      readonly known: boolean;
-      readonly hasSource: boolean;
-      readonly rules: readonly RuleStatus[];
-      readonly steps?: { readonly busy: string | null; readonly lastMove: string | null };
-    } | null;
-  }[];
-}
 
 export function renderStep(report: StepReport): string {
   const lines = [

@@ -10,10 +10,11 @@ import { registerComparisons } from './live-compare.ts';
 import { registerCopying } from './live-copying.ts';
 import { registerLiveReport } from './live-report.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
-import { renderPlan, renderStatus, renderStep, type StatusBody } from './live-text.ts';
+import { renderPlan, renderStatus, renderStep } from './live-text.ts';
 import { registerZones } from './live-zones.ts';
 import { registerRun } from './run.ts';
-import { bypassLines, type BypassStatus } from './bypass-text.ts';
+import { bypassLines } from './bypass-text.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 // The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
 
@@ -183,11 +184,8 @@ function registerStatus(migrate: Command): void {
       .addOption(jsonFlag()),
   ).action(async (flags: StatusFlags) => {
     for (;;) {
-      process.exitCode = await showAnswer<StatusBody & BypassStatus>(
-        flags,
-        'Error reading the status',
-        'status',
-        (body) => [renderStatus(body, Date.now()), ...bypassLines(body)].join('\n'),
+      process.exitCode = await showAnswer<StatusBody>(flags, 'Error reading the status', 'status', (body) =>
+        [renderStatus(body, Date.now()), ...bypassLines(body)].join('\n'),
       );
       if (flags.watch !== true) return;
       await new Promise((resolve) => setTimeout(resolve, watchMs));

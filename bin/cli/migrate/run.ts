@@ -1,16 +1,10 @@
 import type { Command } from 'commander';
-import {
-  isFinishedStatus,
-  subjectsOf,
-  type FinishedFacts,
-  type RuleAt,
-} from '../../../migration/operators/run-steps.ts';
-import { finishedText } from '../../../src/state/migration/commands.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
-import { CommandFailure, Misuse } from '../../../compat/cli/shared/failure.ts';
+import { Misuse } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
-import { runSteps, type StepRunner, type StepFlags } from './step-runner.ts';
+import { runSteps, type StepFlags } from './step-command.ts';
+import type { StepRunner } from '../../../migration/operators/step-runner.ts';
 
 interface RunFlags extends StepFlags {
   readonly to?: string;
@@ -69,16 +63,11 @@ Exit codes: 0 everything is in the phase; 1 stopped, and the output says why; 2 
     );
 }
 
-async function runCommand(run: StepRunner, prefixes: readonly string[], flags: RunFlags): Promise<void> {
+async function runCommand(runner: StepRunner, prefixes: readonly string[], flags: RunFlags): Promise<void> {
   const to = phases.find((phase) => phase === flags.to);
   if (to === undefined) throw new Misuse(`-to must name a phase: ${phases.join(', ')}`);
   const kind = (['kv', 'catalog'] as const).find((each) => each === flags.kind);
   if (kind !== flags.kind) throw new Misuse('-kind must be kv or catalog');
   if (kind === 'catalog' && prefixes.length > 0) throw new Misuse('the catalog has no prefixes');
-  const status = await run.ask<Omit<FinishedFacts, 'rules'> & { readonly rules: readonly RuleAt[] }>(
-    'GET',
-    'status',
-  );
-  if (isFinishedStatus(status) && to !== 'final') throw new CommandFailure(`Refused: ${finishedText}`);
-  await run.all(subjectsOf(status.rules, prefixes, kind), to);
+  await runner.run(prefixes, kind, to);
 }

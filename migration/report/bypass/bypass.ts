@@ -7,13 +7,14 @@ import { recentMs } from '../traffic.ts';
 import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
 import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
+import type { PartsStatus } from '../../status.ts';
 
 export interface BypassControl {
   /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
   bypass(prefix: string, fromMs?: number): { readonly count: number; readonly some: readonly BypassWrite[] };
 }
 
-export interface BypassPart extends MigrationPart, BypassControl {
+export interface BypassPart extends MigrationPart<PartsStatus['bypass']>, BypassControl {
   /** Called with what is copied from Consul, in this order, before it is stored. */
   applying(records: readonly MirrorRecord[]): void;
 }

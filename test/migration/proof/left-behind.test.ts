@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { copiedValueBytesMax } from '../../../migration/consul/rules/uncopied-keys.ts';
@@ -8,6 +7,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { putByTxn } from '../support.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 const base = '/v1/grapevine/migration';
 const limits = { kv_max_value_size: 2 * copiedValueBytesMax };

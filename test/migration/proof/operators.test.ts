@@ -1,7 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import type { CommandResult } from '../../support/agent-process.ts';
@@ -10,6 +9,7 @@ import { type FleetGateway, FleetProcess, memberStatus } from '../../support/fle
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 import { openTcpGate, type TcpGate } from '../../support/tcp-gates.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 const base = '/v1/grapevine/migration';
 const testMsMax = 120_000;

@@ -1,4 +1,3 @@
-import type { StatusBody } from '../../../bin/cli/migrate/live-text.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { authorityOf, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { Rng } from '../../sim/lib/rng.ts';
@@ -8,6 +7,7 @@ import { SourceCluster, type SourceServer } from '../../support/source-cluster.t
 import { openTcpGate, type TcpGate } from '../../support/tcp-gates.ts';
 import { WriteRecord } from './write-record.ts';
 import { KeyClients } from './key-clients.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 
 export interface TestbedOptions {
   readonly seed: string;

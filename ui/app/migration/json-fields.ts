@@ -6,6 +6,11 @@ export function fields(value: unknown): Fields {
   return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Fields) : {};
 }
 
+/** As `fields`, for JSON that has a declared type. The compiler checks the names, and the values stay unchecked. */
+export function fieldsOf<T>(value: unknown): { readonly [Name in keyof NonNullable<T>]?: unknown } {
+  return fields(value);
+}
+
 export function list(value: unknown): readonly unknown[] {
   return Array.isArray(value) ? value : [];
 }

@@ -1,4 +1,14 @@
-import { fields, list, number, text, texts, type Fields } from './json-fields.ts';
+import { fields, list, number, text, texts, type Fields, fieldsOf } from './json-fields.ts';
+import type {
+  GatewayAnswer,
+  GatewayStatus,
+  HostCounts,
+  PartsStatus,
+  RuleStatus,
+  StatusBody,
+  StepsStatus,
+  StoredRule,
+} from '../../../migration/status.ts';
 
 // Reads the answer of `/v1/grapevine/migration/status`, which is by gateway, and puts it in order by rule.
 
@@ -28,12 +38,12 @@ export type Rule = ReturnType<typeof readRule>;
 export type Gateway = ReturnType<typeof readGateway>;
 
 export function readStatus(body: unknown) {
-  const said = fields(body);
-  const source = fields(said['source']);
-  const rehearsal = fields(said['rehearsal']);
+  const said = fieldsOf<StatusBody>(body);
+  const source = fieldsOf<StatusBody['source']>(said['source']);
+  const rehearsal = fieldsOf<StatusBody['rehearsal']>(said['rehearsal']);
   const gateways = list(said['gateways']).map(readGateway);
   const copier = text(said['runner']);
-  const rules = list(said['rules']).map((rule) => readRule(fields(rule), gateways, copier));
+  const rules = list(said['rules']).map((rule) => readRule(rule, gateways, copier));
   const runs = gateways.find(({ name }) => name === copier);
   return {
     /** Gateways that answer everybody though the source has ACLs. */
@@ -60,13 +70,14 @@ export function readStatus(body: unknown) {
       // Rules of keys come before the rule of the catalog.
       .toSorted((a, b) => Number(a.kind === 'catalog') - Number(b.kind === 'catalog')),
     gateways,
-    hosts: readHosts(fields(said['hosts'])),
+    hosts: readHosts(said['hosts']),
   };
 }
 
 /** `left` is null if Consul does not tell. */
-function readHosts(hosts: Fields) {
-  const left = fields(hosts['left']);
+function readHosts(told: unknown) {
+  const hosts = fieldsOf<HostCounts>(told);
+  const left = fieldsOf<HostCounts['left']>(hosts['left']);
   return { swapped: number(hosts['swapped']) ?? 0, left: number(left['count']), names: texts(left['names']) };
 }
 
@@ -84,12 +95,12 @@ function readCopying(tail: Fields) {
 }
 
 function readGateway(each: unknown) {
-  const gateway = fields(each);
-  const status = fields(gateway['status']);
+  const gateway = fieldsOf<GatewayAnswer>(each);
+  const status = fieldsOf<GatewayStatus>(gateway['status']);
   const parts = fields(status['parts']);
   const dual = fields(parts['dual']);
-  const sessions = fields(parts['sessions']);
-  const steps = fields(status['steps']);
+  const sessions = fieldsOf<PartsStatus['sessions']>(parts['sessions']);
+  const steps = fieldsOf<StepsStatus>(status['steps']);
   const upstream = fields(dual['source']);
   return {
     name: text(gateway['name']) ?? '?',
@@ -115,11 +126,12 @@ function readGateway(each: unknown) {
             problem: text(sessions['problem']),
           },
     tail: fields(parts['tail']),
-    rules: list(status['rules']).map(fields),
+    rules: list(status['rules']).map(fieldsOf<RuleStatus>),
   };
 }
 
-function readRule(rule: Fields, gateways: readonly Gateway[], copier: string | null) {
+function readRule(stored: unknown, gateways: readonly Gateway[], copier: string | null) {
+  const rule = fieldsOf<StoredRule>(stored);
   const kind = text(rule['kind']) ?? 'kv';
   const prefix = text(rule['prefix']) ?? '';
   const step = number(rule['step']) ?? 0;
@@ -128,10 +140,10 @@ function readRule(rule: Fields, gateways: readonly Gateway[], copier: string | n
     own: gateway.rules.find((own) => own['kind'] === kind && (text(own['prefix']) ?? '') === prefix),
   }));
   const byCopier = told.find(({ gateway }) => gateway.name === copier)?.own;
-  const tail = fields(byCopier?.['tail']);
-  const repairs = told.map(({ own }) => fields(own?.['repairs']));
+  const tail = fieldsOf<RuleStatus['tail']>(byCopier?.['tail']);
+  const repairs = told.map(({ own }) => fieldsOf<RuleStatus['repairs']>(own?.['repairs']));
   const reverse = told
-    .map(({ own }) => fields(own?.['reverse']))
+    .map(({ own }) => fieldsOf<RuleStatus['reverse']>(own?.['reverse']))
     .filter((each) => number(each['pending']) !== null);
   return {
     kind,
@@ -180,7 +192,7 @@ function readRule(rule: Fields, gateways: readonly Gateway[], copier: string | n
 }
 
 /** Whether a gateway acts on the present step of a rule, and if not, why. */
-function acknowledgement(gateway: Gateway, own: Fields | undefined, step: number) {
+function acknowledgement(gateway: Gateway, own: Gateway['rules'][number] | undefined, step: number) {
   if (!gateway.alive) return { acts: false, why: 'not reachable' };
   if (!gateway.answers) return { acts: false, why: gateway.problem ?? 'does not respond' };
   const at = number(own?.['step']);

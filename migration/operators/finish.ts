@@ -1,0 +1,120 @@
+import { CommandFailure } from '../../compat/cli/shared/failure.ts';
+import { plural } from '../../compat/cli/terminal/format.ts';
+import { authorityOf } from '../../src/state/migration/phases.ts';
+import { systemClock } from '../ports/clock.ts';
+import type { GatewayAnswer, StatusBody } from '../status.ts';
+import { subjectsOf, subjectText } from './run-steps.ts';
+import type { StepRunner } from './step-runner.ts';
+
+/** Sessions move within a second or two of the last step. */
+const sessionsMsMax = 30_000;
+const pollMs = 250;
+
+/** The gates of `final` that name something which goes on depending on Consul. */
+const dependents: ReadonlySet<string> = new Set([
+  'all-keys-copied',
+  'no-client-agents',
+  'no-service-mesh',
+  'no-other-datacenters',
+]);
+
+/**
+ * `migrate finish`: checks everything, asks the operator, and then takes all rules to `final`, imports the ACLs, waits for the
+ * sessions, and removes Consul's servers from the catalog. Each part skips what is done, so the command can be repeated.
+ * Resolves only if Consul can be turned off.
+ */
+export async function finish(
+  runner: StepRunner,
+  importAcls: (dryRun: boolean) => Promise<void>,
+): Promise<void> {
+  const before = await runner.status();
+  const rules = before.rules.filter(({ rehearsal }) => rehearsal !== true);
+  if (rules.length === 0)
+    throw new CommandFailure('Nothing is being migrated: the gateways have no migration.source');
+  const early = rules.find(({ phase }) => authorityOf(phase) === 'source');
+  if (early !== undefined) {
+    throw new CommandFailure(
+      `Not cut over yet: ${subjectText(early)}, in ${early.phase}. Run "grapevine migrate run -to cutover" first`,
+    );
+  }
+  const hasAcls = before.ownAcls !== true && before.source?.acl !== 'off';
+  for (const rule of rules.filter(({ phase }) => phase === 'cutover')) {
+    await runner.untilGreen({ ...rule, phase: 'final' });
+  }
+  if (hasAcls) await importAcls(true);
+
+  const subjects = subjectsOf(rules, [], undefined);
+  if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
+  await runner.all(subjects, 'final');
+  if (hasAcls) await importAcls(false);
+  const after = await untilSessionsMoved(runner);
+  await removeServers(runner, after.source?.servers ?? []);
+
+  const skipped = new Set(
+    after.rules.flatMap(({ overridden }) => overridden).filter((name) => dependents.has(name)),
+  );
+  if (skipped.size > 0) {
+    throw new CommandFailure(
+      `The gateways no longer need Consul, but you skipped ${[...skipped].join(', ')}. What these gates named is lost when ` +
+        'Consul stops: "grapevine migrate plan" lists it',
+    );
+  }
+  if (before.source?.acl === 'allow' || before.source?.acl === 'deny') {
+    runner.say(
+      'Delete the migration token now: it was imported with all other tokens, and may still write everything. ' +
+        '"grapevine acl token list" shows its accessor, and "grapevine acl token delete -accessor-id ID" deletes it.',
+    );
+  }
+  // A secondary's Consul asks its primary about tokens.
+  const isFederated =
+    hasAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;
+  runner.say(
+    `Consul can be turned off${isFederated ? ' once "grapevine migrate finish" has run in all datacenters' : ''}.`,
+  );
+}
+
+async function untilSessionsMoved(runner: StepRunner): Promise<StatusBody> {
+  for (const dueMs = performance.now() + sessionsMsMax; ; await systemClock.sleep(pollMs)) {
+    const status = await runner.status();
+    const left = status.gateways.flatMap((each) => sessionsProblem(each) ?? []);
+    if (left.length === 0) return status;
+    if (performance.now() > dueMs) {
+      throw new CommandFailure(
+        `Sessions may still need Consul: ${left.join('; ')}. The gateways' logs say why. Run this command again`,
+      );
+    }
+  }
+}
+
+/** Why sessions at a gateway may still need Consul. Only a gateway with `migration.source` counts them. */
+export function sessionsProblem({ name, status }: GatewayAnswer): string | undefined {
+  if (status === null) return `${name} does not respond`;
+  const paired = status.parts?.sessions?.paired;
+  if (paired === undefined) return status.hasSource ? `${name} does not report its sessions` : undefined;
+  return paired > 0 ? `${name} has ${plural(paired, 'session')} of Consul` : undefined;
+}
+
+/** A server's node goes only if nothing else is registered on it. */
+async function removeServers(runner: StepRunner, ids: readonly string[]): Promise<void> {
+  const nodes = await runner.ask<readonly { readonly ID: string; readonly Node: string }[]>(
+    'GET',
+    '/v1/catalog/nodes?consistent',
+  );
+  for (const { Node } of nodes.filter(({ ID }) => ids.includes(ID))) {
+    const node = await runner.ask<{ readonly Services: object } | null>(
+      'GET',
+      `/v1/catalog/node/${encodeURIComponent(Node)}?consistent`,
+    );
+    const others = Object.keys(node?.Services ?? {});
+    await runner.ask(
+      'PUT',
+      '/v1/catalog/deregister',
+      others.length === 0 ? { Node } : { Node, ServiceID: 'consul' },
+    );
+    runner.say(
+      others.length === 0
+        ? `Removed Consul's server ${Node} from the catalog`
+        : `Warning: the node of Consul's server ${Node} stays, because it has ${others.join(', ')}. Nobody updates their health now`,
+    );
+  }
+}

@@ -1,0 +1,137 @@
+import type { MigrationKind, Phase } from '../src/state/migration/phases.ts';
+import type { UncopiedKeys } from './consul/rules/uncopied-keys.ts';
+
+// The response of `GET /v1/grapevine/migration/status`. Gateways build it with these types, and the commands and the UI read it
+// with them. A fleet may mix releases, so a field is optional if an earlier release leaves it out. Fields that no program reads
+// are not all listed.
+
+export interface StatusBody {
+  readonly source: {
+    readonly id: string;
+    readonly timeline: number;
+    readonly acl?: string;
+    readonly servers?: readonly string[];
+  } | null;
+  /** Whether the gateways have imported Consul's ACLs, and enforce their own copy. */
+  readonly ownAcls?: boolean;
+  /** Gateways that enforce no ACLs although Consul has them. */
+  readonly openGateways?: readonly string[];
+  readonly hosts?: HostCounts | null;
+  /** The copier's node name. */
+  readonly runner: string | null;
+  readonly rehearsal?: {
+    readonly atMs: number;
+    readonly ok: boolean;
+    readonly by?: string | undefined;
+  } | null;
+  readonly rules: readonly StoredRule[];
+  readonly gateways: readonly GatewayAnswer[];
+}
+
+export interface StoredRule {
+  readonly kind: MigrationKind;
+  readonly prefix: string;
+  readonly phase: Phase;
+  readonly step: number;
+  readonly sinceMs: number;
+  readonly reason: string;
+  /** The gates that were skipped for the last step. */
+  readonly overridden: readonly string[];
+  /** Set for the rule of a rehearsal. */
+  readonly rehearsal?: boolean;
+}
+
+/** How far the hosts are swapped. */
+export interface HostCounts {
+  /** Light agents, failed ones included. */
+  readonly swapped: number;
+  /** Consul's client agents that are alive. Null: Consul does not tell. */
+  readonly left: { readonly count: number; readonly names: readonly string[] } | null;
+}
+
+export interface GatewayAnswer {
+  readonly name: string;
+  readonly alive: boolean;
+  /** Why `status` is null. */
+  readonly problem: string | null;
+  readonly status: GatewayStatus | null;
+}
+
+/** What one gateway reports about itself. */
+export interface GatewayStatus {
+  readonly node?: string;
+  readonly runner?: string | null;
+  /** False: it has just started, and serves no rule yet. */
+  readonly known: boolean;
+  readonly hasSource: boolean;
+  readonly rules: readonly RuleStatus[];
+  readonly steps?: StepsStatus;
+  readonly parts?: Partial<PartsStatus>;
+}
+
+export interface StepsStatus {
+  /** The step that the gateway coordinates now. */
+  readonly busy: string | null;
+  readonly stage?: string | null;
+  readonly lastMove: string | null;
+}
+
+/** The state of a rule at one gateway. */
+export interface RuleStatus {
+  readonly kind: MigrationKind;
+  readonly prefix: string;
+  readonly phase: Phase;
+  readonly step: number;
+  /** Writes that are under way. */
+  readonly open?: number;
+  /** Requests under way that were routed before this step. */
+  readonly older?: number;
+  /** Replication from Consul. Only the copier has it. */
+  readonly tail?: {
+    readonly backfilled: boolean;
+    readonly items: number;
+    readonly itemsTotal?: number | null | undefined;
+    readonly bytes?: number;
+    readonly itemsPerSecond: number;
+    readonly lagMs: number | null;
+    readonly etaMs?: number | null | undefined;
+    readonly throttledBy: readonly string[];
+    readonly breaker?: string | null | undefined;
+    readonly verifiedThroughIndex?: number;
+    readonly uncopied?: UncopiedKeys | null | undefined;
+    readonly problem?: string | null | undefined;
+  } | null;
+  readonly repairs?: { readonly keys: number; readonly oldestMs: number };
+  readonly reverse?:
+    | {
+        readonly pending: number;
+        readonly lagMs: number | null;
+        /** The number of contested keys. */
+        readonly quarantined: number;
+        readonly lost: boolean;
+        readonly uncopied?: UncopiedKeys | null | undefined;
+        readonly problem?: string | null | undefined;
+      }
+    | null
+    | undefined;
+}
+
+/** By the names of the parts in migrator.ts. A gateway has only the parts of its role. */
+export interface PartsStatus {
+  readonly sessions: {
+    readonly mode: string;
+    /** The number of twins, whose sessions still need Consul. */
+    readonly paired: number;
+    readonly complete: boolean;
+    readonly problem: string | null;
+  };
+  readonly founding: { readonly seenId: string | null; readonly problem: string | null };
+  readonly bypass: {
+    readonly looksAt: readonly string[];
+    readonly waiting: number;
+    readonly total: number;
+    /** Writes that bypassed the gateways in the last ten minutes, and the newest of them. */
+    readonly recent: number;
+    readonly some: readonly { readonly key: string; readonly atMs: number; readonly deleted: boolean }[];
+  };
+}
