@@ -47,7 +47,7 @@ test.each<readonly [Partial<StepReport>, string]>([
 });
 
 const statusOf = (more: Partial<RuleStatus>): StatusBody => {
-  const rule = { kind: 'kv', prefix: 'app/', phase: 'cutover', step: 6 };
+  const rule = { kind: 'kv', prefix: 'app/', phase: 'cutover', step: 6 } as const;
   const status = { known: true, hasSource: true, rules: [{ ...rule, ...more }] };
   return {
     source: null,
