@@ -2,7 +2,8 @@ import { expect, test } from '@jest/globals';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
 
-const limit = 40;
+/** Below the pace at which replication lists a prefix that changes all the time. */
+const limit = 16;
 /** The budget saves unused requests for a twentieth of a second, and a window may begin with a request. */
 const allowed = limit + limit / 20 + 1;
 
@@ -22,8 +23,11 @@ test('in every phase, a gateway sends Consul no more requests of its own than mi
     };
     const stepTo = async (phase: Phase): Promise<void> => {
       const order = { prefix, phase, override: true, reason: 'a test', hold: '10s' };
-      migration.process(owner)?.order('step', order, () => {});
-      await pass(4000);
+      let isDone = false;
+      migration.process(owner)?.order('step', order, () => (isDone = true));
+      const dueMs = fleet.nowMs + 30_000;
+      const isWaiting = (): boolean => !isDone && fleet.nowMs < dueMs;
+      while (isWaiting()) await pass(100);
       expect(migration.phaseOf(owner, prefix)).toBe(phase);
     };
     // Clients write 100 keys a second on the authoritative side. None of them waits for a request of a gateway to Consul.
