@@ -1,5 +1,5 @@
 import type { ConsulContext } from '../ports/parts.ts';
-import { readAclReplicationVerdict } from '../steps/federation.ts';
+import { judgeAclReplication } from '../steps/federation.ts';
 import type { Gate } from '../gates/gates.ts';
 import { judgeDatacenter, readSourceFit } from '../gates/source-gates.ts';
 import type { AclOrigin } from './acl-origin.ts';
@@ -21,7 +21,7 @@ export async function checkTakeOver(
   const [fit, verdicts, replication] = await Promise.all([
     readSourceFit(context),
     askVerdicts(0),
-    readAclReplicationVerdict(context),
+    judgeAclReplication(context),
   ]);
   return {
     gates: [

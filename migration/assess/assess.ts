@@ -10,7 +10,7 @@
 import { setMaxListeners } from 'node:events';
 import type { z } from 'zod';
 import { planMigration } from '../operators/plan.ts';
-import { meshVerdict, readLeftBehind } from '../steps/left-behind.ts';
+import { judgeMesh, readLeftBehind } from '../steps/left-behind.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { SourceContext } from '../ports/parts.ts';
@@ -68,7 +68,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
 
   const { version } = plan.source;
   const isSilent = hidesSilently({ aclsEnabled: acl !== 'off', tokenGiven: consul.token !== '', version });
-  const mesh = meshVerdict(left);
+  const mesh = judgeMesh(left);
   const uncopied = countUncopied(keys.uncopied);
   return {
     schema: 'assessment/1',

@@ -77,7 +77,7 @@ export const ownGateFactsSchema = z.object({
   sourceIndex: z.number(),
   /** DNS has no token, while Consul denies by default. */
   dnsTokenless: z.boolean().optional(),
-  /** Why copying is paused. */
+  /** Why replication is paused. */
   paused: maybe(text),
   rehearsal: maybe(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })),
   reverse: maybe(
@@ -128,12 +128,12 @@ export const gatewayFactsSchema = z.object({
   evidenceMs: z.number().positive().nullish(),
   /** Keys of the rules below the prefix whose reads are compared. Earlier releases leave it out. */
   keys: z.number().nullish(),
-  /** Trouble with copying, of each rule. */
+  /** Trouble with replication, of each rule. */
   copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),
-  /** Keys that were written at Consul past the gateways, while writes went to both sides, as any gateway found. */
+  /** Keys that were written directly at Consul, while writes went to both sides, as any gateway found. */
   bypass: z.number(),
   rehearsals: z.array(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })).max(100),
 });

@@ -1,3 +1,17 @@
+// Dual writes, in the phases `dual`, `shadow` and `local-reads`.
+//
+// Promise: a write that a client makes through a gateway is at Consul when it is acknowledged, and reaches the gateways without
+// waiting for replication.
+//
+// Mechanism: write-plans.ts turns the request into a transaction, term-checked-txns.ts sends it, and relay.ts stores the result
+// under Consul's index. The intent log remembers writes whose result is not stored yet, and the repairer reads those keys again.
+//
+// Rules:
+// D1. Consul is written first, and only Consul's response decides the outcome.
+// D2. The transaction checks the term key, so Consul refuses a gateway that has missed a cutover. A write that fits no
+//     transaction needs a lease instead (leased-writes.ts).
+// D3. A failure at the gateway never fails the client's write. The key becomes a repair.
+
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -20,26 +34,23 @@ import { TxnBatches } from './txn-batches.ts';
 import { planWrite, type PlanContext, type WritePlan, type Written } from './write-plans.ts';
 import { isTree, keyTarget, mayChangeBelow, pathOf, treesOf, type WriteTarget } from './write-target.ts';
 
-/** How long a client that reads here waits for Consul's answer to be stored, milliseconds. */
+/** In `local-reads`, how long a client's response waits for the write to be stored at this gateway, milliseconds. */
 const storeMsMax = 250;
 
-/** How long a write waits for others to be stored together, where clients do not read here, milliseconds. Guess. */
+/** In `dual`, how long a write waits to share a commit with others, milliseconds. Guess. */
 const shareMsMax = 50;
 
 /** Keys of one write whose visibility is measured, at most. */
 const acknowledgedMax = 128;
 
-/** A write as it stands after Consul was asked. */
+/** A write after Consul has responded. */
 interface Answered {
   readonly reply: Reply;
-  /** Resolves once what Consul took is stored here, or is a repair. Never rejects. */
+  /** Resolves once the write is stored at this gateway, or queued as a repair. Never rejects. */
   readonly stored: Promise<void>;
 }
 
-/**
- * Makes writes of clients while Consul decides: at Consul first, then here, under the index that Consul gave.
- * The client is never answered with trouble on this side: the key becomes a repair.
- */
+/** Makes a client's write at Consul first, and then stores it at this gateway under Consul's index (rules D1 to D3). */
 export class DualWriter {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
@@ -54,7 +65,7 @@ export class DualWriter {
   >;
   readonly #tookMs: (value: number) => void;
   readonly #underWay = new Set<Promise<unknown>>();
-  /** Targets of writes that clients were told of, and that are not stored here yet. Each resolves once it is. */
+  /** Targets of acknowledged writes that this gateway has not stored yet. Each promise resolves once the write is stored. */
   readonly #unstored = new Map<WriteTarget, Promise<void>>();
   readonly termKeys: TermKeys;
   /** What this gateway wrote at Consul. */
@@ -122,9 +133,9 @@ export class DualWriter {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
   }
 
-  /** Whether a client was told of a write of the key that is not stored here yet. `below`: or of one of a longer key. */
+  /** Whether a write of the key was acknowledged, and is not stored at this gateway yet. `below`: also counts longer keys. */
   isUnstored(key: string, below: boolean): boolean {
-    // The write could not be stored, or nobody knows what became of it.
+    // The write could not be stored, or its outcome at Consul is unknown.
     if (this.#intents.repairs.has(keyTarget(key))) return true;
     for (const target of this.#unstored.keys()) {
       const path = pathOf(target);
@@ -147,7 +158,7 @@ export class DualWriter {
 
   async #write(plan: WritePlan): Promise<Reply> {
     const { targets } = plan;
-    if (this.#mutexes.isHeld(targets)) this.#commits.now();
+    if (this.#mutexes.isTaken(targets)) this.#commits.now();
     const free = this.#mutexes.take(targets);
     if (free === undefined) {
       this.#count.crowded();
@@ -155,14 +166,14 @@ export class DualWriter {
     }
     const release = await free;
     if (targets.some(isTree)) {
-      // The deletion of a tree is stored as that of the keys which are here.
+      // A tree is deleted key by key, as this replica has it. So pending writes are committed first.
       this.#commits.now();
       await Promise.all(this.#unstored.values());
     }
     let answered: Answered;
     try {
-      // The intent goes to disk while Consul is asked. After a crash before that the write is a change at Consul
-      // like those of others, which the live tail finds.
+      // The intent is written to disk while Consul is asked. If the gateway crashes before that, replication finds the write like
+      // any other change at Consul.
       const noted = readsHere(plan) ? this.#intents.begin(targets) : this.#intents.beginInMemory(targets);
       const [asked] = await Promise.allSettled([this.#atSource(plan), noted]);
       if (asked.status === 'rejected') throw asked.reason;
@@ -184,7 +195,7 @@ export class DualWriter {
     return answered.reply;
   }
 
-  /** Waits for `storeMsMax` at most: Consul has the write, which is what counts. */
+  /** Waits for at most `storeMsMax`. The client gets its response in any case, because Consul has the write (rule D3). */
   async #storedInTime(stored: Promise<void>): Promise<void> {
     const done = new AbortController();
     void stored.then(() => done.abort());
@@ -252,7 +263,7 @@ export class DualWriter {
       records = deleted.last.concat(records);
     }
     if (unclear.length > 0) this.#intents.addRepairs(unclear, 'unknown');
-    // Later phases compare what is here with Consul.
+    // In `dual` nobody reads this replica, so the write can wait for a shared commit. Later phases compare it with Consul.
     const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
     if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
     const relayed = relay(gateway, phases, records, plan.rules);
@@ -290,7 +301,7 @@ export class DualWriter {
     }
   }
 
-  /** Reads at Consul what a write left behind whose answer does not tell. */
+  /** Reads the targets at Consul, for a write whose response does not show the result. */
   async #lookUp({ targets, request }: WritePlan): Promise<void> {
     const { gateway, evidence } = this.#context;
     const sourceMs = gateway.monoMs();
@@ -302,7 +313,7 @@ export class DualWriter {
         const key = pathOf(target);
         const row = problem === undefined && !isTree(target) ? gateway.view.get(Kind.kv, key) : undefined;
         const index = (row && sourceIndexOf(this.#planContext.zones(), row)) ?? 0;
-        // The index may be that of a later write by somebody else, so it is not tied to when the request came.
+        // The index may belong to a later write of another client, so it is not linked to this request's start time.
         evidence.acknowledged({
           key,
           index,
@@ -316,7 +327,7 @@ export class DualWriter {
   }
 }
 
-/** Whether clients read here what they write. */
+/** Whether clients read these keys from this gateway. */
 function readsHere({ rules }: WritePlan): boolean {
   return rules.some(({ phase }) => readerOf(phase) === 'here');
 }

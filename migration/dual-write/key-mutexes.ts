@@ -8,7 +8,7 @@ export class KeyMutexes {
   readonly #queues = new Map<WriteTarget, { waiting: number; tail: Promise<void> }>();
 
   /** Whether somebody has one of the targets. */
-  isHeld(targets: readonly WriteTarget[]): boolean {
+  isTaken(targets: readonly WriteTarget[]): boolean {
     return targets.some((target) => this.#queues.has(target));
   }
 

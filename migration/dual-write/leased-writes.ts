@@ -9,8 +9,8 @@ import type { WritePlan } from './write-plans.ts';
 import type { KeyReading } from '../consul/read/key-reading.ts';
 
 /**
- * How long a gateway may write without a transaction after it has read that the term of a rule is its own, milliseconds.
- * A move of authority waits for as long after the term key was raised, if a gateway does not take part.
+ * How long a gateway may write without a transaction after it has read the current term of a rule, milliseconds. If a gateway is
+ * left out of a cutover, the cutover waits this long after raising the term key.
  */
 export const leaseMs = 500;
 
@@ -18,7 +18,7 @@ const attemptsMax = 3;
 
 /** `untilMs`: monotonic. `refused`: why the gateway may not write now. */
 type Lease =
-  | { readonly kind: 'held'; readonly untilMs: number }
+  | { readonly kind: 'valid'; readonly untilMs: number }
   | { readonly kind: 'refused'; readonly reply: Reply };
 
 /**
@@ -42,7 +42,7 @@ export class LeasedWrites {
     if (lease.kind === 'refused') return lease;
     const sent = await proxy.passWhole(plan.plain());
     if (sent.kind !== 'unsent' && gateway.monoMs() > lease.untilMs) {
-      // The write may have come after a cutover that did not wait for it.
+      // The write may have reached Consul after a cutover that did not wait for it, so the term is checked again.
       const again = await this.#lease(plan.rules, true);
       if (again.kind === 'refused') return { kind: 'unknown', reply: again.reply };
     }
@@ -63,7 +63,7 @@ export class LeasedWrites {
   async missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
     const { gateway, consul, refuseMissedStep } = this.#context;
     for (const rule of rules) {
-      if (this.#heldUntilMs(rule) !== undefined) continue;
+      if (this.#validUntilMs(rule) !== undefined) continue;
       const untilMs = gateway.monoMs() + leaseMs;
       const term = termOf(await consul.readKey(gatewayKey.term(rule.prefix)));
       if (term > rule.term) return refuseMissedStep(rule, term);
@@ -73,18 +73,18 @@ export class LeasedWrites {
   }
 
   /** Undefined: this gateway has no lease for the rule. */
-  #heldUntilMs({ prefix, term }: PhaseRule): number | undefined {
-    const held = this.#leases.get(prefix);
-    return held?.term === term && held.untilMs > this.#context.gateway.monoMs() ? held.untilMs : undefined;
+  #validUntilMs({ prefix, term }: PhaseRule): number | undefined {
+    const lease = this.#leases.get(prefix);
+    return lease?.term === term && lease.untilMs > this.#context.gateway.monoMs() ? lease.untilMs : undefined;
   }
 
-  /** A lease for all of the rules. `anew`: held ones do not count. */
+  /** Takes a lease for all of the rules. `anew`: existing leases do not count. */
   async #lease(rules: readonly PhaseRule[], anew = false): Promise<Lease> {
     let untilMs = Infinity;
     for (const rule of rules) {
-      const heldUntilMs = anew ? undefined : this.#heldUntilMs(rule);
-      if (heldUntilMs !== undefined) {
-        untilMs = Math.min(untilMs, heldUntilMs);
+      const validUntilMs = anew ? undefined : this.#validUntilMs(rule);
+      if (validUntilMs !== undefined) {
+        untilMs = Math.min(untilMs, validUntilMs);
         continue;
       }
       const lease = await this.#read(rule);
@@ -92,15 +92,15 @@ export class LeasedWrites {
       this.#leases.set(rule.prefix, { term: rule.term, untilMs: lease.untilMs });
       untilMs = Math.min(untilMs, lease.untilMs);
     }
-    return { kind: 'held', untilMs };
+    return { kind: 'valid', untilMs };
   }
 
-  /** Takes a lease by a read of its own: one that is under way already may have been answered earlier. */
+  /** Takes a lease by a new read. A read that is already under way may have been served before this call. */
   async #read(rule: PhaseRule): Promise<Lease> {
     const { gateway, consul, termKeys, refuseMissedStep } = this.#context;
     const refused = (reply: Reply): Lease => ({ kind: 'refused', reply });
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-      // What is read is no older than this, however long the answer takes.
+      // The lease counts from the start of the request, since the value that is read cannot be older than that.
       const untilMs = gateway.monoMs() + leaseMs;
       const reading = await consul.readKey(gatewayKey.term(rule.prefix));
       if (reading.kind === 'trouble') {
@@ -108,7 +108,7 @@ export class LeasedWrites {
       }
       const term = termOf(reading);
       if (term > rule.term) return refused(refuseMissedStep(rule, term));
-      if (term === rule.term) return { kind: 'held', untilMs };
+      if (term === rule.term) return { kind: 'valid', untilMs };
       const set = await termKeys.set(rule);
       if (set.kind === 'stale') return refused(refuseMissedStep(rule, set.term));
       if (set.kind === 'trouble') {
@@ -118,12 +118,12 @@ export class LeasedWrites {
     return refused(unreachable('the term key of its keys keeps changing'));
   }
 
-  /** Takes a lease by the word of all gateways, where Consul refuses the gateway's own token. */
+  /** Takes a lease by asking all gateways, if Consul refuses the migration token. */
   async #askFleet(rule: PhaseRule, denied: string): Promise<Lease> {
     const { gateway, refuseMissedStep } = this.#context;
     const untilMs = gateway.monoMs() + leaseMs;
     const told = await fleetTermOf(gateway, rule);
-    if (told.kind === 'present') return { kind: 'held', untilMs };
+    if (told.kind === 'present') return { kind: 'valid', untilMs };
     if (told.kind === 'stale') return { kind: 'refused', reply: refuseMissedStep(rule, told.term) };
     const why = `the token of this gateway may not use ${gatewayKeys} at Consul (${denied}), and not every gateway can be asked`;
     return { kind: 'refused', reply: unreachable(`${why}: ${told.why}`) };

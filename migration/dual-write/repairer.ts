@@ -160,7 +160,7 @@ export class Repairer {
     return relay(gateway, phases, [record], rules);
   }
 
-  /** Deletes here what is below a prefix and is not at Consul. What is only there is left to the live tail. */
+  /** Deletes this replica's keys below a prefix that Consul lacks. Keys that only Consul has are left to replication. */
   async #lookUpTree(consul: Consul, target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
     const { gateway, phases, intents } = this.#options;
     const prefix = pathOf(target);
@@ -172,7 +172,7 @@ export class Repairer {
       if (isOwn) for (const record of part) this.#noteOwn(record);
       const problem = await relay(gateway, phases, part, rules);
       if (problem !== undefined) return problem;
-      // The index of the list may be older than what is here: such keys are looked up one by one.
+      // The list's index may be older than a stored key. Such keys are read one by one.
       const left = part.filter(({ key }) => isLive(gateway, key)).map(({ key }) => keyTarget(key));
       if (left.length > 0) intents.addRepairs(left, intents.repairs.get(target)?.cause ?? 'asked');
       return undefined;
@@ -192,8 +192,8 @@ export class Repairer {
   }
 
   /**
-   * Notes what became of a write of this gateway. Consul does not tell when a key was deleted: that was some time after
-   * the entry that is here.
+   * Records the result of this gateway's write. Consul does not tell when a key was deleted, only that it happened after the
+   * stored entry.
    */
   #noteOwn({ key, stamp, value }: MirrorRecord): void {
     const { gateway, ownWrites } = this.#options;

@@ -47,7 +47,7 @@ export interface SourceWriteContext {
   readonly refuseMissedStep: RefuseMissedStep;
 }
 
-/** How long a token counts as one that may not use the gateways' keys at Consul, milliseconds. */
+/** How long a token is remembered as lacking permission for the gateways' keys at Consul, milliseconds. */
 const withoutRightsMs = 60_000;
 const tokensMax = 10_000;
 const attemptsMax = 3;
@@ -85,7 +85,7 @@ export class TermCheckedTxns {
           return { kind: 'refused', reply: this.#refuseMissedStep(rule, outcome.term) };
         }
         if (outcome.kind === 'trouble') {
-          // The gateways' own token may not use the term key: a lease needs less.
+          // The migration token may not use the term key. A lease works without it.
           if (outcome.denied) return { kind: 'no-txn' };
           return { kind: 'refused', reply: unreachable(outcome.why) };
         }
@@ -94,7 +94,7 @@ export class TermCheckedTxns {
       const restored = this.#restored(plan);
       const behind: SetOp[] = [
         ...restored.map(({ key, term }) => ({ key, value: String(term) })),
-        // Consul tells no index of a deletion: that of a key which is set beside it is the same.
+        // Consul returns no index for a deletion. The mark key is set in the same transaction, so it gets that index.
         ...(plan.deletes ? [{ key: gatewayKey.mark(this.#gateway.nodeName), value: randomUUID() }] : []),
       ];
       const body = txnBody(checks, ops, behind);

@@ -31,7 +31,7 @@ import { changesOf, effectsOf, txnFailure, txnReply, withSourceIndexes } from '.
 import type { DeletedTrees } from './relay.ts';
 import { keyTarget, treesOf, treeTarget, type WriteTarget } from './write-target.ts';
 
-// What Consul is asked for a write, and what its answer means for the client and for what is stored here.
+// Plans a dual write: the request to Consul, and how its response becomes the client's reply and the records to store.
 
 export interface PlanContext {
   readonly gateway: GatewayPort;
@@ -59,11 +59,11 @@ export interface WritePlan extends TxnPlan {
   readonly shares: boolean;
   /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. */
   readonly done: (results: readonly JsonObject[], deletedIndex: number) => Written;
-  /** Undefined: the request is sent as it came, so that Consul words the refusal. */
+  /** Undefined: the original request is sent, so that the client gets Consul's own error text. */
   readonly failed: (errors: readonly TxnError[]) => Reply | undefined;
   /** The request as it came, with Consul's own indexes. */
   readonly plain: () => UpstreamRequest;
-  /** Whether Consul's answer to `plain` says that something was written. */
+  /** Whether Consul's response to `plain` says that something was written. */
   readonly wrote: (status: number, body: string) => boolean;
 }
 
@@ -72,7 +72,7 @@ export interface Written {
   readonly reply: Reply;
   readonly records: readonly MirrorRecord[];
   readonly trees?: DeletedTrees;
-  /** Targets of which the answer does not tell how they stand now. */
+  /** Targets whose resulting state the response does not show. */
   readonly unclear: readonly WriteTarget[];
 }
 
@@ -221,7 +221,7 @@ function ofTrees(
 function sourceIndex({ gateway, phases, zones }: PlanContext, key: string, index: bigint): bigint {
   const row = gateway.view.get(Kind.kv, key);
   if (row === undefined || row.value === null || BigInt(row.modifyIndex) !== index) return index;
-  // Consul's history was replaced since: its old index means nothing there any more.
+  // Consul was restored or replaced since, so the old index has no meaning any more.
   if (row.timeline < (phases.source?.timeline ?? 0)) return index;
   const known = sourceIndexOf(zones(), row);
   return known === undefined ? index : BigInt(known);

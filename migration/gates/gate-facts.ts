@@ -34,7 +34,7 @@ export interface GateFactParts {
   readonly tail: TailControl | undefined;
   readonly reverse: KeyCopyBack;
   readonly rehearsals: LastRehearsal;
-  /** Copies the catalog back; undefined: this gateway has no Consul configured. */
+  /** Copies the catalog back; undefined: this gateway has no `migration.source`. */
   readonly exported: CatalogExportPart | undefined;
   /** The gates of the report for a step. */
   readonly evidence: (
@@ -101,7 +101,7 @@ export async function gatherGateFacts(
   const step = before.rule?.step ?? 0;
   const isForward = phases.indexOf(to) > phases.indexOf(before.phase);
   const startsServing = isForward && (to === 'local-reads' || to === 'cutover');
-  // These may take seconds, so they come before the facts that change by the moment.
+  // These requests may take seconds. So they come first, and the facts that change quickly are gathered last.
   const verdicts = startsServing ? await parts.askVerdicts(verdictsAgeMsMax, without) : undefined;
   const evidence = startsServing ? await parts.evidence(of, prefix, to, evidenceMs) : [];
   await parts.peers.ask();

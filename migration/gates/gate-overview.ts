@@ -11,7 +11,7 @@ export interface RuleOverview {
   readonly prefix: string;
   /** The step that the rule is at. */
   readonly step: number;
-  /** The gates of the next phase; after a cutover also those of the way back. */
+  /** The gates of the next phase; after a cutover also those of the rollback. */
   readonly ways: readonly { readonly to: Phase; readonly gates: readonly Gate[] }[];
   /** The compared reads of all gateways; null: none so far. */
   readonly reads: ReadsCompared | null;
@@ -43,7 +43,7 @@ export interface Overview {
   readonly rules: readonly RuleOverview[];
 }
 
-/** How long an answer is given again, since many pages may ask. Milliseconds. Guess. */
+/** How long a response is given again, since many pages may ask. Milliseconds. Guess. */
 const keptMs = 3000;
 /** Comparing with Consul's verdicts takes several requests for each token. */
 const verdictsKeptMs = 5 * 60_000;
@@ -70,7 +70,7 @@ export class GateOverview {
     return this.#running;
   }
 
-  /** Reads everything anew at the next question: to be called after an order. */
+  /** Drops the cached result. To be called after an operator's command. */
   forget(): void {
     this.#last = undefined;
   }

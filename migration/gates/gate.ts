@@ -10,8 +10,8 @@ export interface Gate {
   /** The gate is green and blocks nothing, but the operator should read `detail`. */
   readonly warns?: true;
   /**
-   * What the step would open to everybody though Consul denies it: `app/*`, or `catalog`. No override passes over that; the
-   * order has to name it. Left out: nothing.
+   * What the step would open to everybody although Consul denies it: `app/*`, or `catalog`. `-override` does not skip such a
+   * gate. The command must name this value with `-opens`.
    */
   readonly opens?: string;
   /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */

@@ -1,3 +1,12 @@
+// Gates, the conditions of a step.
+//
+// Promise: a step is made only if its gates are green, or an operator has skipped them with a reason that is kept.
+//
+// Mechanism: gate-facts.ts gathers facts from all gateways and from Consul. The pure functions of this file judge them, one row
+// of `gateRules` for each gate.
+//
+// Invariant: a gate that `-override` does not skip has no say in a rollback, so an operator can always go back.
+
 import { phases, type MigrationKind, type Phase, type SourceAcl } from '../../src/state/migration/phases.ts';
 import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
 import { judgeVerdicts } from '../acl/verdicts-gate.ts';
@@ -6,15 +15,15 @@ import { reportGateNames } from '../report/gate-names.ts';
 import type { TailProgress } from '../ports/parts.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import {
-  clientAgentsVerdict,
-  dnsTokenVerdict,
-  meshVerdict,
-  serversVerdict,
-  uncopiedKeysVerdict,
+  judgeClientAgents,
+  judgeDnsToken,
+  judgeMesh,
+  judgeServers,
+  judgeUncopiedKeys,
   type LeftBehind,
 } from '../steps/left-behind.ts';
-import { federationVerdict, type Federation } from '../steps/federation.ts';
-import { lostLocksVerdict, type LostLocks } from '../locks/lost-locks.ts';
+import { judgeFederation, type Federation } from '../steps/federation.ts';
+import { judgeLostLocks, type LostLocks } from '../locks/lost-locks.ts';
 import { duration, plural } from '../../compat/cli/terminal/format.ts';
 import type { Gate, GateFinding } from './gate.ts';
 
@@ -39,19 +48,19 @@ export interface GateFacts {
   readonly verdicts?: VerdictsFact | undefined;
   /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
   readonly unreadable?: readonly string[] | undefined;
-  /** Rights that copying back after a cutover needs and the gateways' token lacks; undefined: Consul does not tell. */
+  /** Rights that reverse replication after a cutover needs and the migration token lacks; undefined: Consul does not tell. */
   readonly missingRights: readonly string[] | undefined;
   /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
   readonly tail: TailProgress | undefined;
-  /** Why copying is paused; undefined: it is not. */
+  /** Why replication is paused; undefined: it is not. */
   readonly paused: string | undefined;
   readonly lagMsMax: number;
   readonly repairs: { readonly keys: number; readonly oldestMs: number };
   /** The locks that the step would harm. */
   readonly locked: LostLocks;
-  /** The last rehearsal. `current`: authority has not moved since. */
+  /** The last rehearsal. `current`: there has been no cutover or rollback since. */
   readonly rehearsal: { readonly atMs: number; readonly ok: boolean; readonly current: boolean } | undefined;
-  /** Copying back; undefined: no gateway does it. */
+  /** Reverse replication; undefined: no gateway does it. */
   readonly reverse: ReverseFact | undefined;
   /** The highest index that Consul has shown, and the lowest that a gateway would show. */
   readonly indexes: { readonly source: number; readonly lowestHere: number };
@@ -70,7 +79,7 @@ export interface GatewayFact {
   readonly alive: boolean;
   /** The operator left it out, with a reason. */
   readonly without: boolean;
-  /** The step of the rule that it acts on; undefined: it did not answer. */
+  /** The step of the rule that it acts on; undefined: it did not respond. */
   readonly step: number | undefined;
   /** Requests under way there that were routed before that step. */
   readonly older: number;
@@ -80,7 +89,7 @@ export interface GatewayFact {
 
 export interface AccessFact {
   readonly acl: SourceAcl;
-  /** Whether the gateways' own token may read policies there. */
+  /** Whether the migration token may read policies there. */
   readonly policiesReadable: boolean;
 }
 
@@ -90,7 +99,7 @@ export interface ReverseFact {
   readonly lagMs: number;
   /** Contested keys. */
   readonly quarantined: number;
-  /** Too many keys waited: the way back needs a new copy. */
+  /** Too many keys waited: the rollback needs a new copy. */
   readonly lost: boolean;
   /** Left out for the catalog, and by gateways of earlier releases. */
   readonly uncopied?: UncopiedKeys | undefined;
@@ -110,7 +119,7 @@ type GateRule = {
   readonly judge: (facts: GateFacts) => GateFinding;
 } & (
   | { readonly passedBy?: undefined; readonly rollback?: (step: Step) => boolean }
-  // `-override` must always get an operator back, so a gate that it does not pass has no say in a rollback.
+  // `-override` must always allow a rollback. So a gate that it does not skip does not apply to a rollback.
   | { readonly passedBy: 'skip' | 'nothing'; readonly rollback?: undefined }
 );
 
@@ -153,7 +162,7 @@ const gateRules = [
     name: 'all-keys-copied',
     forward: ofKind('kv', into('local-reads', 'cutover', 'final')),
     passedBy: 'skip',
-    judge: ({ from, tail, reverse }) => uncopiedKeysVerdict((from === 'cutover' ? reverse : tail)?.uncopied),
+    judge: ({ from, tail, reverse }) => judgeUncopiedKeys((from === 'cutover' ? reverse : tail)?.uncopied),
   },
   { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
   {
@@ -173,7 +182,7 @@ const gateRules = [
     name: heldLocks,
     forward: into('local-reads', 'cutover', 'final'),
     rollback: outOfCutover,
-    judge: ({ locked, to }) => lostLocksVerdict(locked, to),
+    judge: ({ locked, to }) => judgeLostLocks(locked, to),
   },
   { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
@@ -181,27 +190,27 @@ const gateRules = [
   {
     name: 'dns-token',
     forward: ofKind('catalog', upToCutover('mirror')),
-    judge: ({ dnsTokenless = [] }) => dnsTokenVerdict(dnsTokenless),
+    judge: ({ dnsTokenless = [] }) => judgeDnsToken(dnsTokenless),
   },
   {
     name: 'no-client-agents',
     forward: ofKind('catalog', into('cutover', 'final')),
-    judge: ({ leftBehind }) => clientAgentsVerdict(leftBehind),
+    judge: ({ leftBehind }) => judgeClientAgents(leftBehind),
   },
   {
     name: 'no-service-mesh',
     forward: ofKind('catalog', into('cutover', 'final')),
-    judge: ({ leftBehind }) => meshVerdict(leftBehind),
+    judge: ({ leftBehind }) => judgeMesh(leftBehind),
   },
   {
     name: 'no-other-datacenters',
     forward: into('cutover', 'final'),
-    judge: ({ federation, to }) => federationVerdict(federation, to),
+    judge: ({ federation, to }) => judgeFederation(federation, to),
   },
   {
     name: 'consul-servers',
     forward: ofKind('catalog', into('final')),
-    judge: ({ leftBehind }) => serversVerdict(leftBehind),
+    judge: ({ leftBehind }) => judgeServers(leftBehind),
   },
 ] as const satisfies readonly GateRule[];
 

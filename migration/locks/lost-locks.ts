@@ -44,7 +44,7 @@ export function lostLocks(
   return { ...named(older.length === 0 ? [] : held), older };
 }
 
-export function lostLocksVerdict({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {
+export function judgeLostLocks({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {
   if (count === 0) return { state: 'green', detail: 'held locks keep their holders' };
   const held = `${count} keys, ${some.map((key) => JSON.stringify(key)).join(', ')} among them, are held`;
   const why =

@@ -174,7 +174,7 @@ function probesOf(parts: readonly EvidencePart[]): Report['probes'] {
   };
 }
 
-/** Names of the gateways that gave no evidence: they did not answer, or were not asked. */
+/** Names of the gateways that gave no evidence: they did not respond, or were not asked. */
 function absentOf(evidence: EvidenceSnapshot, facts: RunFacts): readonly string[] {
   const told = new Set(evidence.parts.map((part) => part.gateway.id));
   const silent = facts.gateways.filter((gateway) => gateway.alive && !told.has(gateway.id));

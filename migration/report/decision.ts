@@ -5,7 +5,7 @@ import { msText } from './number-text.ts';
 
 export type Decision = NonNullable<Report['decision']>;
 
-/** Gates that a command turns green: their being red says nothing against the gateways. */
+/** Gates that a command turns green. If they are red, that is no evidence against the gateways. */
 const chores: ReadonlySet<string> = new Set(['rehearsed', 'sweep', 'age']);
 
 /** Whether the report allows the next step. Undefined: it is a trial's, or about no rule in `shadow` or `local-reads`. */
@@ -41,7 +41,7 @@ export function stoppingGates(report: Report): readonly Gate[] {
   return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
 }
 
-/** The answer to "may we take the next step?" as a sentence. */
+/** The response to "may we take the next step?" as a sentence. */
 export function decisionText(report: Report): string {
   const decision = decisionOf(report);
   if (decision === undefined) {
@@ -99,19 +99,19 @@ const sweepTexts = {
   unknown: 'Not every entry could be compared.',
 } as const;
 
-/** The verdict in capitals. Too few reads for the bound of a cutover is no doubt about a step that does not need it. */
+/** The verdict in capitals. Too few reads for the bound of a cutover do not cast doubt on a step that does not need that bound. */
 export function verdictWord(report: Report): string {
   const { result } = report.verdict;
   const end = endOf(report);
   if (end !== undefined) return end === 'final' ? 'FINISHED' : 'CUT OVER';
-  // Equal responses are no reason to go on while a gate refuses the step.
+  // Equal responses do not justify the step while a gate blocks it.
   if (result !== 'different' && decisionOf(report)?.answer === 'no') return 'NOT READY';
   const needsNoBound = report.run.trial === true || decisionOf(report)?.answer === 'yes';
   if (result !== 'unknown' || !needsNoBound) return result.toUpperCase();
   return report.totals.compared === 0 ? 'NO READS SO FAR' : 'NO LASTING DIFFERENCE SO FAR';
 }
 
-/** Why the answer is not yes, and on what it rests where that is not the usual. */
+/** Why the response is not yes, and on what it rests where that is not the usual. */
 export function decisionReasons(report: Report): readonly string[] {
   const { run, verdict } = report;
   if (decisionOf(report) === undefined)

@@ -52,7 +52,7 @@ export type RunRef = {
   readonly phases: string;
 };
 
-/** The two windows that are compared. Where one report contains the other, its place is taken by the rest of it. */
+/** The two windows that are compared. If one report contains the other, only its remainder is used. */
 export function windowsOf(a: Report, b: Report): readonly [before: Report, after: Report] {
   if (contains(b, a)) return [a, remainder(b, a)];
   return contains(a, b) ? [remainder(a, b), b] : [a, b];

@@ -143,7 +143,7 @@ const events = [
   { name: 'bypass', beforeMs: 60_000, text: 'a write bypassed the gateways and was not copied in time' },
 ] as const;
 
-/** A cause may be noticed later than its effect, though not after the re-checks. */
+/** A cause may be noticed after its effect, but no later than the last re-check. */
 const noticedMs = 30_000;
 
 /** `marks`: of all gateways, the oldest first. */

@@ -20,11 +20,12 @@ import type { DiffLimits } from './thresholds.ts';
 /** Judges all metrics of two reports. */
 export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Metric[] {
   const planned = [...ratesOf(a, b), ...sharesOf(a, b), ...quantilesOf(a, b)];
-  // Of many metrics one would look worse by chance. Intervals are widened after Bonferroni, with Chernoff's bound of the tail.
+  // Among many metrics, one would look worse by chance. So intervals are widened after Bonferroni, with Chernoff's bound of the
+  // tail.
   const widen = Math.sqrt(2 * Math.log(Math.max(1, planned.length) / 0.05)) / 1.96;
   return planned.map(({ name, title, judge }) => {
     const found = judge(limits, widen);
-    // Lasting differences decide. Few sites have the traffic to pin down every other metric, too.
+    // Lasting differences decide the result. Few sites have enough traffic to judge every other metric too.
     const isMinor =
       found.verdict === 'unknown' && !found.isAbsent && !isCensus(a, b) && !name.startsWith('persistent');
     return { name, title, isMinor, ...found };
@@ -184,7 +185,7 @@ function prefixPairs(
       report.prefixes.filter((each) => each.kind === row.kind && each.prefix === row.prefix),
     );
   }
-  // A single prefix is the total once more. Of very many the first ones are taken, which are the worst.
+  // A single prefix would only repeat the total. Of very many prefixes only the first are judged, which are the worst.
   return names.size < 2 ? [] : [...names].slice(0, 50);
 }
 

@@ -56,7 +56,7 @@ export function continuousMs(timeline: readonly Row[], rules: RunFacts['rules'],
 function continuousOf(rows: readonly Row[], atMs: number): number {
   let since = atMs;
   for (const row of rows.toReversed()) {
-    // A row without anything says that a gateway listened, and that no client read.
+    // An empty row means that a gateway was ready to compare, and no client read.
     if (row.compared === 0 && row.dropped + row.errors + row.indeterminate > 0) continue;
     const from = Date.parse(row.at);
     if (since - (from + row.widthMs) > gapMsMax) break;

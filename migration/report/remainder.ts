@@ -17,7 +17,7 @@ export function contains(outer: Report, inner: Report): boolean {
     a.finishedAt >= b.finishedAt &&
     a.durationMs > b.durationMs &&
     JSON.stringify(a.scope) === JSON.stringify(b.scope) &&
-    // A restart in between took part of `inner` out of `outer`.
+    // A restart of the window in between would have removed a part of `inner` from `outer`.
     (a.window?.kind === 'chosen' ||
       (a.window?.restarts ?? []).every(
         ({ at }) => at <= b.startedAt || b.window?.restarts.some((each) => each.at === at),

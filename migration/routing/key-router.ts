@@ -55,7 +55,7 @@ import type { WritePauses } from './write-pauses.ts';
 
 export interface KeyRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
-  /** Undefined: this gateway has no Consul configured. */
+  /** Undefined: this gateway has no `migration.source`. */
   readonly dual: DualWriter | undefined;
   readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
   readonly source: SourcePass;
@@ -249,7 +249,7 @@ export class KeyRouter {
     };
   }
 
-  /** The answer to a write that takes a lock whose delay began here, before Consul decided its key. */
+  /** The refusal of a write that takes a lock during a lock-delay that began at the gateways, before a rollback. */
   #inLockDelay(asked: Asked): Reply | undefined {
     const own = this.#lockDelays.isAnyRunning ? answerHere(asked) : undefined;
     if (own?.kind !== 'write') return undefined;
@@ -257,7 +257,10 @@ export class KeyRouter {
     return refusal && own.reply(refusal);
   }
 
-  /** Whether a transaction that this gateway refuses is one that it decides. Others Consul refuses in its own words. */
+  /**
+   * Whether this gateway both refuses a transaction and owns its keys. Other invalid transactions go to Consul, which returns its
+   * own error.
+   */
   #isRefusedHere({ request, context }: Asked): boolean {
     const decoded = decodeTxn(request.body, context.limits);
     if (!decoded.ok || decoded.value.length === 0) return false;
@@ -294,8 +297,8 @@ export class KeyRouter {
   }
 
   /**
-   * Whether Consul may have something newer of a key, or of one below it: a lock, or a write of which a client was told
-   * and that is not stored here yet.
+   * Whether Consul may have a newer state of a key, or of a key below it: a lock, or an acknowledged write that this gateway has
+   * not stored yet.
    */
   #isNewerAtSource(key: string, below: boolean): boolean {
     const isLocked = below ? this.#locked.below(key) : this.#locked.has(key);
@@ -337,7 +340,7 @@ export class KeyRouter {
 
   /**
    * A write at Consul that checks the term keys of its rules; in the phases that are dual it is made here, too.
-   * Undefined: it is only passed on. `own`: what this gateway's route makes of it.
+   * Undefined: it is only forwarded. `own`: what this gateway's route makes of it.
    */
   #writeGuarded(asked: Asked, rules: readonly PhaseRule[], own?: RouteResult): DeferredReply | undefined {
     const { dual } = this.#parts;
@@ -345,7 +348,7 @@ export class KeyRouter {
     const guarded = rules.filter(isGuarded);
     if (dual === undefined || guarded.length === 0 || isGatewayKey(request.rest)) return undefined;
     const parsed = own ?? answerHere(asked);
-    // What this gateway would refuse Consul refuses in its own words, or takes: then the live tail finds it.
+    // A request that this gateway cannot parse is forwarded unchanged. If Consul accepts it, replication finds the write.
     if (parsed.kind !== 'write') return undefined;
     const reply = rules.some(({ phase }) => isDual(phase))
       ? this.#writeDual(dual, asked, parsed.command, rules)

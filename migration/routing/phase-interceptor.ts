@@ -1,3 +1,17 @@
+// Routing of clients' requests during a migration.
+//
+// Promise: each request is served by the side that the phase of its data names, and a write goes only to the authoritative side
+// first.
+//
+// Mechanism: the HTTP server asks `PhaseInterceptor` about every request. It picks a router by the endpoint's family: keys,
+// catalog, prepared queries, sessions or datacenters. The router forwards the request to Consul, makes a dual write, or leaves it
+// to the gateway's own route.
+//
+// Rules:
+// P1. A write waits during a write pause, and is then routed again (write-admission.ts).
+// P2. A request counts as under way until it is answered, so that a step can wait for those that were routed before it.
+// P3. A transaction or tree deletion whose keys have different authoritative sides is refused.
+
 import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
@@ -33,9 +47,9 @@ import type { WritePauses } from './write-pauses.ts';
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
   readonly usage: UsageCounts;
-  /** Undefined: this gateway has no Consul configured. */
+  /** Undefined: this gateway has no `migration.source`. */
   readonly dual: DualWriter | undefined;
-  /** Routes `/v1/session/*`. Undefined: this gateway has no Consul configured. */
+  /** Routes `/v1/session/*`. Undefined: this gateway has no `migration.source`. */
   readonly sessions: SessionStrategy | undefined;
 }
 
@@ -180,7 +194,7 @@ export class PhaseInterceptor implements Interceptor {
     return { ...passed, reply };
   }
 
-  /** They are Consul's until the fleet has taken them over, also when Consul decides no key any more. */
+  /** Consul serves ACL requests until the gateways have imported the ACLs, even if it owns no key any more. */
   #acl(asked: Asked): Routed {
     if (asked.context.acl?.isOn === true) return undefined;
     const acl = this.#context.phases.source?.acl;

@@ -13,7 +13,7 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 
-/** Refuses a request that Consul would answer, at a gateway that has no Consul configured. `what`: names the request. */
+/** Refuses a request that Consul would answer, at a gateway that has no `migration.source`. `what`: names the request. */
 export function noSource(what: string): Reply {
   return failure(
     500,
@@ -21,7 +21,7 @@ export function noSource(what: string): Reply {
   );
 }
 
-/** Consul's answer as one of this gateway's own, without the headers that this gateway sends itself. */
+/** Consul's response as one of this gateway's own, without the headers that this gateway sends itself. */
 export async function replyOf(passed: ProxiedReply): Promise<Reply> {
   const headers: Record<string, string> = {};
   let contentType: string | undefined;
@@ -50,7 +50,7 @@ export function noRoom(why: string): Reply {
   return failure(500, `this gateway cannot keep the list while it is sent: ${why}`);
 }
 
-/** What a read of this gateway's own route shows now, in place of an answer of Consul. It may be a transaction. */
+/** What a read of this gateway's own route shows now, in place of a response of Consul. It may be a transaction. */
 export async function ownReplyOf(result: RouteResult, gateway: GatewayPort): Promise<ProxiedReply> {
   if (result.kind === 'reply') return ownReply(result);
   if (result.kind === 'write') {

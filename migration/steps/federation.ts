@@ -74,7 +74,7 @@ const isCutOver = ({ phase }: Datacenter): boolean => phase !== null && authorit
 const listed = (some: readonly Datacenter[]): string => some.map(datacenterText).join('; ');
 
 /** The gate of a step into `cutover` or `final`. What cannot be read only warns: `final` must be possible after Consul has died. */
-export function federationVerdict(federation: Federation | undefined, to: Phase): GateFinding {
+export function judgeFederation(federation: Federation | undefined, to: Phase): GateFinding {
   if (federation?.ok !== true) return notChecked(federation);
   const all = federation.value;
   if (all.length === 0) return { state: 'green', detail: 'Consul is not federated' };
@@ -106,7 +106,7 @@ export function federationVerdict(federation: Federation | undefined, to: Phase)
 }
 
 /** The gate of `migrate acl`: Consul's secondaries cannot replicate from gateways. */
-export async function readAclReplicationVerdict(context: SourceContext): Promise<GateFinding> {
+export async function judgeAclReplication(context: SourceContext): Promise<GateFinding> {
   const { gateway, consul } = context;
   const federation = await readFederation(context);
   if (!federation.ok) return notChecked(federation);

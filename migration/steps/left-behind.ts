@@ -2,7 +2,7 @@ import type { Result } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
-import { federationVerdict, type Federation } from './federation.ts';
+import { judgeFederation, type Federation } from './federation.ts';
 import type { GateFinding } from '../gates/gate.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
@@ -31,13 +31,13 @@ export async function leftBehindLines(
   federation: Federation | undefined,
 ): Promise<readonly string[]> {
   const left = await readLeftBehind(context);
-  const dns = dnsTokenVerdict(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
+  const dns = judgeDnsToken(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
   return [
-    clientAgentsVerdict(left),
-    meshVerdict(left),
-    federationVerdict(federation, 'cutover'),
+    judgeClientAgents(left),
+    judgeMesh(left),
+    judgeFederation(federation, 'cutover'),
     dns,
-    serversVerdict(left),
+    judgeServers(left),
   ]
     .filter(({ state, warns }) => state !== 'green' || warns === true)
     .map(({ detail }) => detail);
@@ -66,7 +66,7 @@ function listed(names: readonly string[]): string {
 }
 
 /** Undefined: the gateway that would know does not tell. */
-export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): GateFinding {
+export function judgeUncopiedKeys(uncopied: UncopiedKeys | undefined): GateFinding {
   if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
   if (uncopied.count === 0) return clean('every key can be copied');
   const detail =
@@ -75,7 +75,7 @@ export function uncopiedKeysVerdict(uncopied: UncopiedKeys | undefined): GateFin
   return { state: 'red', detail, keys: uncopied.some.map(({ key }) => key) };
 }
 
-export function clientAgentsVerdict(left: LeftBehind | undefined): GateFinding {
+export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   if (!left.agents.ok) return notChecked('client agents', left.agents.error);
   const { clients } = left.agents.value;
@@ -86,7 +86,7 @@ export function clientAgentsVerdict(left: LeftBehind | undefined): GateFinding {
   );
 }
 
-export function serversVerdict(left: LeftBehind | undefined): GateFinding {
+export function judgeServers(left: LeftBehind | undefined): GateFinding {
   const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
   return warning(
     `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
@@ -94,7 +94,7 @@ export function serversVerdict(left: LeftBehind | undefined): GateFinding {
   );
 }
 
-export function meshVerdict(left: LeftBehind | undefined): GateFinding {
+export function judgeMesh(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   const { found, unread } = left.mesh;
   if (found.length === 0)
@@ -108,7 +108,7 @@ export function meshVerdict(left: LeftBehind | undefined): GateFinding {
 }
 
 /** `tokenless`: gateways that have no token for DNS, while Consul denies by default. */
-export function dnsTokenVerdict(tokenless: readonly string[]): GateFinding {
+export function judgeDnsToken(tokenless: readonly string[]): GateFinding {
   if (tokenless.length === 0) return clean('DNS has a token, or needs none');
   return warning(
     `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +

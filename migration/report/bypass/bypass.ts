@@ -48,9 +48,9 @@ interface UnexplainedWrite {
   dueMs: number;
 }
 
-/** A gateway may take so long from Consul's answer until it knows its own write. */
+/** A gateway may take so long from Consul's response until it knows its own write. */
 const defaultGraceMs = 2000;
-/** How long a write is kept open for gateways that do not answer, or do not know the outcome of their own. */
+/** How long a write is kept open for gateways that do not respond, or do not know the outcome of their own. */
 const defaultPatienceMs = 30_000;
 /** Bounds. Guesses. */
 const unexplainedMax = 100_000;
@@ -73,14 +73,14 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const countNotLookedAt = gateway.metrics.counter('bypass.not_looked_at');
   const rules = new WatchedRules(context);
   const unexplained = new Map<string, UnexplainedWrite>();
-  /** Names of writes that this gateway has copied: that it logged their records does not make them its own. */
+  /** The names of writes that this gateway has replicated. Their records are in its log, but it did not make them. */
   const copied = new Set<string>();
   const stored = new FoundWrites(gateway, recentMs);
   /** Found, and not stored yet. */
   let found: readonly BypassWrite[] = [];
   let total = 0;
   const startedMs = gateway.monoMs();
-  /** When each gateway was seen alive last: one that is started again just now cannot be asked, and may have written. */
+  /** When each gateway was last seen alive. A gateway that is restarting cannot be asked, and may have made the write. */
   const lastAliveMs = new Map<string, number>();
   let stopping = new AbortController();
   let running: Promise<unknown> = Promise.resolve();
@@ -113,7 +113,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const recent = (): readonly BypassWrite[] => [...stored.found(), ...found];
   gateway.metrics.gauge('bypass.recent', () => recent().length);
 
-  /** The replies of all live gateways. Undefined: a gateway did not answer. */
+  /** The replies of all live gateways. Undefined: a gateway did not respond. */
   const ask = async (
     writes: readonly UnexplainedWrite[],
   ): Promise<(readonly LatestWrite[] | undefined)[]> => {
@@ -173,7 +173,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     found = [...found, { key, index, deleted, atMs }];
     total += 1;
     countFound();
-    // Reports travel further than keys may: only `status` and the log name the key.
+    // Reports are shared with people who may not read the keys. So only the status and the log name the key.
     const where = JSON.stringify(phases.ofKey(key)?.prefix ?? '');
     evidence.mark(
       'bypass',
@@ -199,7 +199,8 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     const fresh = found;
     await stored.store(
       fresh,
-      // Writes of this gateway itself need no answer, and after a restart it would not know them.
+      // This gateway's own writes are not stored as open: they need no explanation, and after a restart it would not recognise
+      // them.
       [...unexplained.values()].filter(
         ({ key, index }) => own?.latest(key, index)?.index !== index && own?.mayBeOwn(key, index) !== true,
       ),
@@ -207,7 +208,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     found = found.slice(fresh.length);
   };
 
-  /** Goes on with what an earlier copier left unexplained, this gateway before its restart among them. */
+  /** Takes over the writes that an earlier copier left unexplained, including this gateway before its restart. */
   const adopt = (): void => {
     for (const write of stored.open()) if (!copied.has(nameOf(write))) lookAt(write, true);
   };

@@ -7,7 +7,7 @@ import { otherLiveGateways } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import type { BypassFindings } from '../../calls/schemas.ts';
 
-/** A write of which it is not known yet whose it is. */
+/** A write at Consul whose author is not known yet. */
 export type OpenWrite = Readonly<BypassFindings['open'][number]>;
 
 /**
@@ -22,8 +22,8 @@ const keptMax = 500;
 const keyCharactersMax = 200_000;
 
 /**
- * What all gateways have found, at every gateway and over restarts: neither the end of the gateway that found a write nor a new
- * copier may clear a gate.
+ * The findings of all gateways. Every gateway stores them, so that a gate does not turn green when the finder fails or the copier
+ * changes.
  */
 export class FoundWrites {
   readonly #gateway: GatewayPort;
@@ -58,7 +58,7 @@ export class FoundWrites {
     return [...writes.values()].toSorted((a, b) => a.atMs - b.atMs);
   }
 
-  /** What was still to be explained when this gateway ended, or one that does not live now. */
+  /** The writes that were still unexplained when this gateway last stopped, or at a gateway that is now down. */
   open(): readonly OpenWrite[] {
     const alive = new Set(otherLiveGateways(this.#gateway).map(({ nodeId }) => nodeId));
     const sinceMs = this.#gateway.clock.now() - this.#recentMs;
@@ -73,15 +73,15 @@ export class FoundWrites {
    */
   async store(found: readonly BypassWrite[], open: readonly OpenWrite[]): Promise<void> {
     const { nodeId, clock } = this.#gateway;
-    const held = this.#all().find((each) => each.nodeId === nodeId);
+    const stored = this.#all().find((each) => each.nodeId === nodeId);
     const now = {
-      found: bounded([...this.#recent(held?.found ?? []), ...found]),
+      found: bounded([...this.#recent(stored?.found ?? []), ...found]),
       open: bounded(open).map(({ key, index, deleted }) => ({ key, index, deleted })),
     };
-    const before = { found: held?.found ?? [], open: held?.open ?? [] };
+    const before = { found: stored?.found ?? [], open: stored?.open ?? [] };
     if (JSON.stringify(now) === JSON.stringify(before)) return;
-    // It rises with time, so it also tells how old the open writes are.
-    const revision = Math.max(clock.now(), (held?.revision ?? 0) + 1);
+    // The revision is a time, so it also tells how old the open writes are.
+    const revision = Math.max(clock.now(), (stored?.revision ?? 0) + 1);
     await this.#take([{ nodeId, revision, ...now }]);
     void this.#shared.exchange();
   }
@@ -97,9 +97,9 @@ export class FoundWrites {
   }
 
   async #take(told: readonly BypassFindings[]): Promise<void> {
-    const held = new Map(this.#all().map((each) => [each.nodeId, each.revision]));
+    const stored = new Map(this.#all().map((each) => [each.nodeId, each.revision]));
     const puts = told
-      .filter(({ nodeId, revision }) => revision > (held.get(nodeId) ?? -1))
+      .filter(({ nodeId, revision }) => revision > (stored.get(nodeId) ?? -1))
       .map((each) => ({ kind: Kind.sharedValue, key: keyPrefix + each.nodeId, value: encode(each) }));
     if (puts.length > 0) await this.#gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
   }

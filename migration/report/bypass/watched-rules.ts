@@ -7,8 +7,8 @@ const retryMs = 1000;
 const stepWaitMs = 10_000;
 
 /**
- * The rules under which writes that bypass the gateways are looked for, while this gateway copies. Each has the index that
- * Consul had when all gateways were known to write to both sides: a later write is a gateway's, or past them.
+ * The rules under which the copier looks for writes that bypass the gateways. Each has Consul's index from the moment when all
+ * gateways were known to make dual writes. A later write either came through a gateway, or bypassed them.
  */
 export class WatchedRules {
   readonly #context: PartContext;

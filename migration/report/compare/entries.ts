@@ -19,7 +19,7 @@ export type SideEntry = {
   readonly content: string;
   readonly flags: bigint;
   readonly session: string;
-  /** The keeper holds the key. Its holder is the target's business then, and so is whether it exists. */
+  /** The keeper holds the key's lock at Consul. The holder, and whether the key exists, are then not compared. */
   readonly isKept?: boolean;
   readonly modifyIndex: number;
   /** The length of a key's value in bytes, or of a catalog entry's canonical text. */
@@ -60,7 +60,7 @@ export function catalogSide(kind: CatalogKind, key: string, entry: CatalogEntry,
   return { ...shared, content, length: content.length, fields: compared, text };
 }
 
-/** One side says of each port whether it is the default one, the other only of that one. */
+/** One side marks every port as default or not, and the other marks only the default port. */
 function withoutFalse(port: JsonValue): JsonValue {
   if (!isJsonObject(port)) return port;
   return Object.fromEntries(Object.entries(port).filter(([, value]) => value !== false));

@@ -34,7 +34,7 @@ export function differenceOf(look: Look, nowMs: number, delaysMs: readonly numbe
   return { kind, source: look.after, target: look.target, recheck: startRecheck(nowMs, delaysMs) };
 }
 
-/** What another look makes of a difference. One that has cleared is left as it was while it differed. */
+/** Updates a difference with the result of another look. A difference that has cleared keeps the values from when it differed. */
 export function lookAgain(
   difference: Difference,
   look: Look,

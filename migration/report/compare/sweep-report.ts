@@ -84,7 +84,7 @@ export function sweepReport(run: SweepRun): SweepReport {
   };
 }
 
-/** Unknown is never green: what could not be decided, or not be seen, keeps a report from saying equal. */
+/** The verdict is never `equal` if some entries could not be decided or seen. */
 function verdictOf(run: SweepRun, totals: RowCounts): Report['verdict'] {
   const { filtered } = run.result;
   const reasons: string[] = [];

@@ -157,7 +157,10 @@ export class Sweep {
     return source && target && { source, target };
   }
 
-  /** Keys that were listed and cannot be asked for. One that no read finds is at Consul, and not at the target. */
+  /**
+   * Judges keys that were listed under a name that no request can use. If no read finds such a key, it counts as missing at the
+   * target.
+   */
   async #judgeNameless(leaf: PlannedLeaf): Promise<void> {
     this.#leaves += 1;
     for (const key of leaf.names) {
@@ -344,7 +347,7 @@ export class Sweep {
   }
 }
 
-/** Whether a listed name cannot be asked for, and no read found it: that it differs can no longer be disproved. */
+/** Whether a listed name cannot be requested, and no read has found it. Such a difference can never be disproved. */
 function isUnfindable(key: string, { before, target, after }: Look): boolean {
   return !hasTrueName(key) && before === undefined && target === undefined && after === undefined;
 }

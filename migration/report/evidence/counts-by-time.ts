@@ -73,7 +73,7 @@ const zeros = {
   stalenessMsMax: 0,
 };
 
-/** The span without its counts. It still says that a gateway was ready to compare. */
+/** The span without its counts. It still shows that a gateway was ready to compare. */
 export function emptied(bucket: TimeBucket): TimeBucket {
   return { ...bucket, ...zeros };
 }

@@ -33,7 +33,8 @@ export function shareOf(all: readonly SeenHashes[]): { readonly seen: number; re
   const seen: number[] = [];
   for (const hash of all.flatMap((each) => each.seen)) addHash(seen, hash);
   if (seen.length === 0) return { seen: 0, compared: 0 };
-  // The smallest hashes are a random sample of all items, and each of them that was compared is among the smallest of those.
+  // The smallest hashes are a random sample of all items. Each of them that was compared is also among the smallest hashes of the
+  // compared items.
   const compared = new Set(all.flatMap((each) => each.compared));
   const count = distinctCount(seen);
   return {

@@ -122,8 +122,8 @@ export class Evidence {
   // Comparisons
 
   /**
-   * The time of a read that is compared later. What comes of the comparison counts in the period of the read, so a window
-   * has no comparison without its read, and is not blamed for a read before it.
+   * The timestamp of a read that is compared later. The result counts in the period of the read. So a window has no comparison
+   * without its read, and no difference from an earlier read.
    */
   stamp(nowMs: number): number {
     return this.#periods.stamp(nowMs);
@@ -135,20 +135,20 @@ export class Evidence {
     for (const age of cell.ages) age.n += 1;
   }
 
-  /** The answers differed only in what the rules leave out. */
+  /** The responses differed only in what the rules leave out. */
   ignored(at: CellKey, readMs: number): void {
     const cell = this.#compared(at, readMs);
     cell.counts.ignored += 1;
     for (const age of cell.ages) age.n += 1;
   }
 
-  /** Consul changed while the answers were compared. */
+  /** Consul changed while the responses were compared. */
   indeterminate(at: CellKey, readMs: number): void {
     this.#compared(at, readMs).counts.indeterminate += 1;
     this.#timeline.at(at, readMs).indeterminate += 1;
   }
 
-  /** The answers differed at the first look. `settled` tells what became of the difference. */
+  /** The responses differed at the first look. `settled` tells what became of the difference. */
   opened(at: CellKey, readMs: number): void {
     this.#compared(at, readMs).counts.open += 1;
     this.#timeline.at(at, readMs).differed += 1;
@@ -179,7 +179,7 @@ export class Evidence {
     this.#cluster(cell, keyHmac, outcome);
   }
 
-  /** Called once for each age of a difference. `open`: the answers still differed at that age. */
+  /** Called once for each age of a difference. `open`: the responses still differed at that age. */
   aged(at: CellKey, ageMs: number, open: boolean, readMs: number): void {
     const age = this.#periods
       .at(readMs)
@@ -202,7 +202,7 @@ export class Evidence {
     this.#timeline.at(at, atMs).errors += 1;
   }
 
-  /** Consul was compared with itself. `kind` null: its answers were equal. */
+  /** Consul was compared with itself. `kind` null: its responses were equal. */
   noise(at: CellKey, found: MismatchKind | null): void {
     const kind = found === 'access' ? 'status' : found;
     const { noise } = this.#cell(at);
@@ -266,7 +266,7 @@ export class Evidence {
     addHash(coverage.keys, hashOfDigest(keyHmac));
   }
 
-  /** How long an answer was behind Consul, between two bounds; equal where it is known exactly. */
+  /** How long a response was behind Consul, between two bounds; equal where it is known exactly. */
   stale(at: ScopeKey, lowMs: number, highMs: number, atMs: number): void {
     const { staleness } = this.#scope(at);
     addValue(staleness.low, lowMs);
@@ -277,7 +277,7 @@ export class Evidence {
     bucket.stalenessMsMax = Math.max(bucket.stalenessMsMax, lowMs);
   }
 
-  /** By how many versions an answer was behind. */
+  /** By how many versions a response was behind. */
   behind(at: ScopeKey, versions: number): void {
     const counts = this.#scope(at).versionsBehind;
     const bin = Math.min(Math.max(0, Math.trunc(versions)), counts.length - 1);
@@ -338,7 +338,7 @@ export class Evidence {
   mark(mark: Mark): void {
     this.#marks.push(mark);
     if (this.#marks.length <= marksMax) return;
-    // A flood of one kind must not displace the few others, which explain differences.
+    // Many marks of one kind must not displace the few marks of other kinds, which explain differences.
     const same = this.#marks.filter(({ what }) => what === mark.what);
     const oldest = same.length > marksMax / 2 ? same[0] : this.#marks[0];
     this.#marks = this.#marks.filter((each) => each !== oldest);

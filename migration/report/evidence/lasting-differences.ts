@@ -15,7 +15,7 @@ const clientsMax = 8;
 export class LastingDifferences {
   #all: LastingDifference[];
 
-  /** Nobody follows the differences of an earlier process, so it is not known when they end. */
+  /** The differences of an earlier process are no longer watched, so it is unknown when they end. */
   constructor(before: readonly LastingDifference[]) {
     this.#all = before.map((each) => (each.state === 'ongoing' ? { ...each, state: 'unknown' } : each));
   }
@@ -23,7 +23,7 @@ export class LastingDifferences {
   /** Returns the record that had to make room, if any. */
   saw({ client, ...sighting }: Sighting): LastingDifference | undefined {
     let record = this.#all.findLast((each) => isSame(each, sighting));
-    // A read from before the end may be found lasting after it: that is no new episode.
+    // A read from before the episode's end may be confirmed as differing after that end. It does not start a new episode.
     if (record === undefined || (record.state === 'ended' && sighting.beganMs > record.stateMs)) {
       record = { ...sighting, state: 'ongoing', stateMs: sighting.seenMs, reads: 0, clients: [] };
       this.#all.push(record);

@@ -117,7 +117,7 @@ export class Periods {
         this.#mergeBack(newer);
     }
     while (this.#ended.reduce((sum, { rows }) => sum + rows.size, 0) > rowsMax) {
-      // The pair that is narrowest for its age loses least.
+      // Merging the pair that is narrowest relative to its age loses the least precision.
       const loss = ({ older, newer }: Pair): number => (newer.toMs - older.fromMs) / (nowMs - older.fromMs);
       const [least] = this.#pairs().toSorted((a, b) => loss(a) - loss(b));
       if (least === undefined) return;

@@ -14,7 +14,7 @@ export interface EvidenceSnapshot {
   readonly schema: typeof evidenceSchema;
   /** One part of each gateway, sorted by its id. */
   readonly parts: readonly EvidencePart[];
-  /** Names of gateways that were asked and did not answer, sorted. What they saw is missing here. */
+  /** Names of gateways that were asked and did not respond, sorted. What they saw is missing here. */
   readonly absent: readonly string[];
 }
 
@@ -138,13 +138,13 @@ export interface Counts {
   matched: number;
   /** Differed only in what the rules leave out. */
   ignored: number;
-  /** Consul changed while the answers were compared, or kept changing until the last look. */
+  /** Consul changed while the responses were compared, or kept changing until the last look. */
   indeterminate: number;
   transient: number;
   persistent: number;
   /** Differed and are to be looked at again. */
   open: number;
-  /** Reads that were to be compared and were not: the queue was full, or the answer too large. */
+  /** Reads that were to be compared and were not: the queue was full, or the response too large. */
   dropped: number;
   sourceErrors: number;
   hereErrors: number;
@@ -178,7 +178,7 @@ export interface ScopeEvidence {
    * writes past it only a lower and an upper bound are known, and both are counted.
    */
   staleness: { low: Histogram; high: Histogram; exact: number; bounded: number };
-  /** Reads whose answer was 0, 1, 2 … 15 versions behind, and 16 or more. */
+  /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
   versionsBehind: number[];
   /** Whether a write was visible t after its acknowledgement: on the own gateway, in its region, on all gateways. */
   visibility: { own: VisibilityBin[]; zone: VisibilityBin[]; all: VisibilityBin[] };
@@ -207,7 +207,7 @@ export const ageTimesMs = [60_000, 300_000, 600_000] as const;
 export interface Agreement {
   asked: number;
   agreed: number;
-  /** A gateway did not answer, or the key changed meanwhile. Not in `asked`. */
+  /** A gateway did not respond, or the key changed meanwhile. Not in `asked`. */
   unknown: number;
 }
 
@@ -225,7 +225,7 @@ export interface SessionCounts {
   /** Of the probes that go from server to server: reads of a test write, and `?cas=` with the index of that read. */
   probeReads: Guarantee;
   probeCas: Guarantee;
-  /** How often what was known of a client had to make room. Its next operation was checked against nothing. */
+  /** How often a client's record was evicted. That client's next operation could not be checked. */
   forgotten: number;
 }
 
@@ -294,7 +294,7 @@ export interface ShownKey {
 export interface SampleSide {
   readonly status: number;
   readonly length: number;
-  /** Empty: the answer has no such entry. */
+  /** Empty: the response has no such entry. */
   readonly hmac: string;
   /** ModifyIndex of a key, else X-Consul-Index. */
   readonly index: number;

@@ -20,7 +20,7 @@ export interface ChangedContext {
   readonly monoMs: () => number;
 }
 
-/** A count is given again for as many times as long as it took: so counting takes at most a fiftieth of a core. */
+/** A count is cached for this many times as long as it took, so counting uses at most a fiftieth of a core. */
 const keptFactor = 50;
 const kindsOf: Readonly<Record<MigrationKind, readonly Kind[]>> = {
   kv: [Kind.kv],

@@ -41,7 +41,7 @@ export interface FleetReportParts extends Omit<
   readonly shadow: Shadow;
   readonly peers: Peers;
   readonly zones: () => Zones;
-  /** Undefined: this gateway has no Consul configured. */
+  /** Undefined: this gateway has no `migration.source`. */
   readonly reader: Pick<ConsulReader, 'self'> | undefined;
 }
 
@@ -120,7 +120,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   const gatherFacts = openReportFacts(context, {
     ...parts,
     lags,
-    // The call does not tell the catalog from the rule of all keys: the later restart of the two counts.
+    // The call does not distinguish the catalog from the rule of all keys, so the later of their two restarts counts.
     windowStartMs: (prefix) =>
       Math.max(restarts.startMs({ of: 'kv', prefix }), restarts.startMs({ of: 'catalog', prefix })),
     runningEvidenceMs: () => (gateway.monoMs() < (command?.untilMs ?? 0) ? command?.evidenceMs : undefined),
@@ -134,7 +134,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   });
   let timer: NodeJS.Timeout | undefined;
 
-  /** As Consul last answered: a report needs no source that answers now. */
+  /** The last response of Consul is kept, so that a report can be made while Consul is down. */
   let self: { readonly nodeName: string; readonly version: string } | undefined;
   let selfDueMs = 0;
   const sourceSelf = async (): Promise<typeof self> => {

@@ -31,7 +31,7 @@ export interface ReportFactParts {
   readonly version: string;
 }
 
-/** Answers how to gather the facts of all gateways about a prefix, by node name. */
+/** Returns how to gather the facts of all gateways about a prefix, by node name. */
 export function openReportFacts(
   context: PartContext,
   parts: ReportFactParts,
@@ -124,7 +124,7 @@ export function operationsOf(
   const terms = peers.list().flatMap(({ member, facts: told }) =>
     (told?.rules ?? []).map(({ of, prefix, step }) => {
       const rule = rules.find((each) => each.of === of && each.prefix === prefix);
-      // A gateway that acts on an older step may have missed that the term rose with the newer one.
+      // A gateway that is at an older step may not know that a newer step has raised the term.
       return { gateway: member.nodeName, of, prefix, term: rule?.step === step ? rule.term : 0 };
     }),
   );
@@ -150,8 +150,8 @@ export function operationsOf(
 }
 
 /**
- * A rehearsal walks a prefix of its own with the code that walks every other. So it counts for each rule whose authority has
- * not moved since.
+ * A rehearsal migrates a prefix of its own with the same code as any other prefix. So it counts for each rule that has had no
+ * cutover or rollback since.
  */
 function rehearsalsOf(
   rules: readonly PhaseRule[],

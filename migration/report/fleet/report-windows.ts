@@ -5,8 +5,8 @@ import { calls, windowRestartsMax } from '../../calls/table.ts';
 import type { ReplyOf } from '../../calls/calls.ts';
 
 /**
- * The restarts of report windows, which every gateway holds. Of two that are made at the same moment through different gateways
- * one may be lost, which leaves its gates as they were.
+ * The restarts of report windows, which every gateway stores. If two restarts are made at the same moment through different
+ * gateways, one may be lost. Its gates then stay as they were.
  */
 export class WindowRestarts {
   readonly #gateway: GatewayPort;
@@ -38,7 +38,7 @@ export class WindowRestarts {
     // The clock of the gateway that made the last restart may be ahead.
     const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);
     const all = [...this.all(), { rule, atMs, reason, by: this.#gateway.nodeName }];
-    // Restarts that a later one has replaced are only history, and make room first.
+    // Restarts that a later restart has replaced are only history, so they are dropped first.
     if (all.length > windowRestartsMax)
       all.splice(
         Math.max(

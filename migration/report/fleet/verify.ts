@@ -52,7 +52,7 @@ const noKeys: KeyVerification = {
   tookMs: 0,
 };
 
-/** Rejects if not all keys could be read: a result has no place to say so, and its counts would pass for equal. */
+/** Rejects if some keys could not be read. The result has no field for that, and its counts would look like equality. */
 async function verifyKeys(sweep: SweepRule, prefix: string): Promise<KeyVerification> {
   let result: SweepResult | undefined;
   const { failure, filtered, startedMs, finishedMs } = await sweep('kv', prefix, (found) => (result = found));

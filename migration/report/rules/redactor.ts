@@ -2,8 +2,8 @@ import { createHash, createHmac } from 'node:crypto';
 import type { ShownKey } from '../evidence/snapshot.ts';
 
 /**
- * Reports travel further than data may. They show keys and values as an HMAC, unless an operator asked for clear text.
- * One key has the same HMAC in two reports only if both were made with the same secret.
+ * Reports are shared with people who may not read the data. So they show keys and values as an HMAC, unless an operator asks for
+ * clear text. A key has the same HMAC in two reports only if both were made with the same secret.
  */
 export class Redactor {
   readonly mode: 'redacted' | 'revealed';

@@ -106,7 +106,7 @@ export class Comparisons {
   /** Called a few times a second. */
   tick(): void {
     const { queue, monoMs, bothSides } = this.#options;
-    // Behind other work the index would come too late to date anything.
+    // If the request waited behind other work, the index would arrive too late to date any write.
     if (monoMs() - this.#offeredMs > activeMs || queue.waiting > 0) return;
     queue.offer(() => this.#guarded(() => bothSides.noteSourceIndex()));
   }
@@ -152,7 +152,8 @@ export class Comparisons {
     if (!needsAnotherLook(verdict)) return { source, here: answer, verdict, atMs: startMs };
     const look = await bothSides.look(question, at, source);
     if (look === undefined || needsAnotherLook(look.verdict)) return look;
-    // The gateway agrees by now. Either the client's answer was old, or Consul changed after it: versions tell.
+    // The gateway agrees with Consul by now. The versions tell whether the client's response was stale, or Consul changed
+    // afterwards.
     const staleMs = bothSides.staleness(question, answer, startMs)?.lowMs ?? 0;
     if (verdict.kind !== 'differs' || staleMs === 0) return { ...look, verdict: { kind: 'undecided' } };
     evidence.opened(at, readMs);

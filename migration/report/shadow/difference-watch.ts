@@ -36,7 +36,7 @@ type Rule = { readonly of: MigrationKind; readonly prefix: string };
 const entriesMax = 64;
 const watchedMax = 256;
 const everyMs = 5_000;
-/** Only the client's token shows when a difference in access ends. It is kept for so long, in memory. */
+/** The end of a difference in access can be seen only with the client's token. So the token is kept in memory for this long. */
 const tokenKeptMs = 600_000;
 
 /** Records which entries differ lastingly, and looks at them again until they are equal, so that a report can say when. */

@@ -30,7 +30,7 @@ export class FleetSecret {
     this.#redactor = redactor;
     this.#onChanged = onChanged;
     this.#own = { secret: Buffer.from(redactor.secret).toString('hex'), madeMs: gateway.clock.now() };
-    // Gateways that may ask hold the keys themselves: the secret hides nothing from them.
+    // Only gateways can call this, and they have the keys themselves. So the secret hides nothing from them.
     this.#shared = new SharedValue<DatedSecret>(gateway, {
       call: calls.evidenceSecret,
       read: () => ({ ...this.#own, settled: true }),

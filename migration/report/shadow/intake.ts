@@ -50,10 +50,10 @@ export interface IntakeOptions {
 
 /** How many answers may wait to be taken apart. A guess, as are the other bounds. */
 const waitingMax = 4_096;
-/** Unpacked bytes of the answers whose comparison has not ended. Long ones get no room in the second half. */
-const [heldBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
+/** Unpacked bytes of the responses whose comparison has not ended. Long ones get no room in the second half. */
+const [keptBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
 
-/** An answer that waits to be taken apart and compared. Times are monotonic milliseconds. */
+/** A response that waits to be taken apart and compared. Times are monotonic milliseconds. */
 interface WaitingAnswer {
   readonly read: ObservedRead;
   readonly body: Uint8Array | string;
@@ -69,7 +69,7 @@ interface WaitingAnswer {
 
 /**
  * Takes in what clients read and wrote. A read is counted, and checked by its headers, at once. Its body is taken apart
- * later, when the event loop is free, and only where the answer is compared.
+ * later, when the event loop is free, and only where the response is compared.
  */
 export class Intake {
   /** Until then, reads and writes are counted and no more: the evidence of the last run is still being loaded. */
@@ -79,7 +79,7 @@ export class Intake {
   readonly #waiting: WaitingAnswer[] = [];
   readonly #countDropped: (by?: number) => void;
   readonly #countSampled: (by?: number) => void;
-  #heldBytes = 0;
+  #keptBytes = 0;
   #unpacking = 0;
   #isDraining = false;
   #onIdle: (() => void)[] = [];
@@ -123,13 +123,13 @@ export class Intake {
     this.#counts.flush(evidence, gateway.clock.now());
   }
 
-  /** Resolves when no answer waits to be taken apart. */
+  /** Resolves when no response waits to be taken apart. */
   async idle(): Promise<void> {
     if (this.#isDraining || this.#unpacking > 0)
       await new Promise<void>((resolve) => this.#onIdle.push(resolve));
   }
 
-  /** Does some work on evidence. An error in it is logged and noted, and never reaches what clients are served by. */
+  /** Runs work on evidence. An error is logged and noted, and never affects a client's request. */
   guarded(work: () => void): void {
     try {
       work();
@@ -179,7 +179,7 @@ export class Intake {
     counts.dropped += 1;
   }
 
-  /** Learns versions from the index of the answer, and checks what the client may expect. */
+  /** Learns versions from the index of the response, and checks what the client may expect. */
   #checkHeaders(
     read: ObservedRead,
     kind: ReadKind,
@@ -214,12 +214,12 @@ export class Intake {
 
   #hasRoom(bytes: number): boolean {
     if (bytes > unpackedBytesMax || this.waiting >= waitingMax || this.#options.queue.isFull) return false;
-    return this.#heldBytes + bytes <= (bytes < longBytesMin ? heldBytesMax : heldBytesMax / 2);
+    return this.#keptBytes + bytes <= (bytes < longBytesMin ? keptBytesMax : keptBytesMax / 2);
   }
 
   #wait(answer: WaitingAnswer): void {
     this.#waiting.push(answer);
-    this.#heldBytes += answer.bytes;
+    this.#keptBytes += answer.bytes;
     if (this.#isDraining) return;
     this.#isDraining = true;
     void this.#drain();
@@ -238,7 +238,7 @@ export class Intake {
 
   /** Takes a short answer apart at once, and a long one step by step. */
   async #takeApart(waiting: WaitingAnswer): Promise<void> {
-    const release = (): void => void (this.#heldBytes -= waiting.bytes);
+    const release = (): void => void (this.#keptBytes -= waiting.bytes);
     this.#unpacking += 1;
     const answer = await this.#clientAnswer(waiting).catch((error: unknown) => this.#noteDefect(error));
     if (answer === undefined) release();
@@ -247,7 +247,7 @@ export class Intake {
     this.#tellIdle();
   }
 
-  /** Undefined: the answer is not compared. */
+  /** Undefined: the response is not compared. */
   async #clientAnswer({
     read,
     body,
@@ -342,7 +342,7 @@ export function ruleOfRead(phases: Phases, { of, key, subject }: ReadKind): Phas
   return rules.every(({ phase }) => phase === rules[0]?.phase) ? rules[0] : undefined;
 }
 
-/** Infinity: the answer cannot be compared. */
+/** Infinity: the response cannot be compared. */
 function unpackedBytes({ body, encoding }: ObservedRead): number {
   if (body === null || body.length > observedBytesMax) return Infinity;
   if (encoding !== undefined && encoding !== 'gzip') return Infinity;

@@ -17,7 +17,9 @@ export const shadowLimits = {
   /** Writes whose arrival at the other gateways is watched at a time. */
   watchedMax: 512,
   persistEveryMs: 30_000,
-  /** How often it is noted that reads are waited for. Without a note for an hour the window of a report begins anew. */
+  /**
+   * How often the gateway records that it is ready to compare. After an hour without such a record, the report's window restarts.
+   */
   noteListeningEveryMs: 600_000,
 } as const;
 

@@ -1,3 +1,12 @@
+// Shadow reads, which supply the evidence for the report.
+//
+// Promise: an operator learns whether the gateways would respond as Consul does, before any client depends on them.
+//
+// Mechanism: a sample of clients' reads is repeated on the other side and compared. Each gateway keeps its own counts
+// (../evidence), and ../build.ts turns the counts of all gateways into a report and its gates.
+//
+// Invariant: no client waits for a comparison. Work that does not fit is dropped and counted.
+
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { randomBytes } from 'node:crypto';
 import type { RouteContext } from '../../../compat/routes/context.ts';
@@ -47,7 +56,7 @@ import { calls } from '../../calls/table.ts';
 
 export interface ShadowOptions {
   readonly routes: readonly Route[];
-  /** What this gateway's routes are called with; undefined while it does not answer yet. */
+  /** What this gateway's routes are called with; undefined while it does not respond yet. */
   readonly routeContext: () => RouteContext | undefined;
   /** Undefined: evidence ends with the process. */
   readonly store: EvidenceStore | undefined;
@@ -70,7 +79,7 @@ export interface Shadow extends MigrationPart, EvidenceSink {
   ownEvidence(window?: EvidenceWindow): EvidencePart;
   /**
    * Asks all gateways for their evidence. Each waits up to `settleMs` for the re-checks of differences that it has seen so far.
-   * Never rejects: gateways that do not answer are named in `absent`.
+   * Never rejects: gateways that do not respond are named in `absent`.
    */
   gatherEvidence(window?: EvidenceWindow, settleMs?: number): Promise<EvidenceSnapshot>;
   /** Keeps what is counted before each of these times apart from what is counted after it. */
@@ -95,7 +104,7 @@ const secretEveryMs = 2_000;
 
 /**
  * Compares what clients are answered with what the other side would have answered, and keeps the evidence. It is not in a
- * client's way: it hears of answers that were given already, looks at them when the event loop is free, and drops and
+ * client's way: it hears of responses that were given already, looks at them when the event loop is free, and drops and
  * counts what it has no room for.
  */
 export function openShadow(context: PartContext, options: ShadowOptions): Shadow {

@@ -60,7 +60,7 @@ export class Merging {
   merge(entry: LogEntry, now: Instant): MergeResult {
     const { origins } = this.#core;
     const origin = must(origins.get(entry.origin), 'an entry of an origin that was not introduced');
-    // Entries of the own log are here, unless the database is a restored backup, which replication finds out by the
+    // This replica has all entries of its own log, unless the database is a restored backup. Replication detects that by the
     // head.
     if (origin === origins.own || hasSeq(origin.seen, entry.seq)) return 'seen';
     if (!this.#apply(origin, placeOf(entry), entry.records, now)) return 'deferred';
@@ -94,7 +94,7 @@ export class Merging {
       if (verdict.kind !== 'over') continue;
       const { chain } = verdict.zone;
       const successor = chain[chain.findIndex(({ term }) => term === record.term) - 1];
-      // A writer that gave the zone away itself had logged all that counts. So this entry was never chosen.
+      // A writer that delegated the zone itself had logged everything that counts. So this entry was never chosen.
       if (successor === undefined || successor.cause === 'taken-over')
         this.#setAside.conflict(origin, seq, record, verdict.zone, now.wallUs);
     }
@@ -122,7 +122,7 @@ export class Merging {
       if (verdict.kind === 'unknown') ungranted.add(row.term);
     }
     for (const term of ungranted) noteUngranted(core, term);
-    for (const held of missing) this.#drop(scope, held);
+    for (const stored of missing) this.#drop(scope, stored);
     for (const row of conflicts) {
       const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');
       if (recordProblem(row) === undefined) this.#setAside.judgeConflict(origin, row.seq, row, now.wallUs);
@@ -164,7 +164,7 @@ export class Merging {
     if (core.hasMalformed) this.#mergeReleased(now);
   }
 
-  /** Applies the records of one entry together; answers false, and applies none, where the entry must be deferred. */
+  /** Applies the records of one entry together; returns false, and applies none, where the entry must be deferred. */
   #apply(origin: Origin, place: Place, records: readonly ReplicatedRecord[], now: Instant): boolean {
     const core = this.#core;
     const { seq } = place;
@@ -202,9 +202,9 @@ export class Merging {
   }
 
   /**
-   * Puts malformed records into quarantine; answers the records of the entry that are to be applied. An entry is
-   * applied as a whole or not at all, so that is none of them, unless all malformed ones are overwritten: other
-   * gateways may get the entry without those, and all must come to the same state.
+   * Puts malformed records into quarantine, and returns the records of the entry that are to be applied. An entry is applied as a
+   * whole or not at all, so it returns none, unless all malformed records are already overwritten. In that case other gateways
+   * may receive the entry without them, and all gateways must reach the same state.
    */
   #withoutMalformed(
     origin: Origin,
@@ -234,7 +234,7 @@ export class Merging {
     this.runFollowUps(now);
   }
 
-  /** Applies one record, or sets it aside, as the verdict says; answers whether the register changed. */
+  /** Applies one record or sets it aside, as the verdict says. Returns whether the register has changed. */
   #record(
     scope: WriteScope,
     origin: Origin,
@@ -246,7 +246,7 @@ export class Merging {
     const { seq } = place;
     switch (verdict.kind) {
       case 'legitimate':
-      // Only in a page of whole state: the other replica knows a grant that is missing here.
+      // This happens only in a page of whole state, when the other replica knows a grant that this one lacks.
       case 'unknown':
         return this.#take(scope, origin, place, record, now);
       case 'over':
@@ -266,46 +266,46 @@ export class Merging {
     now: Instant,
   ): boolean {
     const core = this.#core;
-    const held = core.store.get(record.kind as Kind, record.key);
-    const outcome = merge(held, record);
+    const stored = core.store.get(record.kind as Kind, record.key);
+    const outcome = merge(stored, record);
     if (outcome.kind === 'duplicate') {
-      if (held !== undefined) this.#keepLowerDot(held, origin, seq);
+      if (stored !== undefined) this.#keepLowerDot(stored, origin, seq);
       return false;
     }
-    // One log entry has one content. So the record is damaged, and comes from a release without checksums: the row here has one.
-    // Only a restored gateway uses a seq twice, with another version.
-    const isSameDot = held !== undefined && held.origin === origin.ref && held.seq === seq;
+    // One log entry has only one content. So the record is damaged, and comes from a release without checksums, while the stored
+    // row has a checksum. Only a restored gateway uses a seq twice, and then with another version.
+    const isSameDot = stored !== undefined && stored.origin === origin.ref && stored.seq === seq;
     if (isSameDot && (outcome.kind === 'conflict' || core.groups.has(origin.nodeId))) {
       this.#setAside.quarantine('forked', origin, seq, record, now.wallUs);
       return false;
     }
-    // A held register that is a conflict by now gives way, even to a lower version.
-    if (outcome.kind === 'older' && !(held !== undefined && this.#setAside.isInvalid(held, record)))
+    // A stored register that has become a conflict is replaced, even by a lower version.
+    if (outcome.kind === 'older' && !(stored !== undefined && this.#setAside.isInvalid(stored, record)))
       return false;
-    if (outcome.kind === 'conflict' && held !== undefined) {
-      const heldOrigin = core.origins.ofRow(held);
+    if (outcome.kind === 'conflict' && stored !== undefined) {
+      const storedOrigin = core.origins.ofRow(stored);
       // The register was proved to be deleted (`WriteScope.deleteWithoutLog`), and this record of it comes late.
-      if (heldOrigin === undefined) return false;
+      if (storedOrigin === undefined) return false;
       if (!outcome.incomingWins) {
         this.#setAside.quarantine('forked', origin, seq, record, now.wallUs);
         return false;
       }
-      this.#setAside.quarantine('forked', heldOrigin, held.seq, recordOf(held), now.wallUs);
+      this.#setAside.quarantine('forked', storedOrigin, stored.seq, recordOf(stored), now.wallUs);
     }
     core.origins.persist(origin);
-    if (held !== undefined) {
-      this.#setAside.keepReplaced(held, record, origin, seq, now.wallUs);
-      core.origins.keepHead(held.origin);
+    if (stored !== undefined) {
+      this.#setAside.keepReplaced(stored, record, origin, seq, now.wallUs);
+      core.origins.keepHead(stored.origin);
     }
-    const row = scope.putMerged(record, { origin: origin.ref, seq, beside }, held);
-    raiseIndexFloors(scope, held, row);
-    if (held !== undefined && losesByTerm(held, row)) this.#followUps.overtaken(held);
+    const row = scope.putMerged(record, { origin: origin.ref, seq, beside }, stored);
+    raiseIndexFloors(scope, stored, row);
+    if (stored !== undefined && losesByTerm(stored, row)) this.#followUps.overtaken(stored);
     if (row.kind === Kind.zone && row.value !== null) {
       const grant = zoneValue(row);
-      // Any server may come to lead a group.
+      // This also applies to the zones of this server's groups, since any server may become the leader.
       if (grant.ownerId === core.nodeId || core.groups.has(grant.ownerId)) takeLockDelays(scope, grant);
     }
-    this.#changed(held, row);
+    this.#changed(stored, row);
     return true;
   }
 
@@ -315,32 +315,31 @@ export class Merging {
   }
 
   /**
-   * Two gateways have logged the same version of a register that a source Consul decides. All replicas keep the lower
-   * dot. Otherwise one could tell a third replica that one entry is superseded, and another one the same of the other
-   * entry.
+   * Two gateways have logged the same version of a register that Consul is authoritative for. All replicas keep the lower dot.
+   * Otherwise two replicas could each tell a third that the other's entry is superseded, and the third would get neither.
    */
-  #keepLowerDot(held: Row, origin: Origin, seq: number): void {
+  #keepLowerDot(stored: Row, origin: Origin, seq: number): void {
     const { origins, store } = this.#core;
-    const heldOrigin = origins.ofRow(held);
-    if (heldOrigin === undefined || heldOrigin.id < origin.id) return;
-    if (heldOrigin === origin && held.seq <= seq) return;
+    const storedOrigin = origins.ofRow(stored);
+    if (storedOrigin === undefined || storedOrigin.id < origin.id) return;
+    if (storedOrigin === origin && stored.seq <= seq) return;
     origins.persist(origin);
-    origins.keepHead(held.origin);
-    store.put({ ...held, origin: origin.ref, seq });
+    origins.keepHead(stored.origin);
+    store.put({ ...stored, origin: origin.ref, seq });
   }
 
   /** Removes a register that another replica has proved to be deleted. */
-  #drop(scope: WriteScope, held: Row): void {
-    this.#core.origins.keepHead(held.origin);
-    if (held.value === null) {
-      scope.removeRow(held.kind, held.key);
+  #drop(scope: WriteScope, stored: Row): void {
+    this.#core.origins.keepHead(stored.origin);
+    if (stored.value === null) {
+      scope.removeRow(stored.kind, stored.key);
       return;
     }
-    scope.deleteWithoutLog(held);
-    this.#changed(held, { ...held, value: null });
+    scope.deleteWithoutLog(stored);
+    this.#changed(stored, { ...stored, value: null });
   }
 
-  /** After zones changed: held registers may be conflicts now, and conflicts may be none any more. */
+  /** After zones have changed, stored registers may have become conflicts, and conflicts may have become valid. */
   #zonesMoved(before: Zones, now: Instant): void {
     for (const { row, origin, zone } of invalidatedRows(this.#core, before)) {
       this.#setAside.conflict(origin, row.seq, recordOf(row), zone, now.wallUs);

@@ -46,17 +46,17 @@ export class ReplicaCore implements Writer {
   readonly #startIndex: number;
   /** Undefined before the first scope. */
   #start: ProcessStart | undefined;
-  /** The highest clock reading told to other gateways. Later stamps are above it. */
+  /** The highest clock reading that was sent to other gateways. Later stamps are above it. */
   #clock = 0;
   #zones: Zones;
   #phases: PhaseTable;
   #groups: ReadonlyMap<string, GroupValue>;
   #lane: number;
-  /** Zones of which it is known that no log of an earlier owner is missing here. */
+  /** The zones for which this replica is known to have all logs of earlier owners. */
   #wholeZones: Zones | undefined;
   /** The zones before they changed; undefined while nobody has to react to a change. */
   #zonesBefore: Zones | undefined;
-  /** This gateway's zones in which it may write: everything that counts of earlier owners' logs is here. */
+  /** This gateway's zones in which it may write, because it has all entries of earlier owners that count. */
   readonly #ready = new Set<Zone>();
   /** This gateway's other zones. */
   readonly #awaitingLogs = new Set<Zone>();
@@ -168,8 +168,8 @@ export class ReplicaCore implements Writer {
   }
 
   /**
-   * A key shows under its stamp only if all that its zone's owners wrote before is here. So two gateways that return the same
-   * stamp as the index of one owner's keys return the same keys, on which blocking queries rely.
+   * A key is shown under its stamp only if this replica has all earlier writes of its zone's owners. So two gateways that return
+   * the same stamp as the index of one owner's keys also return the same keys. Blocking queries rely on that.
    */
   #keysAbove(): number {
     const zones = this.#zones;
@@ -262,7 +262,7 @@ export class ReplicaCore implements Writer {
     return [...this.#ready];
   }
 
-  /** Marks and answers the zones that are ready now and were not before. */
+  /** Marks and returns the zones that are ready now and were not before. */
   markReady(): readonly Zone[] {
     if (this.#awaitingLogs.size === 0 || this.#zonesPaused) return none;
     const complete = [...this.#awaitingLogs].filter((zone) => this.missing(zone).length === 0);
@@ -275,7 +275,7 @@ export class ReplicaCore implements Writer {
 
   /** The logs of a zone's earlier owners of which entries that count are missing here. */
   missing({ chain }: Zone): readonly OriginId[] {
-    // The fences of a takeover say what the new owner had of all earlier owners' logs. Later entries are conflicts.
+    // The fences of a takeover record how much of the earlier owners' logs the new owner had. Later entries are conflicts.
     const takeover = chain.findIndex((grant) => grant.cause === 'taken-over');
     const links = takeover < 0 ? chain : chain.slice(0, takeover + 1);
     const fences = links.flatMap((grant) => grant.fences ?? []);
@@ -301,7 +301,7 @@ export class ReplicaCore implements Writer {
     return (end < 0 ? key : key.slice(0, end)) === this.#ownNode;
   }
 
-  /** Shared by all scopes, since making one must cost little. */
+  /** One object for all scopes, because creating a scope must be cheap. */
   readonly #rights: WriteRights;
 
   /** Sorts this gateway's zones into ready ones and others. A ready zone stays ready while its term is the same. */

@@ -1,3 +1,16 @@
+// The replicated state of one gateway.
+//
+// Promise: replicas that have seen the same log entries have the same state, in whichever order the entries came.
+//
+// Mechanism: a command is checked for ownership (ownership.ts), decided (decide.ts), and logged. Entries of other gateways are
+// merged by version (merging.ts).
+//
+// Rules:
+// E1. A gateway decides a command only if it owns everything that the command writes, and has the logs of earlier owners.
+// E2. The records of a log entry are applied together, or not at all.
+// E3. A record whose writer had no right to it is not merged, and is not dropped either. It is kept as a conflict or in
+//     quarantine (set-aside-records.ts).
+
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
 import type { SeqRange, SeqRanges } from '../../crdt/seq-ranges.ts';
 import type { Instant } from '../../kernel/instant.ts';
@@ -26,7 +39,7 @@ import { ReplicaCore, type ReplicaOptions } from './replica-core.ts';
 
 export type { ReplicaOptions } from './replica-core.ts';
 
-/** Other gateways merge a log entry at once, and 128 values may have 64 MiB. */
+/** Bounds an entry of a restore. Other gateways merge a log entry at once, and 128 values may have 64 MiB. */
 const restoredEntryBytesMax = 1024 * 1024;
 
 /** What one command did. */
@@ -111,12 +124,12 @@ export class Replica implements ReplicatedLog {
    * nothing happens, except that the founder stores the cluster's id if its database has none.
    */
   found(now: Instant, cluster?: string, group?: GroupValue): Step | undefined {
-    const held = this.#core.zones.get('')?.value;
-    const founds = held === undefined || (held.ownerId === this.nodeId && held.term === foundingTerm);
+    const stored = this.#core.zones.get('')?.value;
+    const founds = stored === undefined || (stored.ownerId === this.nodeId && stored.term === foundingTerm);
     if (founds && cluster !== undefined && clusterForm.test(cluster) && this.cluster === '') {
       this.#store.setMeta('cluster', cluster);
     }
-    if (held !== undefined) return undefined;
+    if (stored !== undefined) return undefined;
     const root: ZoneValue = { prefix: '', ownerId: group?.id ?? this.nodeId, term: foundingTerm };
     const scope = this.#core.scope(now);
     scope.putWithTerm(Kind.zone, root.prefix, encodeValue(root), root.term);
@@ -175,7 +188,7 @@ export class Replica implements ReplicatedLog {
     this.#core.finish(scope);
   }
 
-  /** Stores a row of a local kind that no client reads. It takes no index, so it does not make the next stamp too low to show. */
+  /** Stores a row of a local kind that no client reads. It uses no index, so the next stamp can still be shown as an index. */
   putUnindexed(kind: Kind, key: string, value: Uint8Array): void {
     const version = { term: 0, timeline: 0, stamp: 0, born: 0, createIndex: 0, modifyIndex: 0 };
     this.#store.put({ kind, key, value, ...version, origin: 0, seq: 0, beside: 0, ix: null });
@@ -192,8 +205,8 @@ export class Replica implements ReplicatedLog {
   }
 
   /**
-   * Runs the merge of a slot that is on this disk. It needs no flush, because a restart would repeat it. That is not so if it logs
-   * something, changes owners, or gives a fresh index, which would be another one the next time.
+   * Runs the merge of a slot that is already on this disk. The merge needs no flush, because a restart would repeat it. It does
+   * need one if it logs something, changes owners, or assigns a fresh index, which would differ the next time.
    */
   repeatably(merge: () => void): void {
     const core = this.#core;
@@ -233,9 +246,9 @@ export class Replica implements ReplicatedLog {
   }
 
   /**
-   * Goes on under a new origin, since the database is a restored backup and others have other entries above `sinceSeq`.
-   * The entries that were logged here above it are logged again under the new origin, with the same records and
-   * versions.
+   * Switches to a new origin, because the database is a restored backup and other gateways have different entries above
+   * `sinceSeq`. The entries that this process logged above that seq are logged again under the new origin, with the same records
+   * and versions.
    */
   renewOrigin(origin: OriginId, sinceSeq: number): void {
     const { origins, store } = this.#core;
@@ -251,8 +264,9 @@ export class Replica implements ReplicatedLog {
   }
 
   /**
-   * Logs an entry without registers. Others get it as a superseded one, and count it as seen once they have what is seen
-   * here of this gateway's earlier logs. So whoever has the present log up to there has all that the gateway wrote before.
+   * Logs an entry without registers. Other gateways receive it as a superseded entry, and count it as seen only once they have
+   * this gateway's earlier logs. So a replica that has the present log up to this entry has everything that the gateway wrote
+   * before.
    */
   vouchForEarlierLogs(): void {
     this.#core.origins.logEmptyEntry();
@@ -295,9 +309,9 @@ export class Replica implements ReplicatedLog {
   }
 
   /**
-   * Gateways that were ever granted a zone may have overwritten what others wrote there, and a gateway what it wrote
-   * under earlier origins. Registers of lent zones may have been overwritten by any gateway. An empty log is left out: what
-   * it overwrote was overwritten again, by a log that is named.
+   * The logs that may have overwritten records of a log: those of gateways that were ever granted a zone, and the writer's own
+   * logs under other origins. In a lent zone any gateway may have overwritten a register. An empty log is left out, because its
+   * own writes were overwritten by a log that is included.
    */
   overwriters(origin: OriginId): readonly OriginId[] {
     const { origins, zones } = this.#core;

@@ -1,12 +1,12 @@
 import { expect, test } from '@jest/globals';
 import {
-  clientAgentsVerdict,
-  dnsTokenVerdict,
-  meshVerdict,
+  judgeClientAgents,
+  judgeDnsToken,
+  judgeMesh,
   readLeftBehind,
   type LeftBehind,
 } from '../../../migration/steps/left-behind.ts';
-import { federationVerdict, readFederation } from '../../../migration/steps/federation.ts';
+import { judgeFederation, readFederation } from '../../../migration/steps/federation.ts';
 import type { GateFinding } from '../../../migration/gates/gates.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
@@ -20,7 +20,7 @@ async function readAt<T>(url: string, read: (context: ConsulContext) => Promise<
 }
 
 const datacentersAt = async (url: string): Promise<GateFinding> =>
-  federationVerdict(await readAt(url, readFederation), 'cutover');
+  judgeFederation(await readAt(url, readFederation), 'cutover');
 
 describeRealConsul('what stays at Consul', () => {
   test('another datacenter is red, and a Consul that has died only warns', async () => {
@@ -43,7 +43,7 @@ describeRealConsul('what stays at Consul', () => {
       await Promise.all([own.stop(), other.stop()]);
     }
     const dead = await readAt(own.url, readLeftBehind);
-    for (const verdict of [clientAgentsVerdict(dead), meshVerdict(dead), await datacentersAt(own.url)])
+    for (const verdict of [judgeClientAgents(dead), judgeMesh(dead), await datacentersAt(own.url)])
       expect(verdict).toMatchObject({
         state: 'green',
         warns: true,
@@ -58,14 +58,14 @@ test('client agents are red, and the first five are named', () => {
     agents: { ok: true, value: { servers: [], clients } },
     mesh: { found: [], unread: [] },
   };
-  expect(clientAgentsVerdict(left)).toMatchObject({
+  expect(judgeClientAgents(left)).toMatchObject({
     state: 'red',
     detail: expect.stringContaining('"e" and 2 more'),
   });
 });
 
 test('DNS without a token is a warning, not a red gate', () => {
-  expect(dnsTokenVerdict(['gw-1'])).toMatchObject({
+  expect(judgeDnsToken(['gw-1'])).toMatchObject({
     state: 'green',
     warns: true,
     detail: expect.stringContaining('NXDOMAIN'),

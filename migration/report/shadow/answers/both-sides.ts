@@ -68,7 +68,7 @@ export class BothSides {
     if (key === undefined) return normalized;
     const version = normalized.entries.get(key)?.version;
     if (version !== undefined) sourceVersions.saw(key, version, startMs, endMs, false);
-    // For a key that is not there Consul answers the index of all keys.
+    // For a missing key, Consul responds with the index of all keys.
     if (normalized.status === 404) this.#noteSourceIndex(normalized.index, startMs);
     return normalized;
   }
@@ -193,7 +193,7 @@ export class BothSides {
   }
 
   #noteSourceIndex(index: number, startMs: number): void {
-    // Consul answers 1 where it has no index to tell.
+    // Consul responds with index 1 if it has no index.
     if (index > 1) this.#options.sourceVersions.hadNothingAbove(index, startMs);
   }
 

@@ -107,7 +107,7 @@ export function* compareAnswers(
     yield* forEach(here.entries.keys(), (id) => {
       if (!before.entries.has(id)) compareEntry(id);
     });
-    // A key that is absent on one side has another status there: it is found missing or extra already.
+    // A key that one side lacks also has another status there. It is already counted as missing or extra.
     if (differences.size === 0 && !isMoving) compareStatus();
     if (!(yield* isSameOrder(after, here)) && !(yield* isSameOrder(before, here))) {
       compare(
@@ -124,7 +124,7 @@ export function* compareAnswers(
     compare(
       wholeAnswer.contentType,
       (source) => (isSameType(source, here) ? null : 'header'),
-      // The type of some answers is not known: that is no change.
+      // The content type of some responses is unknown, which does not count as a change.
       ({ contentType }) => contentType ?? before.contentType ?? after.contentType ?? '',
     );
     if (here.leftOut !== after.leftOut && here.leftOut !== before.leftOut) isIgnored = true;

@@ -24,12 +24,12 @@ import type { SideAnswer } from './normalize.ts';
 export interface GatewayReader {
   /**
    * Answers a GET out of one consistent state. `path`: percent-encoded, with its query. Undefined: no endpoint that
-   * reads, or the gateway does not answer yet. The answer shows what `caller` may see.
+   * reads, or the gateway does not respond yet. The response shows what `caller` may see.
    */
   read(path: string, caller: Caller): Promise<SideAnswer | 'too-large' | undefined>;
   /** The gateway as a connection, which readers of Consul's whole API take. It shows everything. */
   readonly connection: Requester;
-  /** A request as the router would hand it to its route. Undefined: it names no endpoint, or the gateway does not answer yet. */
+  /** A request as the router would hand it to its route. Undefined: it names no endpoint, or the gateway does not respond yet. */
   readonly asked: (request: InProcessRequest) => Asked | undefined;
 }
 
@@ -38,7 +38,7 @@ type InProcessRequest = Pick<ApiRequest, 'method' | 'body' | 'caller' | 'token'>
 export interface GatewayReaderOptions {
   readonly gateway: GatewayPort;
   readonly routes: readonly Route[];
-  /** Undefined: the gateway does not answer yet. */
+  /** Undefined: the gateway does not respond yet. */
   readonly context: () => RouteContext | undefined;
 }
 

@@ -79,7 +79,7 @@ export function* normalizeAnswer(
   return content && { ...none, ...content };
 }
 
-/** The response with one of its entries at most: what is worth keeping of a long one. */
+/** The response reduced to at most one entry, so that a long response is not kept in memory. */
 export function withEntry(answer: NormalizedAnswer, id: string): NormalizedAnswer {
   const entry = answer.entries.get(id);
   return { ...answer, entries: new Map(entry === undefined ? [] : [[id, entry]]), leftOut: '' };

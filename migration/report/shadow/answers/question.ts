@@ -68,7 +68,7 @@ const catalogForms: readonly (readonly [path: string, endpoint: string, form: An
   ['/v1/health/state/', 'health-state', 'catalog-list'],
 ];
 
-/** Comparisons keep thousands of requests, and anybody can send one of a megabyte. */
+/** Whether a request is too large to keep. Comparisons keep thousands of requests, and any client can send one of a megabyte. */
 function isOversized({ path, query, token }: ApiRequest): boolean {
   return path.length + query.raw.length + token.length > 8192;
 }
@@ -84,7 +84,7 @@ export function readKindOf(request: ApiRequest, datacenter: string): ReadKind | 
 /** Undefined: no URL means this key, so that it cannot be asked for again. */
 export function asQuestion(request: ApiRequest, kind: ReadKind): Question | undefined {
   if (kind.of === 'kv' && !isPathSafe(kind.subject)) return undefined;
-  // While a gateway cannot tell what a client may see, Consul answers it.
+  // While a gateway cannot tell a client's permissions, Consul serves that client.
   if (request.caller.refusal?.status === 500) return undefined;
   const parameters = parametersOf(request);
   const path = kind.of === 'kv' ? `${keyPath}${encodeKeyPath(kind.subject)}` : encodedPath(request.path);

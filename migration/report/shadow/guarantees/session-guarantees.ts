@@ -94,7 +94,7 @@ export class SessionGuarantees {
     return hasFallen;
   }
 
-  /** Forgets all clients: versions of another history, or of another authority, do not compare. */
+  /** Forgets all clients, because versions from another timeline or another owner cannot be compared. */
   clear(): void {
     this.#keys.clear();
     this.#indexes.clear();

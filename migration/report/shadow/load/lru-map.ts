@@ -1,4 +1,4 @@
-interface Held<V> {
+interface Entry<V> {
   readonly value: V;
   /** How often the map had been used when the entry was moved to the end last. */
   readonly movedAt: number;
@@ -9,7 +9,7 @@ interface Held<V> {
  * moved only now and then, so that most uses change nothing.
  */
 export class LruMap<V> {
-  readonly #held = new Map<string, Held<V>>();
+  readonly #entries = new Map<string, Entry<V>>();
   readonly #sizeMax: number;
   readonly #onForgotten: (value: V) => void;
   #uses = 0;
@@ -20,53 +20,53 @@ export class LruMap<V> {
   }
 
   get size(): number {
-    return this.#held.size;
+    return this.#entries.size;
   }
 
   /** As `get`, without counting as a use. */
   peek(key: string): V | undefined {
-    return this.#held.get(key)?.value;
+    return this.#entries.get(key)?.value;
   }
 
   get(key: string): V | undefined {
-    const held = this.#held.get(key);
-    if (held === undefined) return undefined;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
     this.#uses += 1;
-    if (!this.#isRecent(held)) this.#put(key, held.value);
-    return held.value;
+    if (!this.#isRecent(entry)) this.#put(key, entry.value);
+    return entry.value;
   }
 
   set(key: string, value: V): void {
     this.#uses += 1;
-    const held = this.#held.get(key);
-    if (held?.value === value && this.#isRecent(held)) return;
+    const entry = this.#entries.get(key);
+    if (entry?.value === value && this.#isRecent(entry)) return;
     this.#put(key, value);
-    if (this.#held.size <= this.#sizeMax) return;
-    for (const [oldest, forgotten] of this.#held) {
-      this.#held.delete(oldest);
+    if (this.#entries.size <= this.#sizeMax) return;
+    for (const [oldest, forgotten] of this.#entries) {
+      this.#entries.delete(oldest);
       this.#onForgotten(forgotten.value);
       return;
     }
   }
 
   delete(key: string): void {
-    this.#held.delete(key);
+    this.#entries.delete(key);
   }
 
   clear(): void {
-    this.#held.clear();
+    this.#entries.clear();
   }
 
   *entries(): IterableIterator<[string, V]> {
-    for (const [key, { value }] of this.#held) yield [key, value];
+    for (const [key, { value }] of this.#entries) yield [key, value];
   }
 
-  #isRecent({ movedAt }: Held<V>): boolean {
+  #isRecent({ movedAt }: Entry<V>): boolean {
     return this.#uses - movedAt <= this.#sizeMax / 4;
   }
 
   #put(key: string, value: V): void {
-    this.#held.delete(key);
-    this.#held.set(key, { value, movedAt: this.#uses });
+    this.#entries.delete(key);
+    this.#entries.set(key, { value, movedAt: this.#uses });
   }
 }

@@ -6,7 +6,7 @@ import { readGrants, Zones } from '../../../../src/state/zones/zones.ts';
 import { LruMap } from '../load/lru-map.ts';
 
 /** A version of a key as this gateway holds it. */
-interface HeldVersion {
+interface StoredVersion {
   /** Consul's ModifyIndex. */
   readonly version: number;
   readonly deleted: boolean;
@@ -14,7 +14,7 @@ interface HeldVersion {
   readonly shownIndex: number;
 }
 
-interface Arrival extends HeldVersion {
+interface Arrival extends StoredVersion {
   /** When it was committed, and readers began to see it (monotonic milliseconds). */
   readonly atMs: number;
 }
@@ -53,26 +53,26 @@ export class GatewayVersions {
     for (const name of touched) {
       const key = keyOfTopic(name);
       if (key === undefined || !isRecorded(key)) continue;
-      const held = this.#held(key);
-      if (held === undefined) continue;
+      const stored = this.#stored(key);
+      if (stored === undefined) continue;
       const arrivals = this.#arrivals.get(key) ?? [];
-      if (arrivals.at(-1)?.version === held.version) continue;
-      arrivals.push({ ...held, atMs: monoMs() });
+      if (arrivals.at(-1)?.version === stored.version) continue;
+      arrivals.push({ ...stored, atMs: monoMs() });
       if (arrivals.length > arrivalsPerKeyMax) arrivals.shift();
       this.#arrivals.set(key, arrivals);
     }
   }
 
   /** Undefined: what is stored was not written by Consul. A key that was never held is deleted at version 0. */
-  current(key: string): Pick<HeldVersion, 'version' | 'deleted'> | undefined {
+  current(key: string): Pick<StoredVersion, 'version' | 'deleted'> | undefined {
     if (this.#options.view.get(Kind.kv, key) === undefined) return { version: 0, deleted: true };
-    return this.#held(key);
+    return this.#stored(key);
   }
 
   /** Consul's version of a key that this gateway showed under an index of its own; undefined: not known any more. */
   behindIndex(key: string, shownIndex: number): number | undefined {
-    const held = this.#held(key);
-    if (held?.shownIndex === shownIndex) return held.version;
+    const stored = this.#stored(key);
+    if (stored?.shownIndex === shownIndex) return stored.version;
     return this.#arrivals.peek(key)?.find((arrival) => arrival.shownIndex === shownIndex)?.version;
   }
 
@@ -89,7 +89,7 @@ export class GatewayVersions {
     return { here: true, sinceMs: Math.max(0, this.#options.monoMs() - arrival.atMs) };
   }
 
-  #held(key: string): HeldVersion | undefined {
+  #stored(key: string): StoredVersion | undefined {
     const row = this.#options.view.get(Kind.kv, key);
     const timeline = this.#options.timeline();
     if (row === undefined || (timeline !== undefined && row.timeline !== timeline)) return undefined;
