@@ -34,6 +34,8 @@ export interface MigrationParts {
   readonly dataDir: string | undefined;
   /** From 0 to 1. Left out: Math.random. */
   readonly random?: () => number;
+  /** The secret for redaction in reports. Left out: a random one. The simulator's runs must not differ by it. */
+  readonly secret?: Uint8Array;
 }
 
 /** The migration of this gateway, all of it. */
@@ -67,6 +69,7 @@ export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMi
     routeContext: parts.routeContext,
     store: parts.dataDir === undefined ? undefined : evidenceFile(join(parts.dataDir, 'evidence.json')),
     version: parts.gateway.version,
+    secret: parts.secret,
     isLate,
   });
   return {

@@ -60,6 +60,8 @@ export interface ShadowOptions {
   readonly routeContext: () => RouteContext | undefined;
   /** Undefined: evidence ends with the process. */
   readonly store: EvidenceStore | undefined;
+  /** This gateway's secret for redaction. Left out: a random one. */
+  readonly secret?: Uint8Array | undefined;
   /** Show keys and values in clear. */
   readonly reveal?: boolean;
   /** In place of those of `shadowLimits`. */
@@ -128,7 +130,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const redactor = new Redactor(
     options.reveal === true ? 'revealed' : 'redacted',
     'per-fleet',
-    randomBytes(32),
+    options.secret ?? randomBytes(32),
   );
   const redaction = (): EvidencePart['redaction'] => {
     const { mode, secretName, secretId } = redactor;

@@ -75,6 +75,7 @@ export class MigrationProcess {
           gateway: this.#context.gateway,
           replica: this.#process.machine.replica,
           random: () => options.life.rng.float(),
+          secret: Buffer.from(options.life.rng.split('secret').hex(64), 'hex'),
           fleet: this.#process,
           metrics: new Metrics({ prefix: 'sim', prometheusRetentionMs: 0, nowMs: () => 0 }),
           log: { child: () => this.#log() } as never,
