@@ -8,6 +8,7 @@ import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
 import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
 import type { PartsStatus } from '../../status.ts';
+import { Task } from '../../ports/task.ts';
 
 export interface BypassControl {
   /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
@@ -82,8 +83,6 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const startedMs = gateway.monoMs();
   /** When each gateway was last seen alive. A gateway that is restarting cannot be asked, and may have made the write. */
   const lastAliveMs = new Map<string, number>();
-  let stopping = new AbortController();
-  let running: Promise<unknown> = Promise.resolve();
 
   /** What this gateway wrote before it was started again, as its store says. */
   const ownStored = (key: string, index: number): OwnWrite | undefined => {
@@ -213,23 +212,27 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     for (const write of stored.open()) if (!copied.has(nameOf(write))) lookAt(write, true);
   };
 
-  const run = async (signal: AbortSignal): Promise<void> => {
-    while (!signal.aborted) {
-      await gateway.clock.sleep(graceMs / 4, signal);
-      const nowMs = gateway.monoMs();
-      for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
-      for (const [nodeId, lastMs] of lastAliveMs)
-        if (nowMs - lastMs >= 2 * patienceMs) lastAliveMs.delete(nodeId);
-      const due: UnexplainedWrite[] = [];
-      for (const write of unexplained.values()) {
-        if (due.length >= bypassBatchMax) break;
-        if (write.dueMs <= nowMs) due.push(write);
-      }
-      if (due.length > 0 && !signal.aborted) await explain(due);
-      if (copier.isHere) adopt();
-      await store();
+  const round = async (signal: AbortSignal): Promise<number> => {
+    const nowMs = gateway.monoMs();
+    for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
+    for (const [nodeId, lastMs] of lastAliveMs)
+      if (nowMs - lastMs >= 2 * patienceMs) lastAliveMs.delete(nodeId);
+    const due: UnexplainedWrite[] = [];
+    for (const write of unexplained.values()) {
+      if (due.length >= bypassBatchMax) break;
+      if (write.dueMs <= nowMs) due.push(write);
     }
+    if (due.length > 0 && !signal.aborted) await explain(due);
+    if (copier.isHere) adopt();
+    await store();
+    return graceMs / 4;
   };
+  const task = new Task(gateway, {
+    round,
+    retryMs: graceMs,
+    onProblem: (problem) =>
+      gateway.log.warn({ problem }, 'writes that bypass the gateways could not be checked'),
+  });
 
   return {
     applying: (records) => {
@@ -247,16 +250,16 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       return { count: below.length, some: below.slice(-shownMax).toReversed() };
     },
     start: () => {
-      stopping = new AbortController();
       adopt();
       stored.start();
       rules.start();
-      running = Promise.allSettled([run(stopping.signal)]);
+      task.start();
     },
     stop: async () => {
-      stopping.abort();
       stored.stop();
-      await Promise.all([running, rules.stop()]);
+      await Promise.all([task.stop(), rules.stop()]);
+      // What was found since the last round must survive the stop.
+      await store();
     },
     status: () => ({
       looksAt: rules.names,

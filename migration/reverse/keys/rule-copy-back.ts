@@ -33,6 +33,7 @@ import {
 } from './source-writes.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { Task } from '../../ports/task.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -92,11 +93,13 @@ export class RuleCopyBack {
   #uncopied = countUncopied([]);
   /** Consul has everything that was written or deleted here up to this index. */
   replicatedThrough = 0;
-  #running: Promise<void> | undefined;
+  readonly #task: Task;
+  #failures = 0;
   #nextBatch = 1;
 
   constructor(options: RuleCopyBackOptions) {
     this.#options = options;
+    this.#task = new Task(options.gateway, { round: () => this.#tryRound(), retryMs: backoff.ceilingMs });
     this.#continuity = new SourceContinuity({
       ...options,
       onRestored: (why) => {
@@ -119,13 +122,13 @@ export class RuleCopyBack {
   }
 
   start(): void {
-    this.#running = this.#run();
+    this.#task.start();
   }
 
   async stop(): Promise<void> {
     this.#abort.abort();
     this.#wake();
-    await this.#running;
+    await this.#task.stop();
   }
 
   /** To be called when a key of the rule may differ from Consul. */
@@ -228,24 +231,21 @@ export class RuleCopyBack {
     this.touched(key);
   }
 
-  async #run(): Promise<void> {
+  /** Resolves to how long to wait before the next round. */
+  async #tryRound(): Promise<number> {
     const { gateway, rule } = this.#options;
-    let failures = 0;
-    while (!this.#abort.signal.aborted) {
-      try {
-        await this.#round();
-        this.#problem = undefined;
-        failures = 0;
-      } catch (error) {
-        const why = errorText(error);
-        if (this.#abort.signal.aborted) return;
-        if (this.#problem === undefined) {
-          gateway.log.warn({ prefix: rule.prefix, why }, 'reverse replication waits');
-        }
-        this.#problem = why;
-        await gateway.clock.sleep(backoffMs(failures, backoff), this.#abort.signal);
-        failures += 1;
-      }
+    try {
+      await this.#round();
+      this.#problem = undefined;
+      this.#failures = 0;
+      return 0;
+    } catch (error) {
+      const why = errorText(error);
+      if (this.#abort.signal.aborted) return 0;
+      if (this.#problem === undefined)
+        gateway.log.warn({ prefix: rule.prefix, why }, 'reverse replication waits');
+      this.#problem = why;
+      return backoffMs(this.#failures++, backoff);
     }
   }
 
