@@ -114,7 +114,7 @@ export class Testbed {
   /** Reads the phases of all rules: a step may or may not have been made. */
   async refresh(): Promise<void> {
     for (const { kind, prefix, phase } of (await this.status()).rules) {
-      if (kind === 'kv' && !prefix.startsWith('_gw/')) this.phases.set(prefix, phase as Phase);
+      if (kind === 'kv' && !prefix.startsWith('_gw/')) this.phases.set(prefix, phase);
     }
     for (const each of prefixes) {
       if (authorityOf(this.phaseOf(each)) === 'source') this.#closed.delete(each);

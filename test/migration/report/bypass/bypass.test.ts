@@ -39,7 +39,7 @@ const status = (): {
   readonly looksAt: readonly string[];
   readonly waiting: number;
   readonly total: number;
-} => copier().status() as ReturnType<typeof status>;
+} => copier().status();
 const found = (): readonly string[] =>
   copier()
     .bypass('')
