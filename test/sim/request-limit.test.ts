@@ -9,10 +9,18 @@ const allowed = limit + limit / 20 + 1;
 
 test('in every phase, a gateway sends Consul no more requests of its own than migration.limits allows', async () => {
   const peaks = new Map<Phase, number>();
+  // Paused writes wait while a cutover raises the term key, so these requests count as the clients' (rule C1 of consul.ts).
+  const raising: string[] = [];
   const script = async ({ fleet, owner, pass }: Scene): Promise<void> => {
     const { migration } = fleet;
     const sentMs = new Map<string, readonly number[]>();
-    migration.links.onRequest = (gateway) => {
+    let stage = '';
+    migration.onStage = (_, begun) => (stage = begun.stage);
+    migration.links.onRequest = (gateway, request) => {
+      if (stage === 'fence' && /_gw\/term\/|catalog\/service\/consul/.test(request)) {
+        raising.push(request);
+        return;
+      }
       const lastSecond = [
         ...(sentMs.get(gateway) ?? []).filter((ms) => ms > fleet.nowMs - 1000),
         fleet.nowMs,
@@ -48,6 +56,7 @@ test('in every phase, a gateway sends Consul no more requests of its own than mi
   };
   await play(script, 0, { requestsPerSecondMax: limit });
   expect([...peaks].filter(([, peak]) => peak > allowed)).toEqual([]);
+  expect(raising.length).toBeLessThanOrEqual(3);
   // The load did reach the limit in both directions.
   expect(Math.min(peaks.get('mirror') ?? 0, peaks.get('cutover') ?? 0)).toBeGreaterThanOrEqual(limit - 2);
 });

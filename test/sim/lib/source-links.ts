@@ -39,7 +39,7 @@ export function sourceAddress({ name }: SimGateway): string {
  */
 export class SourceLinks {
   /** Is called when a gateway sends a request. */
-  onRequest: (gateway: string) => void = () => {};
+  onRequest: (gateway: string, request: string) => void = () => {};
   readonly #options: SourceLinksOptions;
   readonly #cutUntilMs = new Map<string, number>();
 
@@ -59,7 +59,7 @@ export class SourceLinks {
     const { queue, rng, source, gateways, lifeOf, enter } = this.#options;
     const gateway = gateways.find((each) => each.name === name);
     const life = gateway && lifeOf(gateway);
-    this.onRequest(name);
+    this.onRequest(name, `${method} ${path} ${Buffer.from(body ?? []).toString()}`);
     let isGivenUp = false;
     let leave = (): void => {};
     const pass = (work: () => void): void => {
