@@ -1,21 +1,22 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { CommandResult } from '../../test/support/agent-process.ts';
-import type { Machine } from '../../test/support/reference/machine.ts';
 import type { Drill, Scene } from './drill.ts';
 import { serverFaults, suffer } from './server-drills.ts';
 
 const cutOver = ['migrate', 'run', '-to=cutover', '-evidence=1s', '-yes'];
 
-/** Resolves when a gateway that coordinates a cutover pauses writes. */
+/** The line that the coordinator of a cutover logs when it pauses writes. Rehearsals do not count. */
+const pausesWrites = /the authority moves: of=kv prefix=(?!"?_gw)\S+ to=cutover stage=(?!prepare)/;
+
+/** Resolves when a server of `eu` pauses writes for a cutover. Asking for the status would take too long to meet that moment. */
 async function untilWritesPause({ fleet }: Scene, step: Promise<CommandResult>): Promise<void> {
   let ended: CommandResult | undefined;
   void step.then((result) => (ended = result));
-  const stageAt = async ({ api }: Machine): Promise<string | null> =>
-    (await api.json<{ steps: { stage: string | null } }>('/v1/grapevine/migration/status')).steps.stage;
-  for (;;) {
-    const stages = await Promise.all(fleet.servers.filter(({ region }) => region === 'eu').map(stageAt));
-    if (stages.some((stage) => stage !== null && stage !== 'prepare')) return;
+  const servers = fleet.servers.filter(({ region }) => region === 'eu');
+  while (!servers.some((server) => pausesWrites.test(server.output()))) {
     if (ended !== undefined)
       throw new Error(`the cutover ended before the fault: ${ended.stdout}${ended.stderr}`);
+    await sleep(10);
   }
 }
 
@@ -39,6 +40,7 @@ export const migrationDrills: readonly Drill[] = (
         const step = scene.fleet.command(cutOver, scene.standby);
         await untilWritesPause(scene, step);
         await run(scene);
+        void step.then(({ stdout, stderr }) => console.log(stdout + stderr));
       },
     },
   ];
