@@ -4,12 +4,17 @@ import { backoffMs } from '../../../src/kernel/backoff.ts';
 // A cut link returns no error, so a request over it would wait until its time limit. When an address stays silent for a while, it
 // is therefore probed with a request that Consul responds to at once. If the probe gets no response either, requests move to
 // another address.
+//
+// An overloaded Consul misses probes too. Each move aborts all reads and opens new connections, which adds to its load. So when an
+// address responds again soon after a missed probe, later probes get more time.
 
 /** Guess. */
 const noticeMsDefault = 750;
 /** How long a probe may take: twice what the slowest links need, and the pauses of a busy machine. Guess. */
 const probeMsMax = 750;
 const probeTicks = 10;
+/** An address that responds within `falseAlarmMs` of a missed probe was only slow. That doubles the time of probes for `patientMs`. */
+const [falseAlarmMs, patientMs, patienceMax] = [15_000, 60_000, 16];
 /** As `noticeMs`, for a blocking query. It is longer, because such a query is also silent when all is well. */
 const blockingNoticeMs = 4000;
 /** Least and greatest time until an address in trouble is probed again. */
@@ -39,6 +44,8 @@ const unwatched: WatchedRequest = { signal: undefined, end: () => {} };
 interface Address {
   heardMs: number;
   isInTrouble: boolean;
+  /** When a probe that got no response in time put it in trouble. */
+  missedProbeMs: number;
   isProbed: boolean;
   /** Ends the requests to it that are under way. */
   requests: AbortController;
@@ -53,11 +60,13 @@ export class AddressHealth {
   readonly #addresses: readonly Address[];
   readonly #stopping = new AbortController();
   #current = 0;
+  #patience = { factor: 1, untilMs: 0 };
 
   constructor(options: AddressHealthOptions) {
     this.#options = options;
     this.#addresses = Array.from({ length: options.count }, () => ({
       heardMs: Number.NEGATIVE_INFINITY,
+      missedProbeMs: Number.NEGATIVE_INFINITY,
       isInTrouble: false,
       isProbed: false,
       tries: 0,
@@ -86,6 +95,10 @@ export class AddressHealth {
     const address = this.#addresses[at] as Address;
     address.heardMs = this.#options.monoMs();
     if (!address.isInTrouble) return;
+    if (address.heardMs - address.missedProbeMs < falseAlarmMs) {
+      const factor = Math.min(2 * this.#patienceFactor, patienceMax);
+      this.#patience = { factor, untilMs: address.heardMs + patientMs };
+    }
     address.isInTrouble = false;
     address.tries = 0;
     clearTimeout(address.retry);
@@ -148,7 +161,7 @@ export class AddressHealth {
     let ticks = 0;
     const timer = setInterval(() => {
       ticks += 1;
-      if (ticks >= probeTicks) late.abort();
+      if (ticks >= probeTicks * this.#patienceFactor) late.abort();
     }, probeMsMax / probeTicks);
     const signal = AbortSignal.any([this.#stopping.signal, late.signal]);
     const isThere = await this.#options.probe(at, signal).catch(() => false);
@@ -158,7 +171,14 @@ export class AddressHealth {
     if (isThere) this.heard(at);
     else if (address.isInTrouble) this.#probeLater(at);
     // Another request may have been answered meanwhile.
-    else if (address.heardMs < startedMs) this.failed(at);
+    else if (address.heardMs < startedMs) {
+      if (late.signal.aborted) address.missedProbeMs = this.#options.monoMs();
+      this.failed(at);
+    }
+  }
+
+  get #patienceFactor(): number {
+    return this.#options.monoMs() < this.#patience.untilMs ? this.#patience.factor : 1;
   }
 
   #probeLater(at: number): void {
