@@ -153,7 +153,14 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
     expect((await consul.cli(['snapshot', 'restore', snapshot])).code).toBe(0);
     const { text } = await copy();
     expect(text).toContain("Consul's history was replaced");
-    expect(text).toContain('timeline 2');
+    const stateOf = async (source: string): Promise<{ Timeline: number; OtherSources: string[] }> =>
+      JSON.parse(
+        await (
+          await fetch(`${gateway.url}/v1/grapevine/mirror/state?source=${encodeURIComponent(source)}`)
+        ).text(),
+      );
+    const [source = ''] = (await stateOf('none')).OtherSources;
+    expect((await stateOf(source)).Timeline).toBe(2);
     const after = await compare();
     expect(differences(after.report)).toEqual([]);
   });
