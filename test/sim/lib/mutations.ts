@@ -123,7 +123,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a new owner answers consistent reads while the last writes of the old one are being flushed',
-    seed: '7',
+    seed: '1',
     faults: ['handoff'],
     plan: { ...changingHands, gateways: 3, clientsPerGateway: 1 },
     install: () => {
@@ -214,7 +214,7 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'late relays count after their zone was taken back',
-    seed: '62',
+    seed: '23',
     faults: ['partition-set'],
     plan: leavingOut,
     install: () => {
