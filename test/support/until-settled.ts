@@ -2,8 +2,6 @@ import type { AgentProcess } from './agent-process.ts';
 
 /** Waits until the agent has put all that it knows about itself into the catalog: later writes are ours. */
 export async function untilSettled(agent: AgentProcess): Promise<void> {
-  // A light agent has no service `consul`, and publishes all at once.
-  const isLight = agent.output().includes('light agent is running');
   let index = '0';
   for (;;) {
     const response = await fetch(`${agent.url}/v1/catalog/node/${agent.nodeName}?index=${index}&wait=10s`);
@@ -12,6 +10,8 @@ export async function untilSettled(agent: AgentProcess): Promise<void> {
       Node: { TaggedAddresses: object | null; Meta: object | null };
       Services: Record<string, unknown>;
     } | null;
+    // A light agent has no service `consul`, and publishes all at once. Its output may arrive after its first response.
+    const isLight = agent.output().includes('light agent is running');
     if (found?.Node.TaggedAddresses && found.Node.Meta && ('consul' in found.Services || isLight)) return;
   }
 }
