@@ -68,6 +68,8 @@ export class StepRunner {
   readonly #flags: RunOptions;
   readonly #confirmed = new Set<Phase>();
   readonly #warned = new Set<string>();
+  /** How often in a row the step of each subject was refused. */
+  readonly #refusals = new Map<string, number>();
   #hasReachedGateway = false;
 
   constructor(host: RunHost, flags: RunOptions) {
@@ -144,23 +146,25 @@ export class StepRunner {
     if (late !== undefined) throw new CommandFailure(`${last.message}. Then try again`);
   }
 
+  /** After a refusal the next step is chosen anew, because the cause may be a zone that was placed a moment ago. */
   async #make(step: RuleAt): Promise<void> {
-    for (let attempt = 1; ; attempt += 1) {
-      const report = await this.#step(step, false);
-      const { result, from, to, heldMs, message, actions } = report;
-      if (result === 'done' || result === 'waiting') {
-        this.steps.push(report);
-        this.say(
-          `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
-        );
-        if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
-        return;
-      }
-      if (passingTrouble.test(message) && !heldMs) throw new CommandFailure(message);
-      if (attempt === attemptsMax) throw new Stopped(message);
-      this.say(`${subjectText(step)}: ${message}. Trying again`);
-      await this.untilGreen(step);
+    const report = await this.#step(step, false);
+    const { result, from, to, heldMs, message, actions } = report;
+    if (result === 'done' || result === 'waiting') {
+      this.#refusals.delete(subjectText(step));
+      this.steps.push(report);
+      this.say(
+        `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
+      );
+      if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
+      return;
     }
+    if (passingTrouble.test(message) && !heldMs) throw new CommandFailure(message);
+    const attempts = (this.#refusals.get(subjectText(step)) ?? 0) + 1;
+    if (attempts === attemptsMax) throw new Stopped(message);
+    this.#refusals.set(subjectText(step), attempts);
+    this.say(`${subjectText(step)}: ${message}. Trying again`);
+    await systemClock.sleep(pollMs);
   }
 
   /** @throws CommandFailure at a gate that needs an operator, or when nothing changes any more */
