@@ -1,5 +1,6 @@
 # A Consul with data, clients at work, and four gateways in two regions: a migration to step through.
 #
+#   echo "GOSSIP_KEY=$(openssl rand -base64 32)" > .env
 #   docker compose up --build --detach
 #
 # The UI is at http://127.0.0.1:8510/ui/migration, and Consul's at http://127.0.0.1:8500. Both ask for the token that
@@ -14,7 +15,7 @@
 # `docker compose logs clients` shows what clients notice, and `docker compose down --volumes` removes everything.
 #
 # The gateways run the files of deploy/fleet, with TLS and ACLs. It is still for trying things out: the UIs and Consul use plain HTTP,
-# all containers can read all secrets, and gossip is encrypted only if you set GOSSIP_KEY (see .env.example).
+# and all containers can read all secrets. Without GOSSIP_KEY gossip is not encrypted, and `migrate finish` refuses to import the ACLs.
 
 x-image: &image
   build: .

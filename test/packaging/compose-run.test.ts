@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -19,7 +20,7 @@ import { agentArgs, composeText, execForm, readCompose, readDockerStages } from 
 // The services run with the very arguments of the file. Only directories, host names and ports are this machine's.
 // GRAPEVINE_COMPOSE_STEPS=5 runs all steps of the file's head, which takes minutes.
 
-const compose = readCompose();
+const compose = readCompose({ GOSSIP_KEY: randomBytes(32).toString('base64') });
 const { services } = compose;
 const gateways = ['eu-1', 'eu-2', 'eu-3', 'us-1'];
 const ofImage = (wanted: string): string =>
