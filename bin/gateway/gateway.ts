@@ -18,7 +18,6 @@ import { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { found } from '../../compat/fleet/founding.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
-import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { mirrorDigest } from '../../migration/consul/rules/digest.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
@@ -32,8 +31,6 @@ import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
 import { LoopHolds } from '../../src/runtime/loop-holds.ts';
-import { SessionExpiry } from '../../src/runtime/session-expiry.ts';
-import { SessionTimers } from '../../src/state/sessions/timers.ts';
 import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
@@ -174,9 +171,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     );
   });
 
-  const timers = new SessionTimers({ ttlMsOf: sessionTtlMs, isOwn: (row) => replica.isOwnRow(row) });
-  const sessionExpiry = new SessionExpiry({ timers, loop, view: store, nowMs: monoMs });
-  const sessionRenewals = new SessionRenewals(fleet, store, timers);
+  const sessionRenewals = new SessionRenewals(fleet, store);
 
   let onGoodbye: () => void = () => undefined;
   const goodbye = new Promise<void>((resolve) => (onGoodbye = resolve));
@@ -381,15 +376,13 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     loop,
     live,
     keyChanges,
-    sessionCount: () => timers.size + fleet.machine.groupSessions.size,
+    sessionCount: () => fleet.machine.sessionExpiry.size + fleet.machine.groupSessions.size,
     http,
     holds,
     dataDir: config.stateInMemory ? undefined : config.dataDir,
   });
   // A gateway that had peers logs nothing before it has heard from one of them.
   loop.start();
-  // Before any client can renew a session: one without a timer counts as expired.
-  sessionExpiry.start();
   try {
     // First of all, so that no registration meets an agent that has not read what it holds.
     await agent.start();
@@ -417,7 +410,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     });
   } catch (error) {
     stopMetrics();
-    sessionExpiry.stop();
     lightAgents.stop();
     sharing.stop();
     acl.stop();
@@ -487,7 +479,6 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       stopMetrics();
       stopHousekeeping();
       lightAgents.stop();
-      sessionExpiry.stop();
       sharing.stop();
       acl.stop();
       await dns?.close();

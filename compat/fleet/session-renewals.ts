@@ -4,7 +4,6 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { possibleLocks } from '../../src/state/sessions/intents.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
-import type { SessionTimers } from '../../src/state/sessions/timers.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
@@ -38,12 +37,10 @@ interface Change {
 export class SessionRenewals {
   readonly #fleet: RunningFleet;
   readonly #view: ReadView;
-  readonly #timers: SessionTimers;
 
-  constructor(fleet: RunningFleet, view: ReadView, timers: SessionTimers) {
+  constructor(fleet: RunningFleet, view: ReadView) {
     this.#fleet = fleet;
     this.#view = view;
-    this.#timers = timers;
   }
 
   /**
@@ -100,9 +97,10 @@ export class SessionRenewals {
   }
 
   #renewOwn(id: string): boolean | Promise<Renewal> {
+    const { machine, port } = this.#fleet;
     const keys = this.#locksOfOthers(id);
     const renew = (): boolean | Promise<Renewal> =>
-      this.#hasGivenAway(id) ? this.renew(id) : this.#timers.renew(id, performance.now());
+      this.#hasGivenAway(id) ? this.renew(id) : machine.sessionExpiry.renew(id, port.now());
     return keys.length === 0 ? renew() : this.#confirm(id, keys).then((problem) => problem ?? renew());
   }
 

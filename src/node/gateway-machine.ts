@@ -36,6 +36,7 @@ import { LargeCommands } from './replica/large-commands.ts';
 import { LogRemoval } from './replica/log-removal.ts';
 import { beginInPool } from './requests/pool-requests.ts';
 import { peerOf } from './peer.ts';
+import { SessionExpiry } from './sessions/session-expiry.ts';
 import { SessionHandover } from './sessions/session-handover.ts';
 import { SafeStamp } from './replica/safe-stamp.ts';
 import type { Lane } from '../wire/lane.ts';
@@ -68,6 +69,7 @@ export class GatewayMachine {
   readonly replication: Replication;
   readonly rpc: Rpc;
   readonly groups: Groups;
+  readonly sessionExpiry: SessionExpiry;
   readonly groupSessions: GroupSessions;
   readonly large: LargeCommands | undefined;
   /** The pool of all datacenters; undefined where this gateway takes no part in it. */
@@ -173,6 +175,7 @@ export class GatewayMachine {
     });
     this.#lostSessions = new LostSessions(replica, options.ttlMsOf, this.groups);
     this.#handover = new SessionHandover(replica, this.groups);
+    this.sessionExpiry = new SessionExpiry(replica, options.ttlMsOf, now);
     this.groupSessions = new GroupSessions({
       ...options,
       leaderships: () => this.groups.leaderships(),
@@ -270,7 +273,9 @@ export class GatewayMachine {
       this.#toSelf.length > 0 ? this.#now.monoMs : Infinity,
       this.groupSessions.nextMs,
       this.#startupCheck.nextMs,
-      this.#startupCheck.isOver ? Math.min(this.#lostSessions.nextMs, this.#handover.nextMs) : Infinity,
+      this.#startupCheck.isOver
+        ? Math.min(this.#lostSessions.nextMs, this.#handover.nextMs, this.sessionExpiry.nextMs)
+        : Infinity,
       this.wan?.nextTickMs ?? Infinity,
     );
   }
@@ -388,6 +393,7 @@ export class GatewayMachine {
       busy ||= this.replica.headSeq !== headSeq;
       if (!busy && touched.size === 0) break;
     }
+    this.sessionExpiry.touch(this.#touched, now);
     this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
     this.#flushedSeq = this.replica.headSeq;
@@ -584,8 +590,11 @@ export class GatewayMachine {
     this.swim.tick(now.monoMs);
     this.replication.tick(now);
     this.rpc.tick(now);
-    if (this.#startupCheck.isOver) this.#lostSessions.tick(now);
-    if (this.#startupCheck.isOver) this.#handover.tick(now);
+    if (this.#startupCheck.isOver) {
+      this.sessionExpiry.tick(now);
+      this.#lostSessions.tick(now);
+      this.#handover.tick(now);
+    }
     this.groupSessions.tick(now);
     this.wan?.tick(now);
   }

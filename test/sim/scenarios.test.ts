@@ -71,6 +71,7 @@ test('a lock whose holder is cut off goes to another session only after its TTL'
     cutOff(fleet, other);
     for (let ms = 0; ms < 3 * ttlMs; ms += 5000) queue.after(ms, () => acquire(owner));
     await pass(ttlMs);
+    owner.process.machine.sessionExpiry.renew(owner.nodeId, owner.now);
     clients.locks.invoke(
       'owner',
       key,

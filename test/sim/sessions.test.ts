@@ -21,7 +21,7 @@ const lockInTxn = (session: string): Command => ({
   kind: 'txn',
   ops: [{ kind: 'kv', verb: 'lock', key: 'lock', value, flags: 0n, index: 0n, session }],
 });
-const create = ({ name }: SimGateway): Command => ({
+const create = ({ name }: SimGateway, ttl = '10m'): Command => ({
   kind: 'session-create',
   session: {
     id,
@@ -29,19 +29,35 @@ const create = ({ name }: SimGateway): Command => ({
     node: name,
     lockDelayNs: 0,
     behavior: 'release',
-    ttl: '10s',
+    ttl,
     nodeChecks: [],
     serviceChecks: [],
   },
 });
 const holder = ({ store }: SimGateway): string | undefined => store.get(Kind.kv, 'lock')?.ix ?? undefined;
 
-async function withSession(): Promise<QuietFleet> {
+async function withSession(ttl?: string): Promise<QuietFleet> {
   const world = await QuietFleet.start(3, 3);
-  await world.do(world.at(1), create(world.at(1)));
+  await world.do(world.at(1), create(world.at(1), ttl));
   await world.pass(1000);
   return world;
 }
+
+test('a session expires two TTLs after its last renewal or the restart of its gateway', async () => {
+  const world = await QuietFleet.start(2, 1);
+  const [owner, creator] = [world.at(0), world.at(1)];
+  await world.do(creator, create(creator, '2s'));
+  await world.do(creator, acquire(id));
+  await world.pass(3000);
+  expect(await world.result(world.renewals(creator).renew(id))).toBe(true);
+  await world.pass(3000);
+  creator.crash('killed');
+  world.fleet.restart(creator);
+  await world.pass(3000);
+  expect(holder(owner)).toBe(id);
+  await world.pass(2000);
+  expect(holder(owner)).toBeUndefined();
+});
 
 describe('a session whose gateway is cut off at the moment when the owner grants it a lock', () => {
   const cases = [0, 1, 2].flatMap((asked) => [
@@ -153,7 +169,7 @@ describe('the lock of a failed gateway is released 10 s and two TTLs later', () 
     ['while other zones go to another gateway', (n: number) => [`other${n}/`, 2] as const],
     ['while its owner splits its zone', (n: number) => ['lock'.slice(0, n + 1), 0] as const],
   ])('%s', async (_, grant) => {
-    const world = await withSession();
+    const world = await withSession('10s');
     await world.do(world.at(1), acquire(id));
     world.at(1).crash('killed');
     await world.until(() => !world.at(0).process.machine.isReachable(world.at(1).nodeId));

@@ -21,7 +21,7 @@ export interface SessionTimersOptions {
  * - calls `restore` once at the start: every session gets its full time again, because a client must not lose its
  *   session to the gateway's downtime;
  * - calls `onCommit` with the topics of each commit, which adds new sessions and removes ended ones;
- * - keeps one timer for `nextDueMs`, calls `due` when it fires, and proposes a `session-destroy` for each id.
+ * - calls `due` at `nextDueMs`, and destroys the sessions that it returns.
  *
  * A renewal changes one map entry. The queue is corrected only when the session reaches its front.
  */

@@ -1,8 +1,5 @@
 import { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
-import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
-import { SessionExpiry } from '../../../src/runtime/session-expiry.ts';
 import type { Command } from '../../../src/state/command.ts';
-import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { register } from '../../node/machine.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
@@ -52,26 +49,19 @@ export class Leases {
     return this.#holders.length;
   }
 
-  /** Gives a gateway's process its real renewals and expiry. */
+  /** Gives a gateway's process its real renewals. */
   started(gateway: SimGateway, rng: Rng): void {
     if (!this.isOn) return;
     const { time } = this.#fleet.migration;
     const { process, store, run } = gateway;
     const life = { gateway, run, rng };
-    const timers = new SessionTimers({
-      ttlMsOf: sessionTtlMs,
-      isOwn: (row) => process.machine.replica.isOwnRow(row),
-    });
-    const renewals = new SessionRenewals(process, store, timers);
+    const renewals = new SessionRenewals(process, store);
     const { groups } = process.machine;
     const forSessions = groups.forSessions.bind(groups);
     groups.forSessions = () => (this.#gatewaysKeepSessions ? undefined : forSessions());
     this.#processes.set(gateway, { run, renewals });
     gateway.enter = (work) => time.run(life, work);
     process.services.renewSession = (id) => renewals.renewForPeer(id);
-    gateway.enter(() =>
-      new SessionExpiry({ timers, loop: process.loop, view: store, nowMs: () => gateway.now.monoMs }).start(),
-    );
   }
 
   begin(): void {

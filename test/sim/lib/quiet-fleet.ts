@@ -3,7 +3,6 @@ import { sessionTtlMs } from '../../../compat/routes/session/decode.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { MachineOptions } from '../../../src/node/machine-port.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
-import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { planOf } from './plan.ts';
@@ -77,14 +76,9 @@ export class QuietFleet {
     return this.fleet.network.cut((a, b) => isCut(a, b) || isCut(b, a));
   }
 
-  /** The real renewals of a gateway's process, in which no session expires. */
+  /** The real renewals of a gateway's process. */
   renewals(gateway: SimGateway): SessionRenewals {
     const { process, store } = gateway;
-    const timers = new SessionTimers({
-      ttlMsOf: sessionTtlMs,
-      isOwn: (row) => process.machine.replica.isOwnRow(row),
-    });
-    timers.restore(store, 0);
-    return new SessionRenewals(process, store, timers);
+    return new SessionRenewals(process, store);
   }
 }
