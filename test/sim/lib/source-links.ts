@@ -89,12 +89,17 @@ export class SourceLinks {
     };
   };
 
-  /** Lets the requests of the program to such addresses go over these links. Answers how to end that. */
+  /**
+   * Sends requests for a `sourceAddress` over these links, and returns a function that ends this. Other requests stay real: all
+   * test files of a worker share `node:http`, and a test that has timed out ends nothing.
+   */
   install(): () => void {
     const { request } = http;
     const { ask } = this;
-    http.request = ((options: http.RequestOptions) =>
-      new SimRequest(options, ask)) as unknown as typeof http.request;
+    http.request = ((options: http.RequestOptions, ...rest: []) =>
+      options.host?.endsWith(domain) === true
+        ? new SimRequest(options, ask)
+        : request(options, ...rest)) as unknown as typeof http.request;
     return () => {
       http.request = request;
     };

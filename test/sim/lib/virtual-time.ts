@@ -59,7 +59,10 @@ export class VirtualTime {
     return this.#isStirred ? this.#settle() : undefined;
   }
 
-  /** Replaces the timers and clocks of the program. Answers how to put them back. */
+  /**
+   * Replaces the timers and clocks of the program, and returns a function that puts them back. Only simulated processes notice:
+   * all test files of a worker share `performance`, and a test that has timed out puts nothing back.
+   */
   install(): () => void {
     const lives = this.#lives;
     const later = (life: Life, ms: number, isRepeated: boolean, work: () => void): SimTimer => {
@@ -113,7 +116,8 @@ export class VirtualTime {
     };
     performance.now = () => clock()?.monoMs ?? real.monoMs();
     // Shadow reads slow down under load. In virtual time work takes no time, and the real load would make runs differ.
-    performance.eventLoopUtilization = () => ({ idle: 1, active: 0, utilization: 0 });
+    performance.eventLoopUtilization = (...readings) =>
+      lives.getStore() === undefined ? real.utilization(...readings) : { idle: 1, active: 0, utilization: 0 };
     return () => {
       const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = real;
       Object.assign(globalThis, { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate });
