@@ -1,31 +1,46 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { projectRoot } from '../support/agent-process.ts';
 import type { Mutation } from './lib/mutation.ts';
 import { mutations } from './lib/mutations.ts';
 import { runSeed } from './lib/run-seed.ts';
 
-// The simulator must notice gateways that are broken on purpose, each with some seed, and nothing in gateways that are
-// not. Each mutation names a seed that catches it. Any change in the gateways may change what happens with that seed.
-// Then others are tried, which takes up to a minute, and the test passes and prints the seed to store.
+// The simulator must notice gateways that are broken on purpose, each with some seed, and nothing in gateways that are not.
+// The stored seeds only save time. When a change of the gateways has moved one, the test searches for another, and
+// `REWRITE=1 npx jest test/sim/mutations` stores it.
 
-const seedsMax = 40;
+const seedsFile = join(projectRoot(), 'test/sim/mutation-seeds.json');
+const storedSeeds = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, string>;
 
-const named = mutations.map((mutation) => [mutation.name, mutation] as const);
-test.each(named)('found: %s', async (name, mutation) => {
-  const seeds = [mutation.seed, ...Array.from({ length: seedsMax }, (_, i) => String(i + 1))];
-  let found = 'none';
-  for (const seed of seeds) {
+/** The rarest defects show with about one seed in thirty. */
+const seedsMax = 200;
+const searchMsMax = 30 * 60_000;
+
+test.each(mutations.map((mutation) => [mutation.name, mutation] as const))(
+  'found: %s',
+  async (name, mutation) => {
+    const seed = await catchingSeed(mutation, storedSeeds[name] ?? '1');
+    expect((await runSeed(seed, { mutation: withoutDefect(mutation) })).problems).toEqual([]);
+    if (seed === storedSeeds[name]) return;
+    storedSeeds[name] = seed;
+    if (process.env['REWRITE'] === '1') writeFileSync(seedsFile, `${JSON.stringify(storedSeeds, null, 2)}\n`);
+    else
+      console.warn(
+        `"${name}" is now caught by seed ${seed}. Store it: REWRITE=1 npx jest test/sim/mutations`,
+      );
+  },
+  searchMsMax,
+);
+
+async function catchingSeed(mutation: Mutation, first: string): Promise<string> {
+  for (const seed of new Set([first, ...Array.from({ length: seedsMax }, (_, i) => String(i + 1))])) {
     const { problems } = await runSeed(seed, { mutation });
     // A checker that gives up has found nothing.
-    if (problems.every((problem) => problem.includes('not decided'))) continue;
-    found = seed;
-    break;
+    if (problems.some((problem) => !problem.includes('not decided'))) return seed;
   }
-  expect(found).not.toBe('none');
-  if (found !== mutation.seed) {
-    console.warn(`"${name}" is no longer caught by seed ${mutation.seed}, but by ${found}: store that one`);
-  }
-  expect((await runSeed(found, { mutation: withoutDefect(mutation) })).problems).toEqual([]);
-});
+  throw new Error(`none of ${seedsMax} seeds notices the defect`);
+}
 
 /** The same faults and the same plan, for gateways that are not broken. */
 function withoutDefect({ faults, plan }: Mutation): Mutation {

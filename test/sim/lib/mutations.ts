@@ -63,19 +63,13 @@ const busyGroup: Partial<Plan> = {
   mix: { ...quiet, put: 3, consistentRead: 1, localRead: 6 },
 };
 
-interface CaughtMutation extends Mutation {
-  /** A seed with which the checks notice the defect. */
-  readonly seed: string;
-}
-
 /**
  * Defects that real gateways have had. With none of them does anything fail at once, and no single gateway could
  * notice.
  */
-export const mutations: readonly CaughtMutation[] = [
+export const mutations: readonly Mutation[] = [
   {
     name: 'records of other gateways are merged by their stamp only, without their term',
-    seed: '2',
     machine: ({ replica }) => {
       const merge = replica.merge.bind(replica);
       replica.merge = (entry, now) =>
@@ -93,7 +87,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'answers and messages are sent before the transaction is on disk',
-    seed: '4',
     faults: ['crash-before-commit'],
     machine: (_machine, { store: { disk } }) => {
       const { transact } = disk;
@@ -102,7 +95,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: "a group's slot goes without a flush, as its merge does",
-    seed: '1',
     faults: ['power-cut'],
     plan: busyGroup,
     machine: (_machine, { store }) => {
@@ -116,14 +108,12 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'after a loss of power, a server serves reads before it has merged its slot again',
-    seed: '1',
     faults: ['crash', 'power-cut'],
     plan: busyGroup,
     machine: ({ groups }) => void Object.defineProperty(groups, 'mayHaveLostMerge', { value: false }),
   },
   {
     name: 'a new owner answers consistent reads while the last writes of the old one are being flushed',
-    seed: '1',
     faults: ['handoff'],
     plan: { ...changingHands, gateways: 3, clientsPerGateway: 1 },
     install: () => {
@@ -136,7 +126,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'some entries count as seen although they were dropped',
-    seed: '3',
     machine: ({ replica }, { name }) => {
       const rng = new Rng(`drop ${name}`);
       const merge = replica.merge.bind(replica);
@@ -145,7 +134,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'only half of a transaction is applied',
-    seed: '2',
     machine: ({ replica }) => {
       const merge = replica.merge.bind(replica);
       replica.merge = (entry, now) => merge(half(entry), now);
@@ -153,14 +141,12 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a forwarded write is answered before the asked gateway has applied it',
-    seed: '1',
     machine: ({ rpc }) => {
       rpc.hasUpTo = () => true;
     },
   },
   {
     name: 'a compare-and-set is decided by the asked gateway, and forwarded as a plain write',
-    seed: '1',
     machine: (machine, { nodeId }) => {
       const step = machine.step.bind(machine);
       machine.step = (input, now) => {
@@ -177,7 +163,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'tombstones are dropped at once',
-    seed: '4',
     machine: (machine, gateway) => {
       const endBatch = machine.endBatch.bind(machine);
       machine.endBatch = (now) => {
@@ -188,7 +173,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a new owner writes before it has the log of the old one',
-    seed: '1',
     faults: ['handoff', 'loss-burst'],
     plan: changingHands,
     install: () => {
@@ -201,20 +185,17 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'the incarnation starts from 0 with every start',
-    seed: '2',
     faults: ['crash'],
     options: (options) => ({ ...options, incarnation: 0 }),
   },
   {
     name: 'every replica claims to be fresh',
-    seed: '3',
     machine: ({ replication }) => {
       replication.freshness = () => ({ ageMs: 0 });
     },
   },
   {
     name: 'late relays count after their zone was taken back',
-    seed: '23',
     faults: ['partition-set'],
     plan: leavingOut,
     install: () => {
@@ -230,7 +211,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'an older value of the source wins by the new term of its lent zone',
-    seed: '36',
     faults: ['partition-set'],
     plan: leavingOut,
     install: () => {
@@ -243,7 +223,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'the way back from a cutover drops held locks',
-    seed: '1',
     faults: [],
     plan: migrating,
     install: () => {
@@ -256,7 +235,6 @@ export const mutations: readonly CaughtMutation[] = [
   },
   {
     name: 'a restored gateway goes on under its old origin',
-    seed: '2',
     faults: ['restore-backup'],
     machine: ({ replica }) => {
       replica.renewOrigin = () => {};
