@@ -41,4 +41,6 @@ if (name === '' && args.includes('--help')) {
   // It has no flags, and would start its twenty minutes.
   if (script === 'bench') process.exit(0);
 }
-process.exit(spawnSync(process.execPath, ['--import=tsx', file, ...args], { stdio: 'inherit' }).status ?? 1);
+// tsx wraps the creation of every closure, which slows the simulator down.
+const loader = script === 'sim' ? [] : ['--import=tsx'];
+process.exit(spawnSync(process.execPath, [...loader, file, ...args], { stdio: 'inherit' }).status ?? 1);

@@ -26,14 +26,10 @@ function node(...args: readonly string[]): { readonly isOk: boolean; readonly ou
   return { isOk: status === 0, output: stdout + stderr };
 }
 
-function simulate(...args: readonly string[]): ReturnType<typeof node> {
-  return node('--import', 'tsx', 'scripts/sim.ts', '--moves', '--gateways', '3', ...args);
-}
-
 function runTests([file, title]: readonly [string, string]): ReturnType<typeof node> {
   // These tests start no process.
   if (!/^(group|node|sim)\//.test(file)) {
-    const built = node('--import', 'tsx', 'scripts/build.ts');
+    const built = node('scripts/build.ts');
     if (!built.isOk) throw new Error(built.output);
   }
   const flags = ['--runInBand', '--forceExit', '--testTimeout=120000', '-t', title];
@@ -49,7 +45,14 @@ function passesWithoutFault(tests: readonly [string, string]): boolean {
 }
 
 /** Answers what caught the fault; undefined: nothing did, or it fails without the fault, too. */
-function catcherOf({ file, change: [text, faulty], caughtBy }: PlantedFault): string | undefined {
+function catcherOf({
+  file,
+  change: [text, faulty],
+  caughtBy,
+  simulatorFlags = ['--moves', '--gateways', '3'],
+}: PlantedFault): string | undefined {
+  const simulate = (...args: readonly string[]): ReturnType<typeof node> =>
+    node('scripts/sim.ts', ...simulatorFlags, ...args);
   const path = join(copy, file);
   const sound = readFileSync(path, 'utf8');
   writeFileSync(path, sound.replace(text, faulty));
@@ -63,7 +66,7 @@ function catcherOf({ file, change: [text, faulty], caughtBy }: PlantedFault): st
   }
   const [, seed, problem = ''] = /^seed (\d+): FAILED.*\n\s*(.*)/m.exec(output) ?? [];
   return seed !== undefined && simulate('--seed', seed).isOk
-    ? `seed ${seed}: ${problem.slice(0, 100)}`
+    ? `${simulatorFlags.join(' ')} --seed ${seed}: ${problem.slice(0, 100)}`
     : undefined;
 }
 

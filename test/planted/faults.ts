@@ -1,6 +1,7 @@
 import { groupFaults } from './group-faults.ts';
 import { lightAgentFaults } from './light-agent-faults.ts';
 import { sharingFaults } from './sharing-faults.ts';
+import { sickServerFaults } from './sick-server-faults.ts';
 
 /** A fault that gateways have had, as a change of one place in the code. */
 export interface PlantedFault {
@@ -8,8 +9,10 @@ export interface PlantedFault {
   readonly file: string;
   /** Text that the file has exactly once, and what takes its place. */
   readonly change: readonly [string, string];
-  /** What must notice it: tests of a file below test/ with this in their titles, or `npm run sim -- --moves`. */
+  /** What must notice it: tests of a file below test/ with this in their titles, or a seed of `npm run sim`. */
   readonly caughtBy: readonly [file: string, title: string] | 'simulator';
+  /** Left out: `--moves --gateways 3`. */
+  readonly simulatorFlags?: readonly string[];
   /** The oldest Consul that the test runs with. */
   readonly since?: string;
 }
@@ -28,6 +31,7 @@ const askConsul = 'migration/acl/ask-consul';
 /** `npm run planted` puts each of them back. */
 export const plantedFaults: readonly PlantedFault[] = [
   ...groupFaults,
+  ...sickServerFaults,
   ...sharingFaults,
   ...lightAgentFaults,
   // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.

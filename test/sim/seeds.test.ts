@@ -87,7 +87,7 @@ describe('a group whose leader is the target of many faults', () => {
 
 /** `npm run sim`, to its end. */
 function simulate(...args: readonly string[]): Promise<{ readonly code: number; readonly output: string }> {
-  const command = ['--import', 'tsx', 'scripts/sim.ts', ...args];
+  const command = ['scripts/sim.ts', ...args];
   return new Promise((resolve) => {
     const child = execFile(
       process.execPath,

@@ -16,6 +16,7 @@ import { EventQueue } from './event-queue.ts';
 import { Excuses } from './excuses.ts';
 import { SimGateway, type BatchFate, type GatewayPorts } from './gateway.ts';
 import { SimGroup } from './group.ts';
+import { offerBytesMax } from './large-session.ts';
 import { Leases } from './leases.ts';
 import { Ledger } from './ledger.ts';
 import { Migration } from './migration.ts';
@@ -153,7 +154,7 @@ export class Fleet {
     this.#doomed.set(gateway, fate);
   }
 
-  /** Flushes of the gateway take `flushMs` on average for a while. */
+  /** Flushes of the gateway take `flushMs` on average for a while. With `Infinity` a flush hangs until that time is over. */
   slowDown(gateway: SimGateway, flushMs: number, forMs: number): void {
     this.#slowDisks.set(gateway, { flushMs, untilMs: this.nowMs + forMs });
   }
@@ -428,6 +429,7 @@ export class Fleet {
         this.#aimAtFlush(gateway);
         const slow = this.#slowDisks.get(gateway);
         const isSlow = slow !== undefined && this.nowMs < slow.untilMs;
+        if (isSlow && slow.flushMs === Infinity) return slow.untilMs - this.nowMs;
         return 0.05 + rng.exponential(isSlow ? slow.flushMs : this.plan.flushMs);
       },
       fate: (gateway) => {
@@ -446,6 +448,8 @@ export class Fleet {
         if (this.#freeze) for (const message of messages) deepFreeze(message);
         const what = messages.map((message) => `${message.body.kind} ${messageBytes(message)}`).join(', ');
         this.log(`${gateway.name} -> ${to.address} ${lane}: ${what}`);
+        if (messages.some((message) => message.family === 'group' && messageBytes(message) > offerBytesMax))
+          this.observer.problem(`${gateway.name}: a batch has too many bytes: ${what}`);
       },
     };
   }

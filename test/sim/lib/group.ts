@@ -1,10 +1,12 @@
+import { hash } from 'node:crypto';
+import { isFreshIndex } from '../../../src/kernel/stamp.ts';
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import { groupOrigin, readGroups } from '../../../src/state/groups.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
-import { registerName, rowText } from './ledger.ts';
+import { registerName, rowText, sameVersionAndBytes } from './ledger.ts';
 
 const retryMs = 300;
 /** How long a healthy majority may take no write. Servers are more patient after earlier faults, and may have logs to fetch. */
@@ -18,6 +20,8 @@ export class SimGroup {
   readonly #shown = new Map<string, Row>();
   /** By key and value: the seq of the entry that wrote it. */
   readonly #written = new Map<string, number>();
+  /** By key and fresh index: the server that issued the index, and for which row. */
+  readonly #issued = new Map<string, { readonly server: SimGateway; readonly row: Row }>();
   /** Seats whose disks were wiped. */
   readonly #lostSeats = new Set<string>();
   #lastStamp = { seq: 0, stamp: 0 };
@@ -107,7 +111,7 @@ export class SimGroup {
     const name = `${row.seq} ${registerName(row)}`;
     const before = this.#shown.get(name);
     if (before !== undefined) {
-      if (rowText(before) !== rowText(row))
+      if (!sameVersionAndBytes(before, row))
         problem(`${rowText(before)} was seen, and is ${rowText(row)} now`);
       return false;
     }
@@ -122,11 +126,24 @@ export class SimGroup {
     if (row.kind !== Kind.kv || row.value === null || row.key.includes('leader')) return true;
     // In a zone that was taken over the owner settles conflicts by writing its values again, under its own term.
     const term = this.#fleet.excuses.wasTakenOver(row.key) ? row.term : 0;
-    const write = `${row.key} ${term} ${Buffer.from(row.value).toString('latin1')}`;
+    const write = `${row.key} ${term} ${hash('sha1', row.value)}`;
     if (this.#written.has(write))
       problem(`a write was applied twice: seq ${this.#written.get(write)} and ${rowText(row)}`);
     this.#written.set(write, row.seq);
     return true;
+  }
+
+  /** Checks that two servers never give one fresh index to different versions of a key. A `?cas=` could not tell them apart. */
+  inspectIndex(server: SimGateway, row: Row): void {
+    if (row.kind !== Kind.kv || !isFreshIndex(BigInt(row.modifyIndex))) return;
+    if (server.machine?.groups.hasSeat(this.id) !== true) return;
+    const name = `index ${row.modifyIndex} of ${row.key}`;
+    const first = this.#issued.get(name) ?? { server, row };
+    this.#issued.set(name, first);
+    if (first.server !== server && !sameVersionAndBytes(first.row, row))
+      this.#fleet.observer.problem(
+        `${first.server.name} and ${server.name} gave ${name} to different versions`,
+      );
   }
 
   /** Checks that the group takes writes while most of its servers are healthy, whatever the others suffer. Call it regularly. */

@@ -87,6 +87,11 @@ export function isAbove(a: Row, b: Row): boolean {
   return Buffer.compare(a.value, b.value) > 0;
 }
 
+export function sameVersionAndBytes(a: Row, b: Row): boolean {
+  if (a.term !== b.term || a.timeline !== b.timeline || a.stamp !== b.stamp) return false;
+  return a.value === null || b.value === null ? a.value === b.value : Buffer.compare(a.value, b.value) === 0;
+}
+
 export function rowText({ kind, key, term, timeline, stamp, value, seq }: Row): string {
   const content =
     value === null

@@ -2,6 +2,7 @@ import { noteLostRows } from '../../../src/node/startup/damage.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
+import { runLargeSession } from './large-session.ts';
 import type { Host } from './network.ts';
 import type { FaultKind } from './plan.ts';
 import type { Rng } from './rng.ts';
@@ -81,6 +82,15 @@ export class Nemesis {
         for (const server of up) if (group.isServer(server)) fleet.slowDown(server, flushMs, lastMs);
         return `all servers, ${flushMs} ms a flush for ${lastMs.toFixed(0)} ms`;
       }
+      case 'hung-disk':
+        // One at a time, so that the others must make progress.
+        if (up.some((gateway) => fleet.hasSlowDisk(gateway))) return undefined;
+        fleet.slowDown(victim, Infinity, 2 * lastMs);
+        return `${victim.name} for ${(2 * lastMs).toFixed(0)} ms`;
+      case 'large-session':
+        if (this.#counts.has(kind) || fleet.migration.isOn) return undefined;
+        runLargeSession(fleet, victim);
+        return `through ${victim.name}`;
       case 'power-cut':
         return up
           .flatMap((each) => (group.isServer(each) ? this.#crash(each, rng.exponential(1000)) : []))
@@ -146,6 +156,10 @@ export class Nemesis {
     if (fleet.gateways.some(({ store }) => store.getMeta('complete') === '0')) return undefined;
     const row = victim.store.get(Kind.kv, 'reg/0');
     if (row === undefined || fleet.writerOf(victim, row)?.nodeId !== fleet.group.id) return undefined;
+    // After servers have left, the group may be one server with the only copy.
+    const hasCopy = (peer: SimGateway): boolean =>
+      peer !== victim && peer.store.get(row.kind, row.key)?.stamp === row.stamp;
+    if (!fleet.group.bearsWipe && !fleet.gateways.some(hasCopy)) return undefined;
     const what = this.#crash(victim, lastMs);
     const { store } = victim;
     store.transact(() => {

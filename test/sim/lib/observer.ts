@@ -206,6 +206,7 @@ export class Observer {
         this.problem(`${gateway.name}: a register went back from ${rowText(before)} to ${rowText(after)}`);
       }
       newest.set(name, after);
+      group.inspectIndex(gateway, after);
       const untrue = relayProblem(this.#fleet, gateway, after);
       if (untrue !== undefined) this.problem(`${gateway.name}: ${untrue}`);
       const writer = this.#fleet.writerOf(gateway, after);

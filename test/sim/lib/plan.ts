@@ -31,6 +31,8 @@ export const groupFaultKinds = [
   'slow-disks',
   'power-cut',
   'damage',
+  'hung-disk',
+  'large-session',
 ] as const;
 
 export type FaultKind = (typeof faultKinds)[number] | (typeof groupFaultKinds)[number];

@@ -95,7 +95,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
 
 async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<number | undefined> {
   const { plan, queue, migration, leases } = fleet;
-  const settled = migration.isOn || leases.isOn ? () => migration.time.settled() : afterPromises;
+  const settled = migration.isOn ? () => migration.time.settled() : afterPromises;
   const runUntil = (untilMs: number): Promise<void> => queue.runUntilSettled(untilMs, settled);
   for (let i = 0; i < plan.gateways; i++) fleet.addGateway();
   every(fleet, inspectEveryMs, () => fleet.observer.inspect());

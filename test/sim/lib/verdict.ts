@@ -13,7 +13,8 @@ import {
 import { readReplica } from './clients.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
-import { registerName, rowText, type Accepted } from './ledger.ts';
+import { unreleasedLock } from './large-session.ts';
+import { registerName, rowText, sameVersionAndBytes, type Accepted } from './ledger.ts';
 import { RelayRules } from './relay-checks.ts';
 
 /** Why the replicas are not equal yet; undefined once they are, and no gateway lacks an entry. */
@@ -27,7 +28,9 @@ export function difference(fleet: Fleet): string | undefined {
     const different = firstDifference(expected, liveRegisters(gateway));
     if (different !== undefined) return `${first.name} and ${gateway.name} differ: ${different}`;
   }
-  return missing(fleet) ?? fleet.group.difference() ?? fleet.migration.difference();
+  return (
+    missing(fleet) ?? fleet.group.difference() ?? unreleasedLock(fleet, first) ?? fleet.migration.difference()
+  );
 }
 
 /** Names entries that one gateway has and another one lacks, or that all lack although there are later ones. */
@@ -79,11 +82,6 @@ function firstDifference(a: ReadonlyMap<string, Row>, b: ReadonlyMap<string, Row
     }
   }
   return undefined;
-}
-
-function sameVersionAndBytes(a: Row, b: Row): boolean {
-  if (a.term !== b.term || a.timeline !== b.timeline || a.stamp !== b.stamp) return false;
-  return a.value === null || b.value === null ? a.value === b.value : Buffer.compare(a.value, b.value) === 0;
 }
 
 /** The final checks, with the problems that the observer found during the run. */
