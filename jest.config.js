@@ -15,21 +15,7 @@ if (process.env.npm_lifecycle_event === 'test') {
 }
 
 const shared = {
-  testEnvironment: 'node',
-  // Tests run in a context of their own, in which each look at a global takes long. These are handed to each module.
-  sandboxInjectedGlobals: [
-    'Array',
-    'BigInt',
-    'Error',
-    'JSON',
-    'Map',
-    'Math',
-    'Number',
-    'Object',
-    'Set',
-    'String',
-    'Uint8Array',
-  ],
+  testEnvironment: '<rootDir>/test/support/environment.ts',
   setupFiles: ['<rootDir>/test/support/property-seed.ts'],
   // Tests run as CommonJS. d3 has such files for who asks for this condition, cookie and jose are transformed.
   testEnvironmentOptions: { customExportConditions: ['umd', 'node', 'node-addons'] },

@@ -1,0 +1,22 @@
+import { setFlagsFromString } from 'node:v8';
+import vm from 'node:vm';
+import { TestEnvironment } from 'jest-environment-node';
+
+// Each test file has its own copy of the code, and most end within a second. So only code that runs for long repays optimizing.
+setFlagsFromString('--invocation-count-for-maglev=2000');
+setFlagsFromString('--invocation-count-for-turbofan=50000');
+setFlagsFromString('--invocation-count-for-osr=5000');
+
+/**
+ * Jest's environment for Node, with an ordinary global object. Jest's own is a proxy behind Node's interceptors, so every use of
+ * `Math`, `Infinity` or `Buffer` leaves optimized code. Jest has no option for this.
+ */
+// oxlint-disable-next-line import/no-default-export -- as Jest requires
+export default class Environment extends TestEnvironment {
+  constructor(...args: ConstructorParameters<typeof TestEnvironment>) {
+    const { createContext } = vm;
+    vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
+    super(...args);
+    vm.createContext = createContext;
+  }
+}
