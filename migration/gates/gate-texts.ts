@@ -125,7 +125,7 @@ export const reportGateTexts: Readonly<
   sessions: {
     requires:
       'Clients read their own writes, and never an older value again. No probe failed that [acts as a client behind a load balancer](report.md#a-verdict-in-minutes).',
-    remedy: `Check the links between the gateways, and that all have the same release. ${restart}`,
+    remedy: `Check that the gateways behind a load balancer are one group, reach each other, and have the same release. ${restart}`,
     limits: ['violationsMax', 'sessionChecksMin'],
   },
   'tail-lag': {

@@ -96,7 +96,7 @@ class Site {
 const atSite = (script: (site: Site) => Promise<void>): Promise<unknown> =>
   play((scene) => script(new Site(scene)), 3, { shadowPercent: 100 });
 
-test('twenty pairs of clean windows are all the SAME, with the default thresholds', async () => {
+test('twenty pairs of clean windows all pass the diff, with the default thresholds', async () => {
   await atSite(async (site) => {
     await site.work(500);
     const reports: Report[] = [];
@@ -151,6 +151,21 @@ test('probes go from server to server as a client does, and their failures close
     );
     await site.step('local-reads');
   });
+}, 120_000);
+
+test('gateways that are no group are probed once a client uses several of them', async () => {
+  const script = async (site: Site): Promise<void> => {
+    const probed = async (): Promise<Report> => {
+      await site.restart();
+      await site.order('report-probe', { prefix, evidence: '1s' });
+      return site.report();
+    };
+    await site.request(site.scene.owner, 'PUT', 'app/1', 'x');
+    expect((await probed()).sessions?.acrossGateways).toBeUndefined();
+    await site.request(site.scene.other, 'GET', 'app/1');
+    expect(reportText(await probed())).toMatch(/^DIFFERENT: No.*\n.*report-sessions: .* are one group/);
+  };
+  await play((scene) => script(new Site(scene)), 0, { shadowPercent: 100 });
 }, 120_000);
 
 test("the report counts the errors that gateways made, and not Consul's own", async () => {

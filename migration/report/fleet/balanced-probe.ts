@@ -1,12 +1,21 @@
 import { z } from 'zod';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { ask, liveGateways, serve, type ReplyOf, type RequestOf } from '../../calls/calls.ts';
+import {
+  ask,
+  askAll,
+  liveGateways,
+  repliesOf,
+  serve,
+  type ReplyOf,
+  type RequestOf,
+} from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { KeyRouter } from '../../routing/key-router.ts';
 import type { ScopeKey } from '../evidence/snapshot.ts';
 import type { Shadow } from '../shadow/shadow.ts';
+import type { UsageRow } from '../usage/usage-counts.ts';
 
 interface BalancedProbeParts {
   readonly keys: Pick<KeyRouter, 'probe' | 'otherServers'>;
@@ -16,7 +25,7 @@ interface BalancedProbeParts {
 type ProbeRequest = RequestOf<typeof calls.probeRequest>;
 type ProbeReply = ReplyOf<typeof calls.probeRequest>;
 
-const rounds = 4;
+const roundsMin = 4;
 const entries = z.tuple([z.object({ Value: z.string(), ModifyIndex: z.number() })]);
 
 /**
@@ -34,13 +43,14 @@ export class BalancedProbe {
     serve(context.gateway, calls.probeRequest, (request) => this.#serve(request));
   }
 
-  /** Counts its results under `rule`. Rejects if a request failed, or if there are gateways that it cannot probe. */
+  /** Counts its results under `rule`. Rejects if a request failed. */
   async run(rule: ScopeKey): Promise<void> {
     const { gateway } = this.#context;
-    const servers = this.#parts.keys.otherServers();
-    if (servers.length === 0) return this.#refuseNeighbours();
+    const group = this.#parts.keys.otherServers();
+    const servers = [...group, ...(await this.#neighbours(rule, group))];
+    if (servers.length === 0) return;
     try {
-      for (let round = 0; round < rounds; round += 1) {
+      for (let round = 0; round < Math.max(roundsMin, servers.length); round += 1) {
         const ring = [...servers, gateway.nodeName];
         const at = round % servers.length;
         await this.#round(rule, ring[at] as string, ring[at + 1] as string);
@@ -50,15 +60,31 @@ export class BalancedProbe {
     }
   }
 
-  /** Only the servers of a group promise a client its own writes at each other. */
-  #refuseNeighbours(): void {
+  /**
+   * The gateways of this region, outside this server's group, that serve a client who writes the rule's keys at this gateway.
+   * Such gateways refuse each other's indexes, which harms nobody as long as each client stays with one gateway.
+   */
+  async #neighbours(rule: ScopeKey, group: readonly string[]): Promise<readonly string[]> {
     const { gateway } = this.#context;
     const all = liveGateways(gateway);
-    const own = all.find(({ nodeId }) => nodeId === gateway.nodeId);
-    if (all.some((each) => each !== own && each.region === own?.region))
-      throw new Error(
-        'the gateways of its region are no group, so a client that a load balancer sends to each in turn can miss its own writes',
-      );
+    const region = all.find(({ nodeId }) => nodeId === gateway.nodeId)?.region;
+    const asked = all.filter((each) => each.region === region && !group.includes(each.nodeName));
+    if (asked.length < 2) return [];
+    const usage = repliesOf(await askAll(gateway, asked, calls.usage, null));
+    const idOf = ({ accessor, address, prefix }: UsageRow): string => `${accessor} ${address} ${prefix}`;
+    const writers = new Set(
+      usage
+        .get(gateway.nodeName)
+        ?.rows.filter(({ uses }) => uses.writes > 0)
+        .filter(({ prefix }) => prefix.startsWith(rule.prefix) || rule.prefix.startsWith(prefix))
+        .map(idOf),
+    );
+    // A `?consistent` read is served by Consul, so it is right at any gateway.
+    const isShared = (row: UsageRow): boolean =>
+      writers.has(idOf(row)) && row.uses.writes + row.uses.reads > row.uses.consistent;
+    return [...usage]
+      .filter(([name, { rows }]) => name !== gateway.nodeName && rows.some(isShared))
+      .map(([name]) => name);
   }
 
   async #round(rule: ScopeKey, reader: string, swapper: string): Promise<void> {

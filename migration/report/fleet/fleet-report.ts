@@ -29,6 +29,7 @@ import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';
 import { openFleetUsage, type FleetUsage } from './fleet-usage.ts';
 import { LagSamples } from './lag-samples.ts';
 import { schemaProblem, type probeOrder, type restartOrder } from '../../operators/orders.ts';
+import { Task } from '../../ports/task.ts';
 import { Probes } from './probes.ts';
 import { mayRead, withDescriptions } from './report-clients.ts';
 import { isInForce, WindowRestarts } from './report-windows.ts';
@@ -132,7 +133,6 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     monoMs: gateway.monoMs,
     ruleOf: (key) => phases.ofKey(key),
   });
-  let timer: NodeJS.Timeout | undefined;
 
   /** The last response of Consul is kept, so that a report can be made while Consul is down. */
   let self: { readonly nodeName: string; readonly version: string } | undefined;
@@ -267,6 +267,19 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     return buildReport(evidence, facts, limits);
   };
 
+  const lagSampling = new Task(gateway, {
+    retryMs: lagEveryMs,
+    round: () => {
+      // The lag of the initial copy, or of a fault in `dual`, is no evidence of what clients would get.
+      for (const rule of copier.isHere ? comparedOf(undefined) : []) {
+        const lagMs = parts.tail?.progress(rule.of, rule.prefix)?.lagMs;
+        if (lagMs !== undefined && Number.isFinite(lagMs))
+          lags.add(rule, { atMs: gateway.clock.now(), lagMs });
+      }
+      return Promise.resolve(lagEveryMs);
+    },
+  });
+
   const probe = async (scope: Scope | undefined, evidenceMs: number): Promise<readonly string[]> => {
     const problems: string[] = [];
     for (const rule of comparedOf(scope))
@@ -344,21 +357,11 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     start: () => {
       restarts.start();
       parts.requests.interceptor.onOwnError = (rule) => parts.shadow.failed(rule);
-      timer = setInterval(() => {
-        if (!copier.isHere || parts.tail === undefined) return;
-        // The lag of the initial copy, or of a fault in `dual`, is no evidence of what clients would get.
-        for (const rule of comparedOf(undefined)) {
-          const lagMs = parts.tail.progress(rule.of, rule.prefix)?.lagMs;
-          if (lagMs !== undefined && Number.isFinite(lagMs))
-            lags.add(rule, { atMs: gateway.clock.now(), lagMs });
-        }
-      }, lagEveryMs);
-      timer.unref();
+      lagSampling.start();
     },
     stop: () => {
       restarts.stop();
-      clearInterval(timer);
-      return Promise.resolve();
+      return lagSampling.stop();
     },
     status: () => {
       const now = { atMs: gateway.clock.now(), lagMs: Infinity };
