@@ -356,12 +356,13 @@ function rightsGate({ missingRights }: GateFacts): GateFinding {
 }
 
 function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
-  if (rehearsal === undefined) return red('no rollback was rehearsed; run "grapevine migrate rehearse"');
+  const byRun = '`grapevine migrate run` rehearses before the cutover';
+  if (rehearsal === undefined) return red(`no rollback was rehearsed; ${byRun}`);
   const at = new Date(rehearsal.atMs).toISOString();
   if (!rehearsal.ok) return red(`the rehearsal at ${at} failed; run "grapevine migrate rehearse" to see why`);
   return rehearsal.current
     ? green(`a rollback was rehearsed at ${at}`)
-    : red(`the rehearsal at ${at} was before the last cutover or rollback; rehearse again`);
+    : red(`the rehearsal at ${at} was before the last cutover or rollback; ${byRun}`);
 }
 
 function evidenceGates({ evidence }: GateFacts): readonly Gate[] {

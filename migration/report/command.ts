@@ -116,14 +116,23 @@ async function thresholdsOf(flags: GateFlags): Promise<Thresholds> {
 
 async function textOf(path: string, host: ReportHost): Promise<string> {
   if (path === '-') return host.stdin();
-  const { size } = await stat(path);
+  const { size } = await stat(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+    throw new UnreadableError(
+      `Cannot read ${path}: no such file or directory. \`grapevine migrate report -json\` prints a report to save`,
+    );
+  });
   const length = size <= reportLengthMax ? ok(size) : err(`it is ${size} bytes long, which no report is`);
   if (!length.ok) throw new UnreadableError(`${path}: ${length.error}`);
   return readText(path);
 }
 
 async function readText(path: string): Promise<string> {
-  const { text, isValid } = decodeText(await readFile(path));
+  const bytes = await readFile(path).catch((error: NodeJS.ErrnoException) => {
+    // Node's message for a directory lacks the path.
+    throw error.code === 'EISDIR' ? new UnreadableError(`Cannot read ${path}: it is a directory`) : error;
+  });
+  const { text, isValid } = decodeText(bytes);
   if (!isValid) throw new UnreadableError(`${path}: its encoding is neither UTF-8 nor UTF-16`);
   return text;
 }

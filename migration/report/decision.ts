@@ -36,9 +36,16 @@ export function stoppingGates(report: Report): readonly Gate[] {
   // The step to `local-reads` has gates of its own for problems of replication.
   const troubles = all.filter(({ name, state }) => name === 'copy-trouble' && state === 'red');
   const gates = nextRules(report)[0]?.phase === 'shadow' ? [...localReadsGates(all), ...troubles] : all;
-  // `migrate run` rehearses by itself, so a missing rehearsal is no obstacle.
-  const stopping = gates.filter(({ name }) => name !== 'rehearsed');
+  const stopping = gates.filter((gate) => !isLeftToRun(report, gate));
   return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
+}
+
+/** `migrate run` rehearses and compares every entry by itself. Only a full comparison that went badly is an obstacle. */
+function isLeftToRun({ coverage: { sweeps = [] } }: Report, { name }: Gate): boolean {
+  if (name !== 'sweep') return name === 'rehearsed';
+  return sweeps.every(
+    (each) => each.failure === '' && !each.filtered && each.persistent + each.unchecked === 0,
+  );
 }
 
 /** The response to "may we take the next step?" as a sentence. */
@@ -130,6 +137,11 @@ export function decisionReasons(report: Report): readonly string[] {
     .map((gate) => `report-${gate.name}: ${line(gate)}`);
   const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
   if (thin !== undefined) reasons.push(`Warning: ${thin}.`);
+  const sweep = report.gate?.find(
+    ({ name, state }) => name === 'sweep' && ['red', 'unknown'].includes(state),
+  );
+  if (sweep !== undefined && stopping.length === 0 && decisionOf(report)?.phase === 'cutover')
+    reasons.push(`Note: ${line(sweep)}.`);
   if (run.window?.kind !== 'chosen') return reasons;
   return [
     ...reasons,

@@ -6,6 +6,7 @@ import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
+import { gateMetricsOf } from './gate-metrics.ts';
 import { harmMetricsOf } from './harm-metrics.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
@@ -60,7 +61,7 @@ export function windowsOf(a: Report, b: Report): readonly [before: Report, after
 
 /**
  * Says what changed from report A to report B. B is worse where it has a new lasting difference, however little data there
- * is, or where one metric is worse. It is unknown where nothing is worse and lasting differences cannot be judged. Reports
+ * is, or where one metric is worse. It is unknown where nothing is worse and a metric that is not minor cannot be judged. Reports
  * that were not made alike give no other result than a new lasting difference, unless `force` is set.
  */
 export function compareReports(
@@ -89,7 +90,13 @@ export function compareReports(
     return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
-  const metrics = [...metricsOf(a, b, limits), ...harmMetricsOf(a, b)]
+  const named = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
+  // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
+  const hasCause = isNew || named.some(({ cause }) => cause !== undefined);
+  const symptoms = metricsOf(a, b, limits).map((metric) =>
+    hasCause ? { ...metric, cause: undefined } : metric,
+  );
+  const metrics = [...symptoms, ...named]
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .filter(({ name }) => !isRefused || name === 'persistent')
@@ -128,6 +135,16 @@ function idOf({ entry, key }: ReportDifference): string {
   return `${entry} ${key.hmac}`;
 }
 
+/** The metrics that a report has measured, and that could not be judged. */
+export function unjudgedOf({ metrics }: Pick<Comparison, 'metrics'>): readonly Metric[] {
+  return metrics.filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent);
+}
+
+/** Whether nothing is worse, while minor metrics could not be judged. People are then told neither SAME nor BETTER. */
+export function isPartial(comparison: Comparison): boolean {
+  return comparison.exitCode === 0 && unjudgedOf(comparison).length > 0;
+}
+
 function overall(
   a: Report,
   b: Report,
@@ -146,7 +163,7 @@ function overall(
     const reason = `One side has ${plural(few, 'comparison')}, and each needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
     return { result: 'unknown', reasons: [reason] };
   }
-  const unknown = of('unknown').filter((each) => !each.isAbsent && !each.isMinor);
+  const unknown = unjudgedOf({ metrics }).filter((each) => !each.isMinor);
   if (unknown.length > 0)
     return { result: 'unknown', reasons: unknown.map((each) => `${each.title}: ${each.why}`) };
   const better = of('better').map((each) => `${each.title}: ${each.change}`);

@@ -206,7 +206,7 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
     const { sweeps = [] } = report.coverage;
     const compared = comparedRules(report);
     const rules = compared.length > 0 ? compared : (report.run.phases ?? []);
-    const why = 'run `grapevine migrate verify`';
+    const why = '`grapevine migrate run` compares every entry before the cutover';
     if (report.run.mode === 'sweep') {
       const { unchecked, indeterminate, persistent, compared: entries } = report.totals;
       const observed = `a full comparison found ${count(persistent)} of ${count(entries)} entries to differ`;
@@ -215,7 +215,7 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
     }
     const missing = rules.filter((rule) => !sweeps.some((each) => isSameRule(each, rule)));
     if (sweeps.length === 0 || missing.length > 0) {
-      const names = missing.map(ruleName).join(', ') || 'any prefix';
+      const names = missing.map(ruleName).join(' or ') || 'any prefix';
       return { state: 'unknown', observed: `there is no full comparison of ${names}`, why };
     }
     const bad = sweeps.find((each) => each.persistent > 0);
@@ -251,7 +251,7 @@ function sessionsGate(report: Report, limits: GateLimits): Gate {
     const { readYourWrites: own, monotonicReads: monotonic, acrossGateways: across } = sessions;
     if (across !== undefined && Math.max(across.reads.violations, across.cas.violations) > (max ?? 0)) {
       const why =
-        'clients behind a load balancer would fail in the same way, so check the links between the servers';
+        'clients behind a load balancer would fail in the same way, so check that the servers are one group (`grapevine group list`) and reach each other';
       return { state: 'red', observed: acrossText(across), why };
     }
     const observed =

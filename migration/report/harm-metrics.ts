@@ -1,12 +1,12 @@
 import { count } from '../../compat/cli/terminal/format.ts';
 import type { Metric } from './judge-metric.ts';
 import { spreadOf } from './findings.ts';
-import type { Gate, Report, ReportHistogram } from './model.ts';
+import type { Report, ReportHistogram } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
 
-// The metrics of a diff that have no useful confidence interval: counts and times from the operation of the migration, and the
-// gates. Only a large change counts, so that two clean windows do not differ by chance.
+// The metrics of a diff that have no useful confidence interval: counts and times from the operation of the migration.
+// Only a large change counts, so that two clean windows do not differ by chance.
 
 interface Figure {
   readonly name: string;
@@ -15,10 +15,13 @@ interface Figure {
   readonly text: (value: number) => string;
   /** A figure has changed if it differs by at least this much, and by at least the factor `timesMin`. */
   readonly changeMin: number;
-  readonly cause: string | ((after: Report) => string);
+  /** Left out: a rise means less evidence, and no harm. The figure is then unknown, and never better or worse. */
+  readonly cause?: string | ((after: Report) => string);
 }
 
 const timesMin = 3;
+/** A figure that has risen by this factor is no longer the same, although it is not surely worse. */
+const doubtfulTimesMin = 1.5;
 /** A share of fewer reads is not judged. */
 const readsMin = 100;
 
@@ -56,7 +59,8 @@ const figures: readonly Figure[] = [
       sessions.acrossGateways.reads.violations + sessions.acrossGateways.cas.violations,
     text: count,
     changeMin: 1,
-    cause: 'the servers of a group do not reach each other in time',
+    cause:
+      'the servers of a group do not reach each other in time, or a client uses gateways that are no group',
   },
   {
     name: 'source-latency',
@@ -114,46 +118,36 @@ const figures: readonly Figure[] = [
   {
     name: 'uncompared',
     title: 'share of distinct requests that were not compared',
-    of: ({ coverage: { shares } }) =>
-      shares?.requests === undefined || shares.requests.seen < readsMin
-        ? null
-        : 1 - shares.requests.compared / shares.requests.seen,
+    of: uncompared('requests', readsMin),
     text: rateText,
     changeMin: 0.25,
     cause: 'the gateways are too busy to compare, or clients read keys that are not sampled',
   },
+  {
+    name: 'uncompared-clients',
+    title: 'share of clients that were not compared',
+    of: uncompared('clients', 5),
+    text: rateText,
+    changeMin: 0.25,
+  },
+  {
+    name: 'uncompared-keys',
+    title: 'share of keys that were not compared',
+    of: uncompared('keys', readsMin),
+    text: rateText,
+    changeMin: 0.25,
+  },
 ];
 
-/** These gates follow the clock, or wait for a command. That says nothing about what clients get. */
-const chores: ReadonlySet<string> = new Set(['age', 'rehearsed', 'sweep', 'window']);
-
-/** These gates are unknown in a short window, and their figures are judged as rates or quantiles all the same. */
-const judgedAsRates: ReadonlySet<string> = new Set(['persistent', 'non-transient', 'sessions', 'staleness']);
-
-/** The likely cause of a gate that turns red, where no figure names one. */
-const causesOfGates: Readonly<Record<string, string>> = {
-  access: "Consul and the gateways give this client's token different permissions",
-  dropped: 'responses are too large to compare, or more reads are sampled than the request limit allows',
-  noise: "Consul's servers disagree with each other",
-  'held-locks': 'clients hold more locks',
-  'repair-oldest': 'writes at Consul had an unknown outcome',
-  'repair-queue': 'writes at Consul had an unknown outcome',
-  'same-term': 'a gateway has missed a step',
-  sessions: 'reads were served by a replica that was behind',
-  staleness: 'changes reach the gateways late',
-};
-
 export function harmMetricsOf(a: Report, b: Report): readonly Metric[] {
-  const gates = (b.gate ?? []).filter(({ name, state }) => !chores.has(name) && state !== 'off');
-  return [
-    ...figures.map((figure) => judgeFigure(figure, a, b)),
-    ...gates.map((gate) =>
-      judgeGate(
-        a.gate?.find(({ name }) => name === gate.name),
-        gate,
-      ),
-    ),
-  ];
+  return figures.map((figure) => judgeFigure(figure, a, b));
+}
+
+function uncompared(what: 'requests' | 'clients' | 'keys', seenMin: number): Figure['of'] {
+  return ({ coverage }) => {
+    const share = coverage.shares?.[what];
+    return share === undefined || share.seen < seenMin ? null : 1 - share.compared / share.seen;
+  };
 }
 
 function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Report, b: Report): Metric {
@@ -166,27 +160,14 @@ function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Rep
     // A figure that is too small to be worse than any other cannot hide a regression.
     return { ...shared, verdict: 'unknown', change: '', why, isMinor: y !== null && y < changeMin };
   }
-  const isAbove = (high: number, low: number): boolean => high - low >= changeMin && high >= timesMin * low;
+  const isAbove = (high: number, low: number, times = timesMin): boolean =>
+    high - low >= changeMin && high >= times * low;
   const judged = { ...shared, change: `${text(x)} before, ${text(y)} after`, why: '', isMinor: false };
-  if (!isAbove(y, x)) return { ...judged, verdict: isAbove(x, y) ? 'better' : 'same' };
-  return { ...judged, verdict: 'worse', cause: typeof cause === 'string' ? cause : cause(b) };
-}
-
-/** `before`: undefined in a report of a release that lacks the gate. */
-function judgeGate(before: Gate | undefined, { name, state, observed }: Gate): Metric {
-  const was = before === undefined || before.state === 'off' ? 'absent' : before.state;
-  const change = `${was} before, ${state} after`;
-  const named = { name: `gate:${name}`, title: `gate report-${name}`, change, why: '' };
-  const judged = { ...named, a: was, b: `${state} (${observed})`, isAbsent: false, isMinor: false };
-  if (state === 'red' && (was === 'green' || was === 'unknown')) {
-    const cause = Object.hasOwn(causesOfGates, name) ? causesOfGates[name] : undefined;
-    return { ...judged, verdict: 'worse', ...(cause !== undefined && { cause }) };
-  }
-  if (state === 'green' && was === 'red') return { ...judged, verdict: 'better' };
-  if (state === was && state !== 'unknown') return { ...judged, verdict: 'same' };
-  const isMinor =
-    state === 'green' || (state === 'unknown' && (was === 'unknown' || judgedAsRates.has(name)));
-  return { ...judged, verdict: 'unknown', why: `It was ${change}.`, isMinor };
+  if (cause !== undefined && isAbove(y, x))
+    return { ...judged, verdict: 'worse', cause: typeof cause === 'string' ? cause : cause(b) };
+  if (isAbove(y, x, doubtfulTimesMin))
+    return { ...judged, verdict: 'unknown', why: `It rose from ${text(x)} to ${text(y)}.` };
+  return { ...judged, verdict: cause !== undefined && isAbove(x, y) ? 'better' : 'same' };
 }
 
 function medianOf(histogram: ReportHistogram): number | null {

@@ -19,10 +19,10 @@ export type Metric = {
   readonly change: string;
   readonly why: string;
   /** The likely cause of a metric that is worse, where the metric tells one. */
-  readonly cause?: string;
+  readonly cause?: string | undefined;
   /** Neither report measured it. */
   readonly isAbsent: boolean;
-  /** It could not be judged, and that does not make the whole result unknown. */
+  /** It could not be judged, and shows no sign of harm. The exit code stays 0, but the text says neither SAME nor BETTER. */
   readonly isMinor: boolean;
 };
 
@@ -64,9 +64,10 @@ export function judgeRate(
   if (reach <= wanted) return { ...judged, verdict: 'same' };
   if (a.method === 'none') return { ...judged, verdict: 'unknown', why: 'Not all could be decided.' };
   const short = Math.min(a.of, b.of);
-  // The bound of zero hits falls with n, the width of an interval with its square root.
-  const times = a.hits + b.hits === 0 ? reach / wanted : (reach / wanted) ** 2;
-  const why = `Not enough data: ${count(short)} of about ${count(Math.ceil(short * Math.min(1e6, times)))} samples.`;
+  if (a.hits + b.hits === 0 && short >= limits.comparisonsMin) return { ...judged, verdict: 'same' };
+  // The width of an interval falls with the square root of the samples.
+  const needed = a.hits + b.hits === 0 ? limits.comparisonsMin : short * Math.min(1e6, (reach / wanted) ** 2);
+  const why = `Not enough data: ${count(short)} of about ${count(Math.ceil(needed))} samples.`;
   return { ...judged, verdict: 'unknown', why };
 }
 

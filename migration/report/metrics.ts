@@ -3,6 +3,7 @@ import type { RateInterval } from './evidence/statistics.ts';
 import { intervalOf } from './build.ts';
 import { rateOf } from './counts.ts';
 import { lastingCount } from './differences.ts';
+import { samplesMin } from './findings.ts';
 import { ruleName } from './gates.ts';
 import {
   agreeing,
@@ -28,9 +29,32 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Me
     // Lasting differences decide the result. Few sites have enough traffic to judge every other metric too.
     const isMinor =
       found.verdict === 'unknown' && !found.isAbsent && !isCensus(a, b) && !name.startsWith('persistent');
-    return { name, title, isMinor, ...found };
+    const cause = found.verdict === 'worse' ? causes.get(name.replace(/:.*/s, '')) : undefined;
+    return { name, title, isMinor, ...found, cause };
   });
 }
+
+const lateChanges = 'changes reach the gateways late';
+const lateReplica = 'reads were served by a replica that was behind';
+const slowGateway = 'a gateway, or a link between gateways, is slow';
+
+/** The likely cause of a metric that is worse, by the first part of its name. Lasting differences have causes of their own. */
+const causes: ReadonlyMap<string, string> = new Map([
+  ['first-look', lateChanges],
+  ['read-your-writes', lateReplica],
+  ['monotonic-reads', lateReplica],
+  ['index-regressions', 'a step back, or a restore of Consul, made indexes fall'],
+  ['not-linearizable', lateReplica],
+  ['gamma', lateReplica],
+  ['missed-wakes', lateChanges],
+  ['gateway-errors', 'a gateway could not serve reads (its log says why)'],
+  ['visible', slowGateway],
+  ['phi', slowGateway],
+  ['staleness', lateChanges],
+  ['latency', "the gateways' machines are busier, or responses are larger"],
+  ['wake', lateChanges],
+  ['open', lateChanges],
+]);
 
 type Plan = {
   readonly name: string;
@@ -50,6 +74,20 @@ function ratesOf(a: Report, b: Report): readonly Plan[] {
     judge: (limits, widen) =>
       judgeRate(rateIn(of(a)), rateIn(of(b)), plain(limits[effect]), limits, widen, differing),
   });
+  /** Failures of the first screen. Too few samples are minor only if B has no failure, and still shows what A showed. */
+  const failurePlan = (
+    name: string,
+    title: string,
+    of: (report: Report) => ReportRate | undefined,
+  ): Plan => ({
+    name,
+    title,
+    judge: (limits, widen) => {
+      const judged = plan(name, title, of).judge(limits, widen);
+      const [x, y] = [rateIn(of(a)), rateIn(of(b))];
+      return y.hits > 0 || (x.of >= samplesMin && y.of === 0) ? { ...judged, isMinor: false } : judged;
+    },
+  });
   const share =
     (of: (report: Report) => readonly [hits: number, n: number]) =>
     (report: Report): ReportRate =>
@@ -60,8 +98,8 @@ function ratesOf(a: Report, b: Report): readonly Plan[] {
     lastingPlan(a, b),
     plan('first-look', 'differences at the first look', (report) => report.totals.firstLook),
     ...prefixes,
-    plan('read-your-writes', 'own writes not read', (report) => report.sessions?.readYourWrites.rate),
-    plan('monotonic-reads', 'reads that went back', (report) => report.sessions?.monotonicReads.rate),
+    failurePlan('read-your-writes', 'own writes not read', (report) => report.sessions?.readYourWrites.rate),
+    failurePlan('monotonic-reads', 'reads that went back', (report) => report.sessions?.monotonicReads.rate),
     plan('index-regressions', 'indexes that fell', (report) => report.sessions?.indexRegressions.rate),
     plan(
       'not-linearizable',
@@ -80,7 +118,7 @@ function ratesOf(a: Report, b: Report): readonly Plan[] {
       }),
       'shareEffectMin',
     ),
-    plan(
+    failurePlan(
       'gateway-errors',
       'reads that failed at gateways',
       share(({ totals }) => [totals.errors?.target ?? 0, totals.compared + (totals.errors?.target ?? 0)]),
@@ -136,7 +174,7 @@ function prefixPlan(name: string, a: Report, b: Report, of: (report: Report) => 
       if (judged.verdict === 'worse' || judged.verdict === 'better' || most >= limits.comparisonsMin)
         return judged;
       const why = `Fewer than ${count(limits.comparisonsMin)} comparisons on both sides.`;
-      return { ...judged, verdict: 'unknown', isMinor: !judged.isAbsent, why };
+      return { ...judged, verdict: 'unknown', isMinor: !judged.isAbsent && y.hits === 0, why };
     },
   };
 }
@@ -212,10 +250,14 @@ function sharesOf(a: Report, b: Report): readonly Plan[] {
   return [
     ...(['own', 'zone', 'all'] as const).flatMap((where) =>
       visibilityTimesMs.map((tMs) =>
-        plan(`visible:${where}:${tMs}`, `${whereNames[where]} saw it after ${msText(tMs)}`, (report) => {
-          const bin = report.tvis?.find((each) => each.where === where && each.tMs === tMs);
-          return [bin?.fresh ?? 0, bin?.n ?? 0];
-        }),
+        plan(
+          `visible:${where}:${tMs}`,
+          `writes visible ${whereNames[where]} after ${msText(tMs)}`,
+          (report) => {
+            const bin = report.tvis?.find((each) => each.where === where && each.tMs === tMs);
+            return [bin?.fresh ?? 0, bin?.n ?? 0];
+          },
+        ),
       ),
     ),
     ...(['zone', 'all'] as const).map((where) =>
@@ -227,7 +269,7 @@ function sharesOf(a: Report, b: Report): readonly Plan[] {
   ];
 }
 
-const whereNames = { own: 'gateway of the write', zone: 'its region', all: 'all gateways' } as const;
+const whereNames = { own: 'at their gateway', zone: 'in their region', all: 'at all gateways' } as const;
 
 function quantilesOf(a: Report, b: Report): readonly Plan[] {
   if (isCensus(a, b)) return [];
@@ -239,9 +281,11 @@ function quantilesOf(a: Report, b: Report): readonly Plan[] {
     ['staleness', 'staleness', (report) => report.histograms?.staleness.high],
     ['latency', 'latency of gateways', (report) => report.histograms?.latency.target],
     ['wake', 'blocking reads woken later', (report) => report.histograms?.wakeLater],
+    ['open', 'duration of differences', (report) => report.histograms?.open],
   ];
+  // A healthy fleet has too few differences for a p99 of their duration.
   return sources.flatMap(([name, title, of]) =>
-    [0.5, 0.99].map((q) => ({
+    (name === 'open' ? [0.5] : [0.5, 0.99]).map((q) => ({
       name: `${name}:p${q * 100}`,
       title: `${title}, p${q * 100}`,
       judge: (limits: DiffLimits, widen: number) => judgeQuantile(of(a), of(b), q, limits, widen),

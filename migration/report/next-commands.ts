@@ -1,6 +1,6 @@
 import { shellWord } from '../../compat/cli/terminal/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
-import { decisionOf, endedRules, nextRules } from './decision.ts';
+import { decisionOf, endedRules, endOf, nextRules } from './decision.ts';
 import { differencesOf, lastingCount } from './differences.ts';
 import type { Report } from './model.ts';
 import { durationWord } from './number-text.ts';
@@ -39,18 +39,26 @@ export function nextCommands(report: Report): readonly NextCommand[] {
   return [
     step('waits for the open gates, rehearses and verifies, and then asks before the step'),
     ...(evidenceMs === undefined && stops('window')
-      ? [run(' -evidence 30m', 'the same with 30 minutes of evidence, which the gateways gather actively')]
+      ? [run(' -evidence 30m', 'needs only 30 minutes of evidence, which the gateways gather actively')]
       : []),
   ];
 }
 
 function withoutStep(report: Report): readonly NextCommand[] {
+  if (endOf(report) === 'final' && report.run.scope === undefined)
+    return [next('status', 'shows whether the fleet needs attention')];
   const cutOver = endedRules(report).filter(({ phase }) => phase === 'cutover');
   if (cutOver.length === 0) return [next('migrate status', 'shows the phase of each prefix')];
   const rollback = next(`migrate run${subjectWords(report, cutOver)} -to local-reads`, 'rolls back');
   const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;
   return isAll
-    ? [next('migrate finish', 'ends the migration, and with it the rollback'), rollback]
+    ? [
+        next(
+          `migrate finish -from=${shellWord(report.run.source.address)}`,
+          'ends the migration, and with it the rollback',
+        ),
+        rollback,
+      ]
     : [rollback];
 }
 

@@ -1,7 +1,7 @@
 import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { usageInReport } from './usage/usage-text.ts';
 import { decisionReasons, decisionText, verdictWord } from './decision.ts';
-import type { Comparison, RunRef } from './diff.ts';
+import { isPartial, unjudgedOf, type Comparison, type RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
 import {
   bypassTexts,
@@ -20,6 +20,7 @@ import { nextCommands } from './next-commands.ts';
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
 
 const differencesShown = 5;
+const unjudgedShown = 8;
 
 /** A report on one screen: whether the next step may be taken, what clients would notice, which keys, and what to do. */
 export function reportText(report: Report): string {
@@ -125,13 +126,11 @@ export function comparisonText(comparison: Comparison): string {
 }
 
 /** Empty: every measured metric was judged. */
-export function notJudgedText({ metrics }: Comparison): string {
-  const titles = metrics
-    .filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent)
-    .map(({ title }) => title);
+export function notJudgedText(comparison: Comparison): string {
+  const titles = unjudgedOf(comparison).map(({ title }) => title);
   if (titles.length === 0) return '';
-  const more = titles.length > 3 ? `; and ${count(titles.length - 3)} more` : '';
-  return `Not enough data to judge: ${titles.slice(0, 3).join('; ')}${more}.`;
+  const more = titles.length > unjudgedShown ? `; and ${count(titles.length - unjudgedShown)} more` : '';
+  return `Not enough data to judge: ${titles.slice(0, unjudgedShown).join('; ')}${more}.`;
 }
 
 /** The likely causes of what is worse, the likeliest first. */
@@ -143,12 +142,15 @@ function causesOf({
   return [...new Set(causes.filter((cause) => cause !== undefined))];
 }
 
-export function comparisonHeadline({ result, reasons, metrics, ...comparison }: Comparison): string {
+export function comparisonHeadline(comparison: Comparison): string {
+  const { result, reasons, metrics } = comparison;
   const [first = '', ...others] = reasons;
   const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
-  const [cause] = causesOf({ ...comparison, metrics });
-  const unjudged = metrics.filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent).length;
-  const but = unjudged === 0 ? '' : ` ${plural(unjudged, 'metric')} could not be judged.`;
+  const [cause] = causesOf(comparison);
+  if (isPartial(comparison)) {
+    const judged = metrics.filter(({ verdict }) => verdict !== 'unknown').length;
+    return `NO REGRESSION FOUND: none of ${plural(judged, 'metric')} is worse. ${count(unjudgedOf(comparison).length)} more had too little data, and may have changed.`;
+  }
   switch (result) {
     case 'incomparable':
       return 'NOT COMPARABLE: the reports were not made alike.';
@@ -157,8 +159,8 @@ export function comparisonHeadline({ result, reasons, metrics, ...comparison }: 
     case 'unknown':
       return `UNKNOWN: too little data. ${first}`.trimEnd();
     case 'better':
-      return `BETTER: ${first}${more}. Nothing measured is worse.${but}`;
+      return `BETTER: ${first}${more}. Nothing measured is worse.`;
     case 'same':
-      return `SAME: no new lasting difference, and no metric that could be judged has changed.${but}`;
+      return 'SAME: no new lasting difference, and no metric has changed.';
   }
 }

@@ -1,5 +1,5 @@
 import { count } from '../../../compat/cli/terminal/format.ts';
-import type { Comparison, KeySets } from '../diff.ts';
+import { isPartial, type Comparison, type KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
 import { comparisonHeadline, notJudgedText } from '../report-text.ts';
 import { cdfPlot, visibilityPlot } from './charts.ts';
@@ -14,6 +14,7 @@ const meanings = {
   worse: 'Clients are served worse than in the first report.',
   better: 'Clients are served better than in the first report, and nowhere worse.',
   same: 'Clients are served as in the first report.',
+  partial: 'Nothing that could be judged is worse than in the first report.',
   unknown: 'Too little was measured to say whether clients are served better or worse.',
   incomparable: 'These two reports cannot be compared: they were not made alike.',
 } as const;
@@ -21,7 +22,7 @@ const meanings = {
 /** The comparison of two reports as a page, with the curves of both in the same plots. */
 export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
   const [word = '', rest = ''] = splitOnce(comparisonHeadline(comparison), ': ');
-  const meaning = meanings[comparison.result];
+  const meaning = meanings[isPartial(comparison) ? 'partial' : comparison.result];
   const changed = comparison.metrics.filter(({ verdict }) => verdict === 'worse' || verdict === 'better');
   return page(`${word}: two reports compared`, [
     html`<h1>Grapevine · Two reports compared</h1>`,

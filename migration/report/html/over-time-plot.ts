@@ -1,6 +1,7 @@
 import { scaleLinear, scaleUtc } from 'd3-scale';
 import { area, curveStepAfter } from 'd3-shape';
 import { count } from '../../../compat/cli/terminal/format.ts';
+import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import type { Report } from '../model.ts';
 import { msText, rateText, shortCount } from '../number-text.ts';
 import { axisY, fixed, svg, type Frame } from './charts.ts';
@@ -248,20 +249,25 @@ function emptyBin(): Bin {
 function phaseBands(
   rows: readonly Row[],
 ): readonly { name: string; spans: readonly { phase: string; from: number; to: number }[] }[] {
-  const rules = new Map<string, Map<string, { phase: string; from: number; to: number }>>();
-  for (const row of rows) {
+  const rules = new Map<string, { phase: string; from: number; to: number }[]>();
+  for (const row of rows.filter(({ prefix }) => prefix !== rehearsalPrefix)) {
     const name = row.kind === 'catalog' ? 'catalog' : row.prefix === '' ? 'all keys' : row.prefix;
-    const spans = rules.get(name) ?? new Map<string, { phase: string; from: number; to: number }>();
+    const spans = rules.get(name) ?? [];
     rules.set(name, spans);
-    const from = Date.parse(row.at);
-    const span = spans.get(row.phase) ?? { phase: row.phase, from, to: from };
-    spans.set(row.phase, {
-      phase: row.phase,
-      from: Math.min(span.from, from),
-      to: Math.max(span.to, from + row.widthMs),
-    });
+    const [from, to] = [Date.parse(row.at), Date.parse(row.at) + row.widthMs];
+    const span = spans.findLast(
+      (each) => each.phase === row.phase && (each.to >= from || each === spans.at(-1)),
+    );
+    if (span === undefined) spans.push({ phase: row.phase, from, to });
+    else span.to = Math.max(span.to, to);
   }
-  return [...rules].map(([name, spans]) => ({ name, spans: [...spans.values()] }));
+  // The period in which a step was made has rows of both phases. It is drawn as the earlier phase, so that labels do not overlap.
+  return [...rules].map(([name, spans]) => ({
+    name,
+    spans: spans
+      .toSorted((a, b) => a.to - b.to)
+      .map((span, at, all) => ({ ...span, from: Math.max(span.from, all[at - 1]?.to ?? 0) })),
+  }));
 }
 
 function phaseLook(phase: string): string {

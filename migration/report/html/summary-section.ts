@@ -41,7 +41,7 @@ export function banner(report: Report): Markup {
     <p class="word headline">${decisionText(report)}</p>
     ${reasons.length > 0 && list(reasons)}
     <p class="hint">
-      Verdict: <b>${verdictWord(report)}</b> · ${window}${restarts.map((text) => html`<br />${text}`)}
+      ${answer === undefined && !isOver && html`Verdict: <b>${verdictWord(report)}</b> · `}${window}${restarts.map((text) => html`<br />${text}`)}
     </p>
   </div>`;
 }

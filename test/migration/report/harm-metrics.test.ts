@@ -2,13 +2,17 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { buildReport } from '../../../migration/report/build.ts';
+import { rateOf } from '../../../migration/report/counts.ts';
 import { decisionOf, verdictWord } from '../../../migration/report/decision.ts';
 import { compareReports } from '../../../migration/report/diff.ts';
-import type { Report } from '../../../migration/report/model.ts';
+import { reportGateNames } from '../../../migration/report/gate-names.ts';
+import { evaluateGates } from '../../../migration/report/gates.ts';
+import type { GateState, Report } from '../../../migration/report/model.ts';
 import { parseReport } from '../../../migration/report/parse.ts';
 import { comparisonHeadline, reportText } from '../../../migration/report/report-text.ts';
 import type { RunFacts } from '../../../migration/report/run-facts.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot } from '../../support/agent-process.ts';
 import { facts, syntheticEvidence, type Process } from './synthetic.ts';
 
@@ -28,6 +32,7 @@ test.each([
   ['a late copy', {}, { tailLagP99Ms: 3000 }, 'replication from Consul is late'],
   ['many brief differences', { transient: 0.25, reads: 3000 }, {}, 'replication from Consul is late'],
   ['a slow link to Consul', { sourceMs: 300 }, {}, 'Consul, or the link to it, is slow'],
+  ['slower gateways', { hereMs: 30 }, {}, "the gateways' machines are busier"],
   ['calls of refused endpoints', {}, { unsupportedCalls: 3 }, 'clients use endpoints'],
 ])('the diff says WORSE for %s, and names the cause', (_, process, operations, cause) => {
   const comparison = compareReports(
@@ -37,6 +42,59 @@ test.each([
   );
   expect(comparison.result).toBe('worse');
   expect(comparisonHeadline(comparison)).toContain(`Likely cause: ${cause}`);
+});
+
+/** The headline for two reports that are equal apart from the given fields. */
+function headline(before: Partial<Report>, after: Partial<Report>): string {
+  const base: Report = { ...clean, tvis: undefined, phi: undefined, lin: undefined, gamma: undefined };
+  const next = { ...base, run: { ...base.run, id: 'after' }, ...after };
+  return comparisonHeadline(compareReports({ ...base, ...before }, next, defaultThresholds));
+}
+
+test.each(reportGateNames)('the diff judges the gate %s', (name) => {
+  const gate = (state: GateState): Partial<Report> => ({
+    gate: [{ name, title: name, state, observed: state, limit: '', why: '' }],
+  });
+  const isOfEvidence = ['age', 'complete', 'rehearsed', 'sweep', 'window'].includes(name);
+  expect(headline(gate('green'), gate('green'))).toMatch(/^SAME/);
+  expect(headline(gate('green'), gate('red'))).toMatch(
+    new RegExp(isOfEvidence ? `^UNKNOWN.*report-${name}` : `^WORSE.*report-${name}.*Likely cause`),
+  );
+  for (const was of ['green', 'red', 'unknown'] as const)
+    for (const is of ['unknown', 'off'] as const)
+      expect(headline(gate(was), gate(is))).toMatch(/^(UNKNOWN|NO REGRESSION FOUND)/);
+});
+
+const guarantee = (of: 'readYourWrites' | 'monotonicReads', violations: number, checked: number) => {
+  const sessions = must(clean.sessions);
+  const counted = { ...sessions[of], violations, checked, rate: rateOf(violations, checked) };
+  return { sessions: { ...sessions, [of]: counted } };
+};
+const covered = (of: string, compared: number): Partial<Report> => ({
+  coverage: { ...clean.coverage, shares: { [of]: { compared, seen: 200 } } },
+});
+
+test.each<readonly [what: string, before: Partial<Report>, after: Partial<Report>]>([
+  ['own writes that are missed', guarantee('readYourWrites', 1, 50), guarantee('readYourWrites', 3, 50)],
+  ['reads that go back', guarantee('monotonicReads', 1, 50), guarantee('monotonicReads', 3, 50)],
+  ['own writes that are no longer checked', {}, guarantee('readYourWrites', 0, 0)],
+  [
+    'reads that fail',
+    { totals: { ...clean.totals, compared: 20_000 } },
+    { totals: { ...clean.totals, compared: 20_000, errors: { source: 0, target: 2 } } },
+  ],
+  ['fewer compared clients', covered('clients', 200), covered('clients', 20)],
+  ['fewer compared keys', covered('keys', 200), covered('keys', 20)],
+])('a line of the first screen that may be worse makes the diff UNKNOWN: %s', (_, before, after) => {
+  expect(headline(before, after)).toMatch(/^UNKNOWN/);
+});
+
+test('a rate with too few samples is called neither SAME nor BETTER', () => {
+  const few = guarantee('readYourWrites', 0, 50);
+  const bypassed = { operations: { ...must(clean.operations), bypassWrites: 44 } };
+  expect(headline(bypassed, {})).toMatch(/^BETTER/);
+  for (const before of [few, { ...few, ...bypassed }])
+    expect(headline(before, few)).toMatch(/^NO REGRESSION FOUND: .* 1 more had too little data/);
 });
 
 test('a gate that turns red makes the diff WORSE', () => {
@@ -52,6 +110,12 @@ test.each<
   readonly [what: string, before: Partial<RunFacts['operations']>, after: Partial<RunFacts['operations']>]
 >([
   ['a lag that is no longer known', {}, { tailLagP99Ms: null }],
+  ['a figure that has doubled', { bypassWrites: 44 }, { bypassWrites: 88 }],
+  [
+    'a red gate with another figure',
+    { repairQueue: { length: 1, oldestMs: 10 } },
+    { repairQueue: { length: 900, oldestMs: 10 } },
+  ],
   ['a gate that is no longer known', {}, { terms: [] }],
   ['a high lag that was not known before', { tailLagP99Ms: null }, { tailLagP99Ms: 4000 }],
   ['an improvement beside a figure that is no longer known', { bypassWrites: 44 }, { copyTroubles: null }],
@@ -109,7 +173,19 @@ test('a missing rehearsal is no obstacle, since `migrate run` makes it', () => {
   expect(decisionOf(unrehearsed)).toMatchObject({ answer: 'yes', phase: 'cutover' });
 });
 
+test('a missing full comparison is no obstacle either, but a failed one is', () => {
+  const ready = unrehearsedIn('local-reads');
+  const swept = (sweeps: Report['coverage']['sweeps']): Report => {
+    const changed = { ...ready, coverage: { ...ready.coverage, sweeps } };
+    return { ...changed, gate: evaluateGates(changed, defaultThresholds, Date.parse(ready.run.finishedAt)) };
+  };
+  expect(reportText(swept([]))).toMatch(/: Yes, .*\n +Note: there is no full comparison/);
+  const failed = ready.coverage.sweeps?.map((sweep) => ({ ...sweep, failure: 'Consul went away' }));
+  expect(decisionOf(swept(failed))).toMatchObject({ answer: 'not-yet', gates: ['sweep'] });
+});
+
 test('after the cutover and after finish, the report names that state', () => {
   expect(verdictWord(unrehearsedIn('cutover'))).toBe('CUT OVER');
+  expect(reportText(unrehearsedIn('cutover'))).toContain('grapevine migrate finish -from=');
   expect(verdictWord(unrehearsedIn('final'))).toBe('FINISHED');
 });
