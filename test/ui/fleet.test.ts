@@ -52,6 +52,8 @@ describeBrowser('the UI of the reference fleet', describe, () => {
       .waitFor();
     await page.getByRole('status').getByText('us-2').first().waitFor();
     await picture(page, 'overview-dead-server');
+    await page.getByRole('link', { name: 'Gateways' }).click();
+    await page.getByRole('row', { name: /^us-2 .* until the last contact/ }).waitFor();
   });
 
   test('asks for a token in place of showing no keys, and switches to another datacenter', async () => {
@@ -59,7 +61,11 @@ describeBrowser('the UI of the reference fleet', describe, () => {
     await fleet.machine('eu-1').api.putKey('of-dc1', 'one');
     await fleet.machine('us-1').api.putKey('of-dc2', 'two');
     const page = await open(fleet, 'eu-1', 'keys');
-    await page.getByText('Nothing is visible without a token.').waitFor();
+    for (const name of ['Overview', 'Services', 'Nodes', 'Locks', 'Gateways', 'Access', 'Keys']) {
+      await page.getByRole('navigation', { name: 'Pages' }).getByRole('link', { name }).click();
+      await page.getByText('Nothing is visible without a token.').waitFor();
+      expect([name, await page.getByRole('alert').count()]).toEqual([name, 0]);
+    }
     await picture(page, 'without-token');
     await logIn(page, fleet.tokens.app);
     await page.getByRole('link', { name: 'of-dc1' }).waitFor();

@@ -1,4 +1,5 @@
 import { Chip, type Tone } from '../parts/chip.tsx';
+import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { counted, ruleName } from './format.ts';
 import { runningEvidence, type Gate, type RuleChecks } from './rule-checks.ts';
@@ -16,7 +17,9 @@ function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly 
             {warns ? <Chip tone="unknown">! warning</Chip> : <Chip tone={tones[state]}>{words[state]}</Chip>}
           </span>
           <strong>{visible(name)}</strong>
-          <span class="hint">{visible(detail)}</span>
+          <span class="hint">
+            <Prose text={detail} />
+          </span>
         </li>
       ))}
     </ul>

@@ -45,20 +45,29 @@ export function phasesText(rules: readonly Rule[]): string {
   const parts = phases.flatMap((phase, i) => {
     const here = rules.filter((rule) => rule.phase === i);
     if (here.length === 0) return [];
-    const keys = here
-      .filter(({ kind }) => kind !== 'catalog')
-      .reduce((sum, { tail }) => sum + (tail?.items ?? 0), 0);
+    const named = (name: string, of: readonly Rule[]): string => {
+      const keys = of.reduce((sum, { kind, tail }) => sum + (kind === 'catalog' ? 0 : (tail?.items ?? 0)), 0);
+      return keys > 0 ? `${name} (${counted(keys, 'key')})` : name;
+    };
     const names =
-      here.length > 3 ? `${here.length} rules` : here.map((rule) => ruleName(rule, hasOthers)).join(' and ');
-    return [`${names}${keys > 0 ? ` (${counted(keys, 'key')})` : ''} in ${phase}`];
+      here.length > 3
+        ? named(`${here.length} rules`, here)
+        : here.map((rule) => named(ruleName(rule, hasOthers), [rule])).join(' and ');
+    return [`${names} in ${phase}`];
   });
   return parts.toReversed().join('; ');
 }
 
 function next(rules: readonly Rule[], checks: ReadonlyMap<string, RuleChecks>): string {
+  // As in `migrate run`, the rule that is furthest behind comes first, and keys come before the catalog.
   const [rule] = rules
     .filter(({ phase }) => phase > 0 && phase < phases.length - 1)
-    .toSorted((a, b) => b.sinceMs - a.sinceMs);
+    .toSorted(
+      (a, b) =>
+        a.phase - b.phase ||
+        Number(a.kind === 'catalog') - Number(b.kind === 'catalog') ||
+        b.sinceMs - a.sinceMs,
+    );
   if (rule === undefined) {
     return rules.every(({ phase }) => phase === 0) ? 'Next: take a prefix to mirror.' : '';
   }

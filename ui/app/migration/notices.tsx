@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { counted, ruleName } from './format.ts';
 import type { RuleChecks } from './rule-checks.ts';
@@ -128,7 +129,7 @@ export function NoticeList(props: {
     <>
       {notices.map(({ key, title, text, asks }) => (
         <Shown key={key} isQuestion={asks !== undefined}>
-          <strong>{visible(title)}:</strong> {visible(text)}
+          <strong>{visible(title)}:</strong> <Prose text={text} />
           {asks !== undefined && (
             <div class="row">
               <button

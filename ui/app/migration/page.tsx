@@ -70,19 +70,26 @@ export function MigrationPage() {
     else void orderNow('resume', {}, 'Replication is resumed');
   };
 
-  if (view?.isFinished === true) return <Finished />;
+  if (view === undefined)
+    return (
+      <>
+        <h2>Migration</h2>
+        <Loaded of={status}>{() => null}</Loaded>
+      </>
+    );
+  if (view.isFinished) return <Finished />;
   return (
     <div class={status.problem === undefined ? '' : 'stale'}>
       <div class="page-head">
         <h2>Migration</h2>
         <p class="connection" data-state={status.problem === undefined ? 'live' : 'waiting'}>
-          {status.problem === undefined ? 'live' : 'no new answers'}
+          {status.problem === undefined ? 'live' : 'not updating'}
         </p>
         <button
           id="panic"
           type="button"
           class="danger"
-          disabled={!mayOrder || view === undefined}
+          disabled={!mayOrder}
           onClick={() => open((props) => <PanicDialog {...props} />)}
         >
           Panic
@@ -119,7 +126,7 @@ export function MigrationPage() {
           );
         }}
       </Loaded>
-      <h2>Seen by this page</h2>
+      <h2>Changes since this page was opened</h2>
       <div role="log" aria-live="polite" aria-relevant="additions">
         <ol class="log" tabIndex={0} aria-label="Changes">
           {entries.map(({ id, time, text }) => (
@@ -198,7 +205,7 @@ function NewRule(props: {
   return (
     <form class="card row new-rule" onSubmit={begin}>
       <label class="grow">
-        Begin with a prefix of its own
+        Migrate one prefix separately
         <input
           id="new-prefix"
           type="text"

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { Dialog } from '../parts/dialog.tsx';
 import { Trouble } from '../parts/loaded.tsx';
+import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { bytes, count, counted, duration } from './format.ts';
 import { fields, list, number, text, texts, type Fields } from './json-fields.ts';
@@ -38,14 +39,18 @@ function Plan({ plan }: { readonly plan: Fields }) {
       {blind.length > 0 && (
         <Section title="Hidden from this token">
           {blind.map((each) => (
-            <li key={each}>{visible(each)}</li>
+            <li key={each}>
+              <Prose text={each} />
+            </li>
           ))}
         </Section>
       )}
       {datacenters.length > 0 && (
         <Section title="Other datacenters">
           {datacenters.map((each) => (
-            <li key={each}>{visible(each)}</li>
+            <li key={each}>
+              <Prose text={each} />
+            </li>
           ))}
         </Section>
       )}

@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Chip } from '../parts/chip.tsx';
 import { Dialog } from '../parts/dialog.tsx';
+import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { Field, type DialogProps } from './confirm.tsx';
 import { duration, ruleName } from './format.ts';
@@ -102,7 +103,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       <p class="hint">{sayState(state, report)}</p>
       {problem !== undefined && (
         <p class="notice bad" role="alert">
-          {visible(problem)}
+          <Prose text={problem} />
         </p>
       )}
       {!isMade && (
@@ -165,14 +166,18 @@ function sayState(state: State, report: Report | undefined): string {
 function Outcome({ report }: { readonly report: Report }) {
   return (
     <>
-      <p class="said">{visible(report.message)}</p>
+      <p class="said">
+        <Prose text={report.message} />
+      </p>
       <Gates gates={report.gates} of="this step" />
       {report.dryRun && (
         <>
           <h3>What would be done</h3>
           <ol class="actions">
             {report.actions.map((action) => (
-              <li key={action}>{visible(action)}</li>
+              <li key={action}>
+                <Prose text={action} />
+              </li>
             ))}
           </ol>
         </>

@@ -52,6 +52,13 @@ function Entries({ kind }: { readonly kind: AclKind }) {
     <Loaded of={entries}>
       {(all) => (
         <>
+          {write && (
+            <p>
+              <button type="button" class="main" onClick={() => go({ page: 'access', name: `${kind}/new` })}>
+                New {singular[kind]}
+              </button>
+            </p>
+          )}
           <Search label="Search" value={search} onChange={setSearch} />
           <List
             label={kind}
@@ -69,11 +76,6 @@ function Entries({ kind }: { readonly kind: AclKind }) {
                 : { title: 'Permissions from', cell: (entry) => <Tags of={grantsOf(entry)} /> },
             ]}
           />
-          {write && (
-            <button type="button" class="main" onClick={() => go({ page: 'access', name: `${kind}/new` })}>
-              New {singular[kind]}
-            </button>
-          )}
         </>
       )}
     </Loaded>

@@ -29,8 +29,8 @@ export function MembersPage() {
                   },
                   { title: 'State', cell: ({ State }) => <StateChip state={State} /> },
                   { title: 'Address', cell: ({ Addr }) => <code>{visible(Addr)}</code> },
-                  { title: 'Round trip', cell: ({ RTTMs }) => (RTTMs === null ? '' : `${RTTMs} ms`) },
-                  { title: 'Replicated to this gateway', cell: ({ Name }) => freshness(Origins, Name) },
+                  { title: 'Round trip', cell: roundTrip },
+                  { title: 'Replicated to this gateway', cell: (member) => freshness(Origins, member) },
                 ]}
               />
             </section>
@@ -45,7 +45,7 @@ export function MembersPage() {
             keyOf={({ Prefix, ExternalNodes }) => `${ExternalNodes} ${Prefix}`}
             empty="This datacenter was not founded"
             columns={[
-              { title: 'Keys', cell: (zone) => <strong>{zoneName(zone, Zones.length)}</strong> },
+              { title: 'Keys', cell: (zone) => <strong>{zoneName(zone, Zones)}</strong> },
               { title: 'Owner', cell: ({ Owner }) => visible(Owner) },
               { title: 'Region', cell: ({ Region }) => visible(Region) },
               {
@@ -112,8 +112,13 @@ function StateChip({ state }: { readonly state: string }) {
   return <Chip tone={tone}>{visible(state)}</Chip>;
 }
 
-/** How far this gateway has what another one wrote. */
-function freshness(logs: FleetStatus['Origins'], name: string): string {
-  const missing = logs.filter(({ Node }) => Node === name).reduce((sum, log) => sum + log.Missing, 0);
-  return missing === 0 ? 'up to date' : `${plural(missing, 'change')} missing`;
+function roundTrip({ RTTMs, State, Self }: Member): string {
+  return RTTMs === null || State !== 'alive' || Self ? '' : `${RTTMs.toFixed(RTTMs < 10 ? 1 : 0)} ms`;
+}
+
+/** Whether this gateway has all that a member wrote. A member that does not respond may have written more. */
+function freshness(logs: FleetStatus['Origins'], { Name, State }: Member): string {
+  const missing = logs.filter(({ Node }) => Node === Name).reduce((sum, log) => sum + log.Missing, 0);
+  if (missing > 0) return `${plural(missing, 'change')} missing`;
+  return State === 'alive' ? 'up to date' : 'until the last contact';
 }

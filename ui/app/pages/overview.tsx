@@ -5,6 +5,7 @@ import { Chip } from '../parts/chip.tsx';
 import { Copies } from '../parts/copies.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
+import { Prose } from '../parts/prose.tsx';
 import { plural, visible, zoneName } from '../parts/text.ts';
 import { useRights } from '../rights.ts';
 
@@ -18,7 +19,7 @@ export function OverviewPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status', statusEveryMs);
   const { migrates } = useRights();
   return (
-    <div class={status.problem === undefined ? '' : 'stale'}>
+    <div class={status.problem === undefined || status.value === undefined ? '' : 'stale'}>
       <h2>Overview</h2>
       <Loaded of={status}>
         {(fleet) => {
@@ -55,7 +56,9 @@ function Attention({ problems }: { readonly problems: readonly string[] }) {
       {problems.length > 0 && (
         <ul class="actions">
           {problems.map((problem) => (
-            <li key={problem}>{visible(problem)}</li>
+            <li key={problem}>
+              <Prose text={problem} />
+            </li>
           ))}
         </ul>
       )}
@@ -80,7 +83,7 @@ function RegionCard({ region, fleet }: { readonly region: string; readonly fleet
             <strong>Group {visible(group.Name)}</strong> <Tolerance group={group} />
           </p>
           <ul class="servers">
-            {group.Servers.map(({ Name, Alive }) => (
+            {group.Servers.toSorted((a, b) => a.Name.localeCompare(b.Name)).map(({ Name, Alive }) => (
               <Server
                 key={Name}
                 name={Name}
@@ -89,7 +92,7 @@ function RegionCard({ region, fleet }: { readonly region: string; readonly fleet
               />
             ))}
           </ul>
-          <Zones zones={ownedBy([group.ID])} count={fleet.Zones.length} />
+          <Zones zones={ownedBy([group.ID])} all={fleet.Zones} />
         </div>
       ))}
       {others.length > 0 && (
@@ -108,7 +111,7 @@ function RegionCard({ region, fleet }: { readonly region: string; readonly fleet
               ))}
           </ul>
           <More count={others.length} noun="gateway" />
-          <Zones zones={ownedBy(others.map(({ ID }) => ID))} count={fleet.Zones.length} />
+          <Zones zones={ownedBy(others.map(({ ID }) => ID))} all={fleet.Zones} />
         </div>
       )}
     </section>
@@ -127,7 +130,12 @@ function distance(members: readonly Member[], { Origins }: FleetStatus): string 
   const live = members.filter(({ State }) => State === 'alive');
   const trips = live.flatMap(({ RTTMs }) => RTTMs ?? []);
   const logs = Origins.filter(({ Region, Active }) => Active && Region === members[0]?.Region);
-  const ages = logs.flatMap(({ AgeMs }) => AgeMs ?? []);
+  // The log of a dead server only ages, which says nothing about the link to a region that still responds.
+  const isDead = (name: string): boolean =>
+    members.some(({ Name, State }) => Name === name && State !== 'alive');
+  const ages = logs
+    .filter(({ Node }) => live.length === 0 || !isDead(Node))
+    .flatMap(({ AgeMs }) => AgeMs ?? []);
   const missing = logs.reduce((sum, { Missing }) => sum + Missing, 0);
   return [
     live.length === 0 && 'Not reachable',
@@ -162,15 +170,15 @@ function Server({
   );
 }
 
-function Zones({ zones, count }: { readonly zones: readonly Zone[]; readonly count: number }) {
+function Zones({ zones, all }: { readonly zones: readonly Zone[]; readonly all: readonly Zone[] }) {
   if (zones.length === 0) return <p class="hint">Owns no zone</p>;
   return (
     <>
       <p class="chips">
-        <span class="hint">Writes</span>
+        <span class="hint">Owns</span>
         {zones.slice(0, drawnMax).map((zone) => (
-          <Chip key={zoneName(zone, count)} tone={zone.Problem === '' ? 'off' : 'bad'}>
-            {zoneName(zone, count)}
+          <Chip key={zoneName(zone, all)} tone={zone.Problem === '' ? 'off' : 'bad'}>
+            {zoneName(zone, all)}
             {zone.Problem !== '' && ': refused'}
           </Chip>
         ))}

@@ -114,7 +114,7 @@ export function ServicePage({ name }: { readonly name: string }) {
       <Loaded of={instances}>
         {(all) => (
           <>
-            <p class="hint">{plural(all.length, 'instance')}</p>
+            {all.length > 0 && <p class="hint">{plural(all.length, 'instance')}</p>}
             <List
               label="Instances"
               rows={failingFirst(all.filter(matches), ({ Checks }) => Checks)}

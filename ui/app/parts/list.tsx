@@ -1,8 +1,8 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { useRights } from '../rights.ts';
-import { token } from '../token.ts';
 import { plural } from './text.ts';
+import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 
 /** A browser shows so many rows at once without a pause. */
 const rowsMax = 200;
@@ -61,9 +61,8 @@ export function List<T>(props: {
 
 /** With ACLs an empty list may only mean that the token sees nothing. */
 function Empty({ text }: { readonly text: string }) {
-  const secret = token.use();
   const { deniesByDefault } = useRights();
-  if (deniesByDefault && secret === '') return <p class="card">Nothing is visible without a token.</p>;
+  if (useNeedsToken()) return <NothingVisible />;
   return (
     <p class="card">
       {text}

@@ -1,6 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import type { Live, Problem } from '../live.ts';
 import { visible } from './text.ts';
+import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 
 /** What an answer shows, once there is one. A problem stands above the last answer, which may be old then. */
 export function Loaded<T>(props: {
@@ -8,6 +9,7 @@ export function Loaded<T>(props: {
   readonly children: (value: T) => ComponentChildren;
 }) {
   const { value, problem } = props.of;
+  if (useNeedsToken() && problem?.status === 403) return <NothingVisible />;
   return (
     <>
       {problem !== undefined && <Trouble problem={problem} />}

@@ -12,9 +12,8 @@ export function plural(count: number, one: string, many = `${one}s`): string {
   return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
 }
 
-/** `zones`: how many there are in all. */
-export function zoneName({ Prefix, ExternalNodes }: Zone, zones: number): string {
+export function zoneName({ Prefix, ExternalNodes }: Zone, all: readonly Zone[]): string {
   if (ExternalNodes) return 'External nodes';
   if (Prefix !== '') return visible(Prefix);
-  return zones === 1 ? 'All keys' : 'All other keys';
+  return all.some((zone) => !zone.ExternalNodes && zone.Prefix !== '') ? 'All other keys' : 'All keys';
 }

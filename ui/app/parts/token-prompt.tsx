@@ -2,12 +2,21 @@ import { useRef } from 'preact/hooks';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
 
+export function useNeedsToken(): boolean {
+  const secret = token.use();
+  return useRights().deniesByDefault && secret === '';
+}
+
+/** Stands in place of an empty list or a refusal while the prompt is shown. */
+export function NothingVisible() {
+  return <p class="card">Nothing is visible without a token.</p>;
+}
+
 /** Asks for a token where ACLs deny by default, since lists would look empty without one. */
 export function TokenPrompt() {
-  const secret = token.use();
-  const { deniesByDefault } = useRights();
+  const needsToken = useNeedsToken();
   const field = useRef<HTMLInputElement>(null);
-  if (!deniesByDefault || secret !== '') return null;
+  if (!needsToken) return null;
   return (
     <form
       class="notice row"

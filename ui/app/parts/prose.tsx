@@ -1,0 +1,12 @@
+import { visible } from './text.ts';
+
+/** A message of the gateway, in which backticks mark commands. */
+export function Prose({ text }: { readonly text: string }) {
+  return (
+    <>
+      {visible(text)
+        .split(/`([^`]+)`/)
+        .map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part))}
+    </>
+  );
+}
