@@ -42,7 +42,7 @@ function gossipTexts(block: string, profile: SwimProfile): Readonly<Record<strin
 export const keyTexts: Readonly<Record<string, KeyText>> = {
   node_name: ['Name of this gateway, unique in the datacenter.', "the host's name"],
   node_id: [
-    'Identity of the node, for life.',
+    'The ID of the node, which never changes.',
     'made at the first start, and kept in the data directory; new at each start in dev mode',
   ],
   node_meta: ['Metadata of the node: at most 64 pairs.', ''],
@@ -58,7 +58,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   acl_default_policy: ['Older spelling of `acl.default_policy`.', ''],
   acl_master_token: ['Older spelling of `acl.tokens.initial_management`.', ''],
   acl_replication_token: ['Older spelling of `acl.tokens.replication`.', ''],
-  acl_datacenter: ['Older spelling of `acl.enabled`.', ''],
+  acl_datacenter: ['Older spelling of `primary_datacenter`. This key also turns `acl.enabled` on.', ''],
   acl_down_policy: ['Older spelling of `acl.down_policy`.', ''],
   acl_enable_key_list_policy: ['Older spelling of `acl.enable_key_list_policy`.', ''],
   acl_token: ['Older spelling of `acl.tokens.default`.', ''],
@@ -252,12 +252,15 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'limits.kv_max_value_size': ['Largest value of the KV store, in bytes.', '`524288`'],
   'limits.txn_max_req_len': ['Largest body of a transaction, in bytes.', '`524288`'],
 
-  'tls.defaults.ca_file': ['For keys that `tls.https` does not say.', ''],
-  'tls.defaults.ca_path': ['For keys that `tls.https` does not say.', ''],
-  'tls.defaults.cert_file': ['For keys that `tls.https` does not say.', ''],
-  'tls.defaults.key_file': ['For keys that `tls.https` does not say.', ''],
-  'tls.defaults.tls_min_version': ['For keys that `tls.https` does not say.', '`TLSv1_2`'],
-  'tls.defaults.verify_incoming': ['For keys that `tls.https` does not say.', '`false`'],
+  'tls.defaults.ca_file': [
+    'The default of `tls.https.ca_file`. A light agent verifies its gateways with this CA.',
+    '',
+  ],
+  'tls.defaults.ca_path': ['The default of `tls.https.ca_path`.', ''],
+  'tls.defaults.cert_file': ['The default of `tls.https.cert_file`.', ''],
+  'tls.defaults.key_file': ['The default of `tls.https.key_file`.', ''],
+  'tls.defaults.tls_min_version': ['The default of `tls.https.tls_min_version`.', '`TLSv1_2`'],
+  'tls.defaults.verify_incoming': ['The default of `tls.https.verify_incoming`.', '`false`'],
   'tls.https.ca_file': ['CAs that sign the certificates of clients, in a PEM file.', ''],
   'tls.https.ca_path': ['As `tls.https.ca_file`, as a directory of PEM files.', ''],
   'tls.https.cert_file': ['Certificate of HTTPS, in a PEM file. A reload reads it again.', ''],
@@ -387,7 +390,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   check_output_max_size: ['Output that is kept of a check, in bytes.', '`4096`'],
   discard_check_output: ['Keep no output of checks.', '`false`'],
   watches: [
-    'What handlers are told of, as in Consul: programs (`args`, `handler`) or HTTP, for all types but those of the service mesh.',
+    'Watches, as in Consul. A handler is a program (`args`, `handler`) or an HTTP endpoint. The types of the service mesh are not supported.',
     '',
   ],
   session_ttl_min: ['Shortest TTL of a session.', "Consul's 10 s"],
@@ -405,19 +408,19 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   log_rotate_max_files: ['Old files that are kept; 0: all.', '`0`'],
   enable_syslog: ['Lines of the log go to syslog, too, from the program name `consul`.', '`false`'],
-  syslog_facility: ['The facility under which they go there.', '`LOCAL0`'],
+  syslog_facility: ['The syslog facility of the log.', '`LOCAL0`'],
   pid_file: ['File with the process id. It is removed at the end.', ''],
   auto_reload_config: [
     'Reload within two seconds when a configuration file, a certificate or its key changes.',
     '`false`',
   ],
   'telemetry.statsd_address': [
-    'Metrics are sent there as they happen, over UDP: [metrics.md](metrics.md#collectors).',
+    'Metrics are sent to this address as they happen, over UDP: [metrics.md](metrics.md#collectors).',
     '',
   ],
   'telemetry.statsite_address': ['As `telemetry.statsd_address`, over TCP.', ''],
   'telemetry.dogstatsd_addr': ['As `telemetry.statsd_address`, for DogStatsD: labels are sent as tags.', ''],
-  'telemetry.dogstatsd_tags': ['Tags of every metric that is sent there.', ''],
+  'telemetry.dogstatsd_tags': ['Tags of every metric that is sent to DogStatsD.', ''],
   'telemetry.prometheus_retention_time': [
     '`agent/metrics?format=prometheus` is on unless this is 0.',
     '`0s`',
@@ -427,7 +430,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'telemetry.filter_default': ['Show metrics that no rule of the filter names.', '`true`'],
   'telemetry.prefix_filter': ['Rules such as `+consul.kvs`, `-consul.api`: the longest prefix counts.', ''],
   'acl.enabled': [
-    'This gateway enforces the access control lists of its fleet (docs/security.md). Those of `migration.source` count without it, also once they are imported.',
+    'This gateway enforces the access control lists of its fleet (docs/security.md). The ACLs of `migration.source` apply even without this key, also after their import.',
     '`false`',
   ],
   'acl.default_policy': [
@@ -442,11 +445,11 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/security.md).",
     'no limit',
   ],
-  'acl.token_ttl': ['How long what is known of a token counts before Consul is asked again.', '`30s`'],
+  'acl.token_ttl': ['How long a token is cached before Consul is asked again.', '`30s`'],
   'acl.policy_ttl': ['As `acl.token_ttl`, for policies.', '`30s`'],
   'acl.role_ttl': ['As `acl.token_ttl`, for roles.', '`30s`'],
   'acl.down_policy': [
-    'What counts while it cannot be asked what a token may do: `allow`, `deny`, `extend-cache` (what is known) or `async-cache`.',
+    'What applies while a token cannot be looked up: `allow`, `deny`, `extend-cache` (its cached permissions) or `async-cache`.',
     '`extend-cache`',
   ],
   'acl.enable_key_list_policy': [
@@ -454,7 +457,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`false`',
   ],
   'acl.tokens.agent_recovery': [
-    "A secret that always does for this agent's own endpoints, and to run `grapevine migrate pause` and `panic`.",
+    "A secret that is always accepted for this agent's own endpoints, and for `grapevine migrate pause` and `panic`.",
     '',
   ],
   'acl.tokens.agent_master': ['Older spelling of `acl.tokens.agent_recovery`.', ''],
@@ -463,7 +466,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'acl.tokens.master': ['Older spelling of `acl.tokens.initial_management`.', ''],
-  'acl.tokens.agent': ["Kept for Consul's clients. A gateway needs no token for its own node.", ''],
+  'acl.tokens.agent': [
+    'The token with which a light agent registers its node. A gateway needs no token for its own node.',
+    '',
+  ],
   'acl.tokens.replication': [
     'Accepted, and not needed: `grapevine follow` copies ACLs without a token of its own.',
     '',

@@ -69,9 +69,9 @@ gateway, and names the keys that have no effect.
 
 ## What differs from Consul
 
-- One gateway founds the datacenter, and owns every key until it delegates some. It is the one with \`-server\` and
-  \`-bootstrap\` (or \`-dev\`). Or all gateways have the same \`-bootstrap-expect\`, as Consul servers do: once that many see each
-  other, the one with the lowest node id founds the datacenter. It waits while one of them is away.
+- One gateway founds the datacenter, and owns every key until it delegates zones. The founder is the gateway with \`-server\` and
+  \`-bootstrap\` (or \`-dev\`). With \`-bootstrap-expect=3\`, three servers wait until they see each other. The server with the lowest
+  node ID then founds the datacenter, and the three become a [group](zones.md#groups) if they are in one region.
 - Gossip is encrypted, or stays on loopback. A gateway without a key that is to join others does not start, unless it has
   \`grapevine { allow_plaintext_gossip = true }\`. A gateway that has nobody to join works alone.
 - \`retry_join\` goes on after the first success: a gateway that finds itself alone later tries again.

@@ -252,8 +252,8 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       flag(boolFlag('syslog', 'Write the log to syslog, too.'), 'enable_syslog'),
       flag(textFlag('pid-file', 'path', 'Write the process id to this file.'), 'pid_file'),
       flag(boolFlag('auto-reload-config', 'Reload when a configuration file changes.'), 'auto_reload_config'),
-      flag(boolFlag('ui', 'Serve the web console.'), 'ui'),
-      flag(textFlag('ui-content-path', 'path', 'Path of the web console. Default: /ui/.'), 'ui_content_path'),
+      flag(boolFlag('ui', 'Serve the web UI.'), 'ui'),
+      flag(textFlag('ui-content-path', 'path', 'Path of the web UI. Default: /ui/.'), 'ui_content_path'),
     ],
   ],
   [
@@ -274,7 +274,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       flag(intFlag('protocol', 'version', 'The protocol version is negotiated.'), 'protocol'),
       flag(intFlag('raft-protocol', 'version', 'There is no Raft.'), 'raft_protocol'),
       flag(textFlag('segment', 'name', 'Consul Enterprise.'), 'segment'),
-      flag(textFlag('ui-dir', 'path', 'The web console is built in.'), 'ui_dir'),
+      flag(textFlag('ui-dir', 'path', 'The web UI is built in.'), 'ui_dir'),
     ],
   ],
 ];

@@ -120,7 +120,7 @@ const machines: MetricTexts = {
   replication_transfer_rows: counter('Their registers.'),
   replication_audits: counter('Pieces of state compared with a peer.'),
   replication_audits_unequal: counter('Those that were not equal.'),
-  replication_divergences: counter('Registers that differed though both sides had seen the same.'),
+  replication_divergences: counter('Registers that differed although both gateways had the same logs.'),
   replication_divergences_repaired: counter('Those of them that were repaired.'),
   replication_contradictions: counter('Messages with entries that had been seen with other contents.'),
   forward_sent: counter('Writes forwarded to owners.'),
