@@ -58,6 +58,7 @@ export function thinEvidenceText({ totals: { compared }, coverage }: Report): st
   const spanMs = coverage.continuousMs ?? Infinity;
   if (compared >= thinReadsMax && spanMs >= thinMsMax) return undefined;
   const span = spanMs === Infinity ? '' : ` in ${msText(spanMs)}`;
+  if (compared === 0) return `no read of a client was compared${span}, so nothing is proved`;
   const proves =
     compared < 6
       ? 'which proves nothing'

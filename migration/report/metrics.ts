@@ -16,6 +16,7 @@ import {
 } from './judge-metric.ts';
 import type { Report, ReportHistogram, ReportRate } from './model.ts';
 import { msText } from './number-text.ts';
+import { phasesOf } from './obstacles.ts';
 import type { DiffLimits } from './thresholds.ts';
 
 /** Judges all metrics of two reports. */
@@ -288,9 +289,18 @@ function quantilesOf(a: Report, b: Report): readonly Plan[] {
     (name === 'open' ? [0.5] : [0.5, 0.99]).map((q) => ({
       name: `${name}:p${q * 100}`,
       title: `${title}, p${q * 100}`,
-      judge: (limits: DiffLimits, widen: number) => judgeQuantile(of(a), of(b), q, limits, widen),
+      judge: (limits: DiffLimits, widen: number) =>
+        judgeQuantile(of(a), of(b), q, name === 'latency' ? latencyLimits(a, b, limits) : limits, widen),
     })),
   );
+}
+
+const acrossPhasesMsMin = 10;
+
+/** In `shadow` a gateway times reads of its own copy, and in `local-reads` also whole requests, which always take longer. */
+function latencyLimits(a: Report, b: Report, limits: DiffLimits): DiffLimits {
+  if (phasesOf(a) === phasesOf(b)) return limits;
+  return { ...limits, quantileEffectMsMin: Math.max(limits.quantileEffectMsMin, acrossPhasesMsMin) };
 }
 
 type Row = Pick<

@@ -79,11 +79,7 @@ const diffLimits = z.strictObject({
     .describe(
       'Quantiles within this share of each other are the same. Histograms are 2 % off by themselves.',
     ),
-  quantileEffectMsMin: z
-    .number()
-    .min(0)
-    .default(0.25)
-    .describe('Quantiles that changed by less are the same.'),
+  quantileEffectMsMin: z.number().min(0).default(2).describe('Quantiles that changed by less are the same.'),
   loadTolerance: z.number().min(0).default(0.2).describe('Request rates further apart are noted.'),
   comparisonsMin: z
     .number()

@@ -97,6 +97,18 @@ test('a rate with too few samples is called neither SAME nor BETTER', () => {
     expect(headline(before, few)).toMatch(/^NO REGRESSION FOUND: .* 1 more had too little data/);
 });
 
+test.each([
+  [1.5, 'shadow', 'same'],
+  [3, 'shadow', 'worse'],
+  [2.8, 'local-reads', 'same'],
+  [30, 'local-reads', 'worse'],
+])('a median latency of %d ms in %s, after 0.6 ms in shadow, is judged %s', (hereMs, phase, verdict) => {
+  const after = report('after', { seed: 2, hereMs });
+  const run = { ...after.run, phases: after.run.phases?.map((rule) => ({ ...rule, phase })) };
+  const { metrics } = compareReports(clean, { ...after, run }, defaultThresholds);
+  expect(metrics.find(({ name }) => name === 'latency:p50')?.verdict).toBe(verdict);
+});
+
 test('a gate that turns red makes the diff WORSE', () => {
   const after = report('after', { seed: 2 }, { repairQueue: { length: 1, oldestMs: 10 } });
   expect(compareReports(clean, after, defaultThresholds).reasons).toEqual([
