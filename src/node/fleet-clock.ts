@@ -20,7 +20,7 @@ export interface WrongClock {
 export interface FleetClockOptions {
   readonly nodeId: string;
   /** The highest index in the database. */
-  readonly highest: number;
+  readonly highest: () => number;
   readonly now: Instant;
   /** Called when a clock has become wrong, and with an offset of 0 when it is right again. */
   readonly changed: (clock: WrongClock) => void;
@@ -50,7 +50,7 @@ export class FleetClock {
 
   constructor(options: FleetClockOptions) {
     this.#options = options;
-    this.#zeroUs = zeroOf(Math.max(options.highest, readingMin + 1), options.now);
+    this.#zeroUs = zeroOf(Math.max(options.highest(), readingMin + 1), options.now);
   }
 
   /** The clocks that have been wrong for some seconds, this gateway's included. */
@@ -74,9 +74,8 @@ export class FleetClock {
   /** A peer's message has come with a reading of its wall clock. */
   heard(nodeId: string, wallMs: number, now: Instant): void {
     const peerUs = zeroOf(wallMs * 1000, now);
-    // With an empty database nothing shows which of two clocks is right. The peer's clock wins, because that gateway has the
-    // data.
-    if (this.#zeros.size === 0 && this.#options.highest < readingMin) this.#zeroUs = peerUs;
+    // With an empty database nothing shows which of two clocks is right, so the earlier one wins until the data has come.
+    this.#zeroUs = Math.max(this.#zeroUs, zeroOf(this.#options.highest(), now));
     this.#zeros.set(nodeId, peerUs);
     this.#voters = [nodeId, ...this.#voters.filter((id) => id !== nodeId)].slice(0, votersMax);
     const ownUs = zeroOf(now.wallUs, now);

@@ -119,7 +119,7 @@ export class GatewayMachine {
     this.#completeness = new Completeness(replica);
     this.clock = new FleetClock({
       nodeId: self.id,
-      highest: replica.highestIndex,
+      highest: () => replica.highestIndex,
       now: options.now,
       changed: (clock) => this.#clockChanged(clock),
     });
