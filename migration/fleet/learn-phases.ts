@@ -1,6 +1,7 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Peers } from './peers.ts';
 import { ruleAt, type ReplicaPhases } from './replica-phases.ts';
+import { Task } from '../ports/task.ts';
 
 /** How long a gateway that just started waits to hear of the newest steps, milliseconds. Guess. */
 const waitMsMax = 5000;
@@ -34,15 +35,20 @@ export function learnPhases(
     stop();
     phases.becameKnown();
   };
-  const timer = setInterval(() => {
+  const round = async (stopped: AbortSignal): Promise<number> => {
+    await gateway.clock.sleep(lookMs, stopped);
+    if (stopped.aborted) return 0;
     void peers.ask();
     look();
-  }, lookMs);
+    return 0;
+  };
+  const task = new Task(gateway, { round, retryMs: lookMs });
   const stopHearing = peers.onHeard(look);
   const stop = (): void => {
-    clearInterval(timer);
+    void task.stop();
     stopHearing();
   };
+  task.start();
   return stop;
 }
 

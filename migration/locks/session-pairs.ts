@@ -33,6 +33,8 @@ import { SourceSessions, type SourceSession } from './source-sessions.ts';
 import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
 import type { PartsStatus } from '../status.ts';
+import { Task } from '../ports/task.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 
 /** Bounds the size of a commit that stores Consul's sessions. */
 const sessionsPerCommit = 128;
@@ -87,9 +89,11 @@ class Pairs implements SessionPairs {
   readonly #paused: () => Promise<void> | undefined;
   readonly #stops: (() => void)[] = [];
   #mode: SessionMode = 'none';
-  #looping: Promise<void> | undefined;
-  #wake = (): void => {};
-  #stopped = false;
+  readonly #task: Task;
+  /** The task sleeps until it is woken. */
+  #isIdle = true;
+  /** The index for the next blocking query. 0: the sessions are read at once. */
+  #index = 0;
   #canary: string | undefined;
   /** The index of the last list of which all sessions have twins. */
   #pairedAt: number | undefined;
@@ -101,6 +105,7 @@ class Pairs implements SessionPairs {
   constructor(context: ConsulContext, paused: () => Promise<void> | undefined) {
     this.#context = context;
     this.#paused = paused;
+    this.#task = new Task(context.gateway, { round: (_, woken) => this.#round(woken), retryMs: pauseMs });
     this.#source = new SourceSessions(context.consul);
     this.#forStep = new SourceSessions(context.consul.with({ priority: 'step' }));
     this.#forClient = new SourceSessions(context.consul.forClient);
@@ -115,23 +120,22 @@ class Pairs implements SessionPairs {
     const look = (): void => {
       this.#mode = sessionModeOf(phases.rules, getAcl(gateway.view, 'bootstrap', '') !== undefined);
       if (this.#mode !== 'paired') this.#pairedAt = undefined;
-      this.#wake();
-      if (this.#isAtWork()) this.#looping ??= this.#loop();
+      this.#task.wake();
     };
     const afterCommit = (touched: ReadonlySet<string>): void => {
       // A twin may arrive after the last step.
-      const isLateTwin = this.#mode === 'here' && this.#looping === undefined && touched.has(topic.sessions);
+      const isLateTwin = this.#mode === 'here' && this.#isIdle && touched.has(topic.sessions);
       if (isLateTwin || touched.has(topic.acl)) look();
     };
     this.#stops.push(phases.onChange(look), copier.onChange(look), gateway.onCommit(afterCommit));
     look();
+    this.#task.start();
   }
 
   async stop(): Promise<void> {
-    this.#stopped = true;
     for (const stop of this.#stops.splice(0)) stop();
-    this.#wake();
-    await this.#looping;
+    await this.#task.stop();
+    await this.#destroyCanary();
   }
 
   status(): PartsStatus['sessions'] {
@@ -224,31 +228,34 @@ class Pairs implements SessionPairs {
 
   #isAtWork(): boolean {
     // Each gateway moves the sessions of its own node. The copier does all else.
-    if (this.#stopped || (!this.#context.copier.isHere && this.#mode !== 'here')) return false;
+    if (!this.#context.copier.isHere && this.#mode !== 'here') return false;
     if (this.#mode === 'paired' || this.#twins.ids.size > 0) return true;
     return this.#mode === 'here' && this.#hasStoppedTtls;
   }
 
-  async #loop(): Promise<void> {
-    let index = 0;
-    while (this.#isAtWork()) {
-      index = await this.#round(index).catch((error: unknown) => this.#troubled(String(error)));
-      if (index === 0) await this.#pause();
+  async #round(woken: AbortSignal): Promise<number> {
+    this.#isIdle = !this.#isAtWork();
+    if (this.#isIdle) {
+      this.#index = 0;
+      await this.#destroyCanary();
+      return Infinity;
     }
+    const work = this.#mode === 'here' ? this.#move() : this.#pair(this.#index, woken);
+    this.#index = await work.catch((error: unknown) => this.#troubled(errorText(error)));
+    return this.#index === 0 ? pauseMs : 0;
+  }
+
+  async #destroyCanary(): Promise<void> {
     if (this.#canary !== undefined) await this.#source.destroy(this.#canary);
     this.#canary = undefined;
-    this.#looping = undefined;
   }
 
   /** Resolves to the index to wait from next. 0: read at once, after a pause. */
-  async #round(index: number): Promise<number> {
-    if (this.#mode === 'here') return this.#move();
+  async #pair(index: number, woken: AbortSignal): Promise<number> {
     this.#canary ??= await this.#source.create(canaryName);
-    const woken = new AbortController();
-    this.#wake = () => woken.abort();
     const askedAt = this.#context.gateway.view.highestIndex();
-    const list = await this.#source.list(index, woken.signal);
-    if (woken.signal.aborted) return 0;
+    const list = await this.#source.list(index, woken);
+    if (woken.aborted) return 0;
     if (list.kind === 'untrusted') return this.#troubled(list.why);
     // Twins stay even if Consul seems to own all keys, because this gateway may have missed a cutover.
     if (this.#mode === 'paired') await this.#makeTwins(list.sessions, askedAt);
@@ -369,14 +376,6 @@ class Pairs implements SessionPairs {
     if (this.#problem !== why) this.#context.gateway.log.warn({ why }, 'sessions cannot be paired');
     this.#problem = why;
     return 0;
-  }
-
-  async #pause(): Promise<void> {
-    if (this.#stopped) return;
-    const woken = new AbortController();
-    this.#wake = () => woken.abort();
-    await this.#context.gateway.clock.sleep(pauseMs, woken.signal);
-    this.#wake = () => {};
   }
 }
 

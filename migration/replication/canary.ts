@@ -2,6 +2,7 @@ import type { TailReader } from './reader/tail-reader.ts';
 import { duration } from '../../compat/cli/terminal/format.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
+import { Task } from '../ports/task.ts';
 
 /** A value that was written to Consul and has not been read back yet. */
 interface Sent {
@@ -25,6 +26,9 @@ export class Canary {
   lagMs: number | undefined;
   mayWrite: boolean | undefined;
   #sent: Sent | undefined;
+  #writes = 0;
+  /** The index for the next blocking query. */
+  #index = 0;
 
   constructor(gateway: GatewayPort, reader: TailReader, signal: AbortSignal, everyMs: number) {
     this.#gateway = gateway;
@@ -51,50 +55,42 @@ export class Canary {
   }
 
   async run(): Promise<void> {
-    await Promise.all([this.#write(), this.#watch()]);
+    const retryMs = this.#everyMs;
+    const writer = new Task(this.#gateway, { round: () => this.#write(), retryMs });
+    const watcher = new Task(this.#gateway, { round: () => this.#watch(), retryMs });
+    await Promise.all([writer.runUntil(this.#signal), watcher.runUntil(this.#signal)]);
   }
 
-  async #write(): Promise<void> {
+  async #write(): Promise<number> {
     const { clock, monoMs } = this.#gateway;
-    for (let count = 1; !this.#signal.aborted && this.mayWrite !== false; count += 1) {
-      if (this.#sent === undefined) {
-        const value = `${clock.now()} ${count}`;
-        const sent: Sent = { value, atMs: monoMs(), writtenAtMs: undefined };
-        this.#sent = sent;
-        try {
-          this.mayWrite = await this.#reader.put(this.#key, value);
-          sent.writtenAtMs = monoMs();
-        } catch {
-          this.#sent = undefined;
-        }
-        if (this.mayWrite === false) this.#sent = undefined;
-      }
-      await clock.sleep(this.#everyMs, this.#signal);
+    if (this.mayWrite === false) return Infinity;
+    if (this.#sent !== undefined) return this.#everyMs;
+    this.#writes += 1;
+    const sent: Sent = { value: `${clock.now()} ${this.#writes}`, atMs: monoMs(), writtenAtMs: undefined };
+    this.#sent = sent;
+    try {
+      this.mayWrite = await this.#reader.put(this.#key, sent.value);
+      sent.writtenAtMs = monoMs();
+      if (!this.mayWrite) this.#sent = undefined;
+    } catch {
+      this.#sent = undefined;
     }
+    return this.#everyMs;
   }
 
-  async #watch(): Promise<void> {
-    const { clock, monoMs } = this.#gateway;
-    let index = 0;
-    while (!this.#signal.aborted && this.mayWrite !== false) {
-      try {
-        const waiting = { index, waitMs: 4 * this.#everyMs };
-        const read = await this.#reader.get(this.#key, { waiting, signal: this.#signal });
-        if (read.kind === 'denied') {
-          await clock.sleep(this.#everyMs, this.#signal);
-          continue;
-        }
-        index = read.meta.index ?? 0;
-        const value = read.entry === null ? '' : Buffer.from(read.entry.value).toString();
-        if (this.#sent !== undefined && value === this.#sent.value) {
-          this.lagMs = monoMs() - this.#sent.atMs;
-          this.#sent = undefined;
-        }
-        if (read.entry === null) await clock.sleep(this.#everyMs / 10, this.#signal);
-      } catch {
-        index = 0;
-        await clock.sleep(this.#everyMs, this.#signal);
-      }
+  async #watch(): Promise<number> {
+    if (this.mayWrite === false) return Infinity;
+    const waiting = { index: this.#index, waitMs: 4 * this.#everyMs };
+    // If this read fails, the next one does not block.
+    this.#index = 0;
+    const read = await this.#reader.get(this.#key, { waiting, signal: this.#signal });
+    if (read.kind === 'denied') return this.#everyMs;
+    this.#index = read.meta.index ?? 0;
+    if (read.entry === null) return this.#everyMs / 10;
+    if (Buffer.from(read.entry.value).toString() === this.#sent?.value) {
+      this.lagMs = this.#gateway.monoMs() - this.#sent.atMs;
+      this.#sent = undefined;
     }
+    return 0;
   }
 }

@@ -4,13 +4,9 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ConnectionError } from '../consul/http/connection.ts';
 import { backoffs } from '../consul/http/retry-policy.ts';
 
-/** Waits before the next attempt: longer after each one that failed. `tries`: how many failed before this one. */
-export function pauseAfterFailure(
-  tries: number,
-  { clock, random }: Pick<GatewayPort, 'clock' | 'random'>,
-  signal: AbortSignal,
-): Promise<void> {
-  return clock.sleep(backoffMs(tries, backoffs.background, random()), signal);
+/** The pause before the next attempt: longer after each one that failed. `failures`: how many failed before the last one. */
+export function retryMsAfter(failures: number, { random }: Pick<GatewayPort, 'random'>): number {
+  return backoffMs(failures, backoffs.background, random());
 }
 
 /** The text of an error for `migrate status`. It leaves out Consul's address, which the status shows separately. */

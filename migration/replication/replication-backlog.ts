@@ -1,5 +1,6 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Throttles } from './throttles.ts';
+import { until } from '../ports/task.ts';
 
 /**
  * The bounds for what other gateways have not acknowledged yet. Beyond its own bounds, gossip drops messages and repairs the gaps
@@ -9,7 +10,6 @@ const messagesMax = 2048;
 const bytesMax = 2 * 1024 * 1024;
 /** The longest wait before a batch: one slow gateway must not stop replication for all. */
 const waitMsMax = 500;
-const lookMs = 10;
 const reason = 'gossip backlog: other gateways do not keep up with replication';
 
 /** Resolves when the other gateways have most of what was written here, or after 500 ms. Undefined: they have it now. */
@@ -24,11 +24,6 @@ export function untilOthersCaughtUp(
   };
   if (!isBehind()) return undefined;
   throttles.note(reason, 3000);
-  return (async () => {
-    const dueMs = monoMs() + waitMsMax;
-    while (isBehind() && monoMs() < dueMs && !signal.aborted) {
-      await clock.sleep(lookMs, signal);
-    }
-    throttles.note(reason, 3000);
-  })();
+  const caughtUp = until({ clock, monoMs }, () => !isBehind() || signal.aborted, waitMsMax);
+  return caughtUp.then(() => throttles.note(reason, 3000));
 }

@@ -17,6 +17,7 @@ import type { TailLimits } from './limits.ts';
 import { SourceAgreement } from './source-agreement.ts';
 import type { Throttles } from './throttles.ts';
 import { orAborted } from './errors.ts';
+import { Task } from '../ports/task.ts';
 
 export interface TailRunOptions {
   readonly context: PartContext;
@@ -131,21 +132,23 @@ export class TailRun {
     await orAborted(this.agreement.untilReached(), this.#stop.signal);
     if (this.#stop.signal.aborted) return;
     this.#onPhases();
-    await Promise.all([this.canary.run(), this.#tick()]);
+    const { gateway } = this.#options.context;
+    const ticks = new Task(gateway, {
+      round: (signal) => this.#tick(signal),
+      retryMs: this.#options.limits.tickMs,
+      onProblem: (why) => gateway.log.error({ why }, 'the regular check of replicated keys failed'),
+    });
+    await Promise.all([this.canary.run(), ticks.runUntil(this.#stop.signal)]);
   }
 
-  async #tick(): Promise<void> {
-    const { gateway } = this.#options.context;
-    const { limits } = this.#options;
-    const { signal } = this.#stop;
-    while (!signal.aborted) {
-      await gateway.clock.sleep(limits.tickMs, signal);
-      await orAborted(this.#deps.paused(), signal);
-      for (const tail of this.tails) {
-        if (signal.aborted || tail instanceof CatalogTail) continue;
-        await tail.tick();
-      }
+  async #tick(signal: AbortSignal): Promise<number> {
+    // The sleep comes first, because the tails have only just started at the first round.
+    await this.#deps.gateway.clock.sleep(this.#options.limits.tickMs, signal);
+    await orAborted(this.#deps.paused(), signal);
+    for (const tail of this.tails) {
+      if (!signal.aborted && tail instanceof KeyTail) await tail.tick();
     }
+    return 0;
   }
 
   #onCommit(touched: ReadonlySet<string>): void {

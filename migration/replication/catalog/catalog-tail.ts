@@ -11,7 +11,7 @@ import type { Stored } from '../rules/stored.ts';
 import type { ForkEvidence } from '../rules/leaf-decision.ts';
 import { Committer, Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
-import { describe, isUnreachable, orAborted, pauseAfterFailure, wasInterrupted } from '../errors.ts';
+import { describe, isUnreachable, orAborted, retryMsAfter, wasInterrupted } from '../errors.ts';
 import { noCounts, type TailCounts } from '../keys/kv-cursor.ts';
 import type { BreakerQuestion } from '../keys/leaf-state.ts';
 import { untilOthersCaughtUp } from '../replication-backlog.ts';
@@ -28,6 +28,7 @@ import { hiddenEntries } from './hidden-entries.ts';
 import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
+import { Task, until } from '../../ports/task.ts';
 
 const namedMax = 5;
 const oddNameText = 'the name does not fit in a URL';
@@ -68,15 +69,19 @@ export class CatalogTail {
   readonly #stop = new AbortController();
   /** The indexes for the next blocking queries. */
   readonly #indexes: Record<CatalogKind, number> = { node: 0, service: 0, check: 0 };
+  readonly #task: Task;
   #running: Promise<void> | undefined;
   /** How many deletes an operator allowed, and the entries whose deletion an operator forbade. */
   #allowed = 0;
   #denied: ReadonlySet<string> = new Set();
-  #interrupt: () => void = () => undefined;
 
   constructor(rule: PhaseRule, deps: TailDeps) {
     this.rule = rule;
     this.#deps = deps;
+    this.#task = new Task(deps.gateway, {
+      round: (_, woken) => this.#round(woken),
+      retryMs: (failures) => retryMsAfter(failures, deps.gateway),
+    });
     this.#instances = new Instances(deps.reader);
     this.#queries = new PreparedQueryCopy(deps);
     this.#commits = new Committer({
@@ -91,7 +96,7 @@ export class CatalogTail {
   }
 
   start(): void {
-    this.#running = this.#run();
+    this.#running = this.#task.runUntil(this.#stop.signal);
   }
 
   async stop(): Promise<void> {
@@ -123,7 +128,7 @@ export class CatalogTail {
     this.comparedAtMs = -1;
     this.verifiedThroughIndex = 0;
     this.#instances.forget();
-    this.#interrupt();
+    this.#task.wake();
   }
 
   /** An operator allows or forbids the deletes that are held back. False: there are none. */
@@ -132,7 +137,7 @@ export class CatalogTail {
     if (allow) this.#allowed = this.question.deletes;
     else this.#denied = new Set(this.question.keys);
     this.question = undefined;
-    this.#interrupt();
+    this.#task.wake();
     return true;
   }
 
@@ -142,52 +147,41 @@ export class CatalogTail {
     const startMs = gateway.monoMs();
     const before = this.counts.copied + this.counts.deleted;
     if (!isPaused) this.#instances.forget();
-    this.#interrupt();
-    while (this.comparedAtMs < startMs) {
-      if (gateway.monoMs() - startMs > waitMs || this.#stop.signal.aborted) {
-        const slow = isPaused
-          ? 'it is large, or Consul is slow (-hold 10s gives it longer)'
-          : 'Consul is slow';
-        throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
-      }
-      await gateway.clock.sleep(20, this.#stop.signal);
+    this.#task.wake();
+    await until(gateway, () => this.comparedAtMs >= startMs || this.#stop.signal.aborted, waitMs);
+    if (this.comparedAtMs < startMs) {
+      const slow = isPaused ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
+      throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
     }
     return { entries: this.items, changed: this.counts.copied + this.counts.deleted - before };
   }
 
-  async #run(): Promise<void> {
+  /** Compares the catalog, and waits for its next change. */
+  async #round(woken: AbortSignal): Promise<number> {
     const { gateway, limits, throttles } = this.#deps;
-    let tries = 0;
-    while (!this.#stop.signal.aborted) {
-      const own = new AbortController();
-      this.#interrupt = () => own.abort();
-      const signal = AbortSignal.any([this.#stop.signal, own.signal]);
-      await orAborted(this.#deps.paused(), this.#stop.signal);
-      try {
-        if (this.question !== undefined) {
-          throttles.note('mass delete held back in the catalog', 2 * limits.coldPollMs);
-          await gateway.clock.sleep(limits.coldPollMs, signal);
-          continue;
-        }
-        const startMs = gateway.monoMs();
-        await this.#compare(signal);
-        this.problem = undefined;
-        tries = 0;
-        const costMs = gateway.monoMs() - startMs;
-        await gateway.clock.sleep(Math.max(limits.catalogMinMs, Math.min(4 * costMs, 2000)), signal);
-        if (!signal.aborted) await this.#change(signal);
-      } catch (error) {
-        if (this.#stop.signal.aborted) return;
-        if (
-          error instanceof Outdated ||
-          (own.signal.aborted && (error === signal.reason || wasInterrupted(error)))
-        )
-          continue;
-        if (isUnreachable(error)) this.#deps.recheckSource();
-        this.problem = describe(error);
-        await pauseAfterFailure(tries, gateway, signal);
-        tries += 1;
-      }
+    await orAborted(this.#deps.paused(), this.#stop.signal);
+    if (this.question !== undefined) {
+      throttles.note('mass delete held back in the catalog', 2 * limits.coldPollMs);
+      return limits.coldPollMs;
+    }
+    let isCompared = false;
+    try {
+      const startMs = gateway.monoMs();
+      await this.#compare(woken);
+      isCompared = true;
+      this.problem = undefined;
+      const costMs = gateway.monoMs() - startMs;
+      await gateway.clock.sleep(Math.max(limits.catalogMinMs, Math.min(4 * costMs, 2000)), woken);
+      if (!woken.aborted) await this.#change(woken);
+      return 0;
+    } catch (error) {
+      const isWakeUp = woken.aborted && (error === woken.reason || wasInterrupted(error));
+      if (isWakeUp || error instanceof Outdated || this.#stop.signal.aborted) return 0;
+      if (isUnreachable(error)) this.#deps.recheckSource();
+      this.problem = describe(error);
+      // A proxy may cut every blocking query. That must not slow down the comparisons.
+      if (isCompared) return retryMsAfter(0, gateway);
+      throw error;
     }
   }
 

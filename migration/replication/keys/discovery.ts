@@ -8,8 +8,9 @@ import type { TailDeps } from '../deps.ts';
 import type { LeafState } from './leaf-state.ts';
 import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
-import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
+import { describe, orAborted, retryMsAfter } from '../errors.ts';
 import { namesHere } from '../../ports/names-here.ts';
+import { Task } from '../../ports/task.ts';
 
 /** The tail of the rule that is searched. */
 export interface DiscoveryHost {
@@ -51,15 +52,23 @@ export class Discovery {
   readonly #host: DiscoveryHost;
   /** Keys that this replica has and no leaf covers. */
   readonly #strays = new Set<string>();
-  #wake: () => void = () => undefined;
+  readonly #task: Task;
+  /** The index for the next blocking query. 0: the names are read at once. */
+  #index = 0;
 
   constructor(host: DiscoveryHost) {
     this.#host = host;
+    const { gateway } = host.deps;
+    this.#task = new Task(gateway, {
+      round: (_, woken) => this.#round(woken),
+      retryMs: (failures) => retryMsAfter(failures, gateway),
+    });
   }
 
   /** Looks at all names without waiting for a change. */
   now(): void {
-    this.#wake();
+    this.#index = 0;
+    this.#task.wake();
   }
 
   /** To be called when a key is written here that no leaf covers. */
@@ -67,38 +76,25 @@ export class Discovery {
     if (this.#strays.size < strayMax) this.#strays.add(key);
   }
 
-  async run(): Promise<void> {
+  run(): Promise<void> {
+    return this.#task.runUntil(this.#host.signal);
+  }
+
+  async #round(woken: AbortSignal): Promise<number> {
     const { deps, table, signal } = this.#host;
-    const { gateway, limits } = deps;
-    let index = 0;
-    let tries = 0;
-    while (!signal.aborted) {
-      const wake = new AbortController();
-      this.#wake = () => {
-        index = 0;
-        wake.abort();
-      };
-      const either = AbortSignal.any([signal, wake.signal]);
-      if (table.isWhole) {
-        await gateway.clock.sleep(limits.waitMs, either);
-        continue;
-      }
-      await orAborted(deps.paused(), signal);
-      try {
-        const startMs = gateway.monoMs();
-        const looked = await this.#look(index, either);
-        index = wake.signal.aborted ? 0 : looked.index;
-        this.askedAtMs = startMs;
-        this.problem = undefined;
-        tries = 0;
-        await gateway.clock.sleep(Math.max(floorMs, looked.names * pauseMsPerName), either);
-      } catch (error) {
-        if (signal.aborted) return;
-        if (wake.signal.aborted) continue;
-        this.problem = describe(error);
-        await pauseAfterFailure(tries, gateway, either);
-        tries += 1;
-      }
+    if (table.isWhole) return deps.limits.waitMs;
+    await orAborted(deps.paused(), signal);
+    try {
+      const startMs = deps.gateway.monoMs();
+      const looked = await this.#look(this.#index, woken);
+      this.#index = woken.aborted ? 0 : looked.index;
+      this.askedAtMs = startMs;
+      this.problem = undefined;
+      return Math.max(floorMs, looked.names * pauseMsPerName);
+    } catch (error) {
+      if (woken.aborted) return 0;
+      this.problem = describe(error);
+      throw error;
     }
   }
 

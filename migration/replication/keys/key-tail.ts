@@ -9,7 +9,7 @@ import { splitLeaves, type Leaf } from '../../consul/rules/leaves.ts';
 import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
 import { Committer, Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
-import { describe, orAborted, pauseAfterFailure } from '../errors.ts';
+import { describe, orAborted, retryMsAfter } from '../errors.ts';
 import { untilOthersCaughtUp } from '../replication-backlog.ts';
 import { recordsOf, type LeafDifference } from './compare-leaf.ts';
 import { Comparer } from './compare-now.ts';
@@ -267,7 +267,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
       } catch (error) {
         if (this.signal.aborted) return;
         this.problem = describe(error);
-        await pauseAfterFailure(tries, this.deps.gateway, this.signal);
+        await this.deps.gateway.clock.sleep(retryMsAfter(tries, this.deps.gateway), this.signal);
       }
     }
   }

@@ -10,7 +10,7 @@ import type { Stored } from '../rules/stored.ts';
 import { isUnnameable } from '../../consul/http/connection.ts';
 import { Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
-import { describe, isUnreachable, orAborted, pauseAfterFailure, wasInterrupted } from '../errors.ts';
+import { describe, isUnreachable, orAborted, retryMsAfter, wasInterrupted } from '../errors.ts';
 import type { DecodedList } from '../reader/decode-list.ts';
 import { compareLeaf, digestNames, type LeafDifference } from './compare-leaf.ts';
 import type { DeleteBreaker } from './delete-breaker.ts';
@@ -98,7 +98,7 @@ export async function runLeaf(host: LeafHost, leaf: LeafState): Promise<void> {
       }
       if (isUnreachable(error)) host.deps.recheckSource();
       leaf.problem = describe(error);
-      await pauseAfterFailure(tries, gateway, signal);
+      await gateway.clock.sleep(retryMsAfter(tries, gateway), signal);
       tries += 1;
     }
   }

@@ -17,6 +17,7 @@ import { HostExport } from './host-export.ts';
 import { QueryExport } from './query-export.ts';
 import { someAtOnce } from './some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
+import { Task, until } from '../../ports/task.ts';
 
 /** Changes that come close together are sent together. Guess. */
 const settleMs = 200;
@@ -74,11 +75,13 @@ class CatalogExport implements CatalogExportPart {
   readonly #hosts: HostExport;
   /** Nothing but light agents has changed since the last round, so the next one needs no list of Consul's nodes. */
   #onlyHosts = false;
-  #timer: NodeJS.Timeout | undefined;
-  /** When the timer ends. */
-  #dueMs = 0;
-  #running: Promise<void> | undefined;
+  readonly #task: Task;
+  /** When the next round begins. */
+  #dueMs = Infinity;
+  /** The present round leaves work for another one. */
   #again = false;
+  /** For each step that waits in `drained`, the first round that counts for it. */
+  readonly #awaited = new Set<{ readonly round: number }>();
   #stopped = false;
   #verifiedMs = -Infinity;
   /** Nodes of gateways at Consul that are no members here. */
@@ -91,11 +94,11 @@ class CatalogExport implements CatalogExportPart {
   /** The last round after which Consul had everything. */
   #complete = 0;
   toldThrough = 0;
-  readonly #ended = new Set<() => void>();
 
   constructor(context: ConsulContext, options: ExportOptions) {
     this.#context = context;
     this.#options = options;
+    this.#task = new Task(context.gateway, { round: () => this.#roundIfDue(), retryMs });
     this.#entries = new SourceEntries(context.gateway, context.consul);
     this.#queries = new QueryExport(context, this.#entries);
     this.#hosts = new HostExport(context.gateway.view, this.#entries);
@@ -134,13 +137,13 @@ class CatalogExport implements CatalogExportPart {
       }),
     );
     changed();
+    this.#task.start();
   }
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    clearTimeout(this.#timer);
     for (const stop of this.#stops.splice(0)) stop();
-    await this.#running;
+    await this.#task.stop();
   }
 
   state(): ExportState | undefined {
@@ -162,54 +165,44 @@ class CatalogExport implements CatalogExportPart {
 
   async drained(waitMs: number): Promise<boolean> {
     const { gateway, copier } = this.#context;
-    const late = new AbortController();
-    const over = gateway.clock.sleep(waitMs, late.signal).then(() => 'over' as const);
+    const isExporting = (): boolean => copier.isHere && !this.#stopped;
     // A round that is under way may have read the catalog before this call, so only the next round counts.
-    const first = this.#rounds + 1;
+    const awaited = { round: this.#rounds + 1 };
     this.#entries.refusals.tryAgain();
     this.#onlyHosts = false;
-    let soonMs = 0;
-    try {
-      while (copier.isHere && !this.#stopped) {
-        let tell = (): void => {};
-        const ended = new Promise<'ended'>((resolve) => (tell = () => resolve('ended')));
-        this.#ended.add(tell);
-        this.#soon(soonMs);
-        const how = await Promise.race([ended, over]);
-        this.#ended.delete(tell);
-        if (this.#complete >= first) return true;
-        if (how === 'over') return false;
-        soonMs = this.#problem === undefined ? 0 : waitedRetryMs;
-      }
-      return false;
-    } finally {
-      late.abort();
-    }
+    this.#awaited.add(awaited);
+    this.#soon(0);
+    await until(gateway, () => this.#complete >= awaited.round || !isExporting(), waitMs);
+    this.#awaited.delete(awaited);
+    return this.#complete >= awaited.round;
   }
 
   #soon(ms = settleMs): void {
-    if (this.#stopped) return;
-    if (this.#running !== undefined) {
-      this.#again = true;
-      return;
-    }
+    this.#again = true;
     // Later changes do not postpone a round that is already scheduled.
     const dueMs = this.#context.gateway.monoMs() + ms;
-    if (this.#timer !== undefined && this.#dueMs <= dueMs) return;
-    clearTimeout(this.#timer);
+    if (this.#dueMs <= dueMs) return;
     this.#dueMs = dueMs;
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined;
-      this.#running = this.#round().finally(() => {
-        this.#running = undefined;
-        const idleMs = Math.min(verifyMs, Math.max(settleMs, this.#entries.refusals.dueInMs));
-        const next = this.#again ? settleMs : this.#problem === undefined ? idleMs : retryMs;
-        this.#again = false;
-        this.#soon(next);
-        for (const tell of [...this.#ended]) tell();
-      });
-    }, ms);
-    this.#timer.unref();
+    this.#task.wake();
+  }
+
+  async #roundIfDue(): Promise<number> {
+    const { gateway } = this.#context;
+    if (gateway.monoMs() >= this.#dueMs) {
+      this.#again = false;
+      await this.#round();
+      this.#dueMs = gateway.monoMs() + this.#pauseMs();
+    }
+    return Math.max(1, this.#dueMs - gateway.monoMs());
+  }
+
+  /** The time from the end of a round to the next one. */
+  #pauseMs(): number {
+    if ([...this.#awaited].some(({ round }) => round > this.#complete))
+      return this.#problem === undefined ? 0 : waitedRetryMs;
+    if (this.#again) return settleMs;
+    if (this.#problem !== undefined) return retryMs;
+    return Math.min(verifyMs, Math.max(settleMs, this.#entries.refusals.dueInMs));
   }
 
   /** Another copier may register something else meanwhile. */

@@ -36,3 +36,37 @@ test('a failed round is repeated, and its problem is reported once and cleared b
   expect(task.problem).toBeUndefined();
   await time.until(task.stop());
 });
+
+test('a task that sleeps without a limit runs again when it is woken, and ends with its signal', async () => {
+  const time = new FakeTime();
+  const stop = new AbortController();
+  const signals: AbortSignal[] = [];
+  const task = new Task(time, {
+    retryMs: 1000,
+    round: async (_, woken) => {
+      signals.push(woken);
+      return Infinity;
+    },
+  });
+  const running = task.runUntil(stop.signal);
+  await time.advance(5000);
+  task.wake();
+  await time.advance(5000);
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
+  stop.abort();
+  await time.until(running);
+});
+
+test('the backoff starts anew after a round that succeeded', async () => {
+  const time = new FakeTime();
+  const counts: number[] = [];
+  let rounds = 0;
+  const task = new Task(time, {
+    retryMs: (failures) => (counts.push(failures) < 3 ? 10 : Infinity),
+    round: () => (++rounds === 3 ? Promise.resolve(10) : Promise.reject(new Error('down'))),
+  });
+  task.start();
+  await time.advance(1000);
+  expect(counts).toEqual([0, 1, 0]);
+  await time.until(task.stop());
+});
