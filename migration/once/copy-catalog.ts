@@ -6,7 +6,6 @@ import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonic
 import { digestCatalog } from '../consul/rules/digest.ts';
 import {
   absenceIndex,
-  agreeOnCatalog,
   compareCatalog,
   hidesSilently,
   type CatalogDifference,
@@ -20,8 +19,14 @@ import { storedUnder } from './target.ts';
 import { asStored } from './copy-kv.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
 import { inOrder } from '../consul/read/in-order.ts';
-
-const kinds = ['node', 'service', 'check'] as const;
+import {
+  byKind,
+  catalogKinds,
+  planOfOneReading,
+  planOfTwoReadings,
+  type ByKind,
+  type CatalogPlan,
+} from '../replication/rules/catalog-plan.ts';
 
 type StoredByKind = Record<CatalogKind, readonly Stored[]>;
 
@@ -80,37 +85,21 @@ async function copyNode(
   const first = itemsOf(run, name, reading);
   const differences = compareAll(run, stored, first);
   let items = first;
-  let plan = kinds.map((kind) => ({
-    kind,
-    difference: differences[kind],
-    tombstones: [] as { key: string; stamp: number }[],
-  }));
-  if (kinds.some((kind) => differences[kind].absent.length > 0 || differences[kind].suspects.length > 0)) {
+  let plan = planOfOneReading(differences);
+  if (plan === undefined) {
     const again = await run.options.source.node(name);
     // The node was removed between the two readings. The next run finds that.
     if (again.node === null) return done;
     items = itemsOf(run, name, again);
-    const evidence: ForkEvidence[] = [];
-    plan = kinds.map((kind) => {
-      const seen = { items: items.items[kind], index: items.index[kind] };
-      const decision = atOnce(
-        agreeOnCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), differences[kind], seen),
-      );
-      if (decision.kind === 'fork') {
-        evidence.push(...decision.evidence);
-        return { kind, difference: differences[kind], tombstones: [] };
-      }
-      return { kind, difference: decision.difference, tombstones: [...decision.tombstones] };
-    });
-    if (evidence.length > 0) return { kind: 'fork', evidence };
+    const judged = byKind((kind) => without(stored[kind], items.left[kind]));
+    const seen = byKind((kind) => ({ items: items.items[kind], index: items.index[kind] }));
+    const agreed = atOnce(planOfTwoReadings(run.timeline, 0, judged, differences, seen));
+    if (agreed.kind === 'fork') return agreed;
+    plan = agreed.plan;
   }
-  const deletes = plan.flatMap(({ kind, tombstones }) =>
-    tombstones.map((tombstone) => ({ kind, ...tombstone })),
-  );
-  const absent = plan.flatMap(({ kind, difference }) => difference.absent.map((key) => ({ kind, key })));
-  await sendDeletes(run, name, deletes, absent, liveIn(stored));
-  for (const { kind, difference } of plan) await sendUpserts(run, kind, difference, items, stored[kind]);
-  for (const kind of kinds) run.counts[kind].skipped += items.left[kind].size;
+  await sendDeletes(run, name, [plan], liveIn(stored));
+  for (const kind of catalogKinds) await sendUpserts(run, kind, plan[kind].difference, items, stored[kind]);
+  for (const kind of catalogKinds) run.counts[kind].skipped += items.left[kind].size;
   noteNode(run, name, items, reading);
   return done;
 }
@@ -127,35 +116,34 @@ async function deleteGoneNodes(
   const second = await run.options.source.nodes();
   const back = new Set(second.names);
   const index = provenIndex(run, firstMeta) === null ? null : provenIndex(run, second.meta);
-  const deletes: { kind: CatalogKind; key: string; stamp: number }[] = [];
-  const absent: { kind: CatalogKind; key: string }[] = [];
+  const nothing = byKind(() => ({ items: [], index }));
+  const plans: ByKind<CatalogPlan>[] = [];
   const evidence: ForkEvidence[] = [];
   for (const name of live) {
     if (back.has(name)) continue;
     const stored = storedByNode.get(name) ?? noneStored();
-    for (const kind of kinds) {
-      const difference = atOnce(compareCatalog(run.timeline, 0, stored[kind], []));
-      const decision = atOnce(
-        agreeOnCatalog(run.timeline, 0, stored[kind], difference, { items: [], index }),
-      );
-      absent.push(...difference.absent.map((key) => ({ kind, key })));
-      if (decision.kind === 'fork') evidence.push(...decision.evidence);
-      else deletes.push(...decision.tombstones.map((tombstone) => ({ kind, ...tombstone })));
-    }
+    const differences = byKind((kind) => atOnce(compareCatalog(run.timeline, 0, stored[kind], [])));
+    const agreed = atOnce(planOfTwoReadings(run.timeline, 0, stored, differences, nothing));
+    if (agreed.kind === 'fork') evidence.push(...agreed.evidence);
+    else plans.push(agreed.plan);
   }
   if (evidence.length > 0) return { kind: 'fork', evidence };
   const total = [...storedByNode.values()].reduce((sum, stored) => sum + liveIn(stored), 0);
-  await sendDeletes(run, 'the catalog', deletes, absent, total);
+  await sendDeletes(run, 'the catalog', plans, total);
   return done;
 }
 
 async function sendDeletes(
   run: CopyRun,
   where: string,
-  deletes: readonly { kind: CatalogKind; key: string; stamp: number }[],
-  absent: readonly { kind: CatalogKind; key: string }[],
+  plans: readonly ByKind<CatalogPlan>[],
   live: number,
 ): Promise<void> {
+  const parts = plans.flatMap((plan) => catalogKinds.map((kind) => ({ kind, ...plan[kind] })));
+  const deletes = parts.flatMap((part) =>
+    part.deletes.map((tombstone) => ({ kind: part.kind, ...tombstone })),
+  );
+  const absent = parts.flatMap(({ kind, difference }) => difference.absent.map((key) => ({ kind, key })));
   const examples = deletes.slice(0, 5).map(({ kind, key }) => `${kind} ${key}`);
   const goAhead = await run.mayDelete({ where, deletes: deletes.length, live, examples });
   const proved = new Set(deletes.map(({ kind, key }) => `${kind} ${key}`));
@@ -226,9 +214,9 @@ function compareAll(
   stored: StoredByKind,
   items: NodeItems,
 ): Record<CatalogKind, CatalogDifference> {
-  const difference = (kind: CatalogKind): CatalogDifference =>
-    atOnce(compareCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), items.items[kind]));
-  return { node: difference('node'), service: difference('service'), check: difference('check') };
+  return byKind((kind) =>
+    atOnce(compareCatalog(run.timeline, 0, without(stored[kind], items.left[kind]), items.items[kind])),
+  );
 }
 
 function noteNode(run: CopyRun, name: string, items: NodeItems, reading: NodeReading): void {
@@ -273,7 +261,7 @@ function isCopied(run: CopyRun, name: string): boolean {
 async function storedCatalog(run: CopyRun): Promise<Map<string, StoredByKind>> {
   const { target, sourceId } = run.options;
   const byNode = new Map<string, Record<CatalogKind, Stored[]>>();
-  for (const kind of kinds) {
+  for (const kind of catalogKinds) {
     for await (const entry of storedUnder(target, { source: sourceId, kind, prefix: '' })) {
       const slash = entry.key.indexOf('/');
       const name = slash === -1 ? entry.key : entry.key.slice(0, slash);
@@ -292,7 +280,7 @@ function noneStored(): StoredByKind {
 }
 
 function liveIn(stored: StoredByKind): number {
-  return kinds.reduce(
+  return catalogKinds.reduce(
     (sum, kind) => sum + stored[kind].filter((entry) => !entry.deleted && entry.term === 0).length,
     0,
   );

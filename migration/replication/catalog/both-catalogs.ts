@@ -18,14 +18,7 @@ import type { Stored } from '../rules/stored.ts';
 import type { TailReader } from '../reader/tail-reader.ts';
 import { entriesOf, type CatalogEntry } from './catalog-entries.ts';
 import type { Instances } from './instances.ts';
-
-export const catalogKinds = ['node', 'service', 'check'] as const;
-
-export type ByKind<T> = Readonly<Record<CatalogKind, T>>;
-
-export function byKind<T>(of: (kind: CatalogKind) => T): ByKind<T> {
-  return { node: of('node'), service: of('service'), check: of('check') };
-}
+import { byKind, type ByKind } from '../rules/catalog-plan.ts';
 
 const task = 'replicating the catalog';
 

@@ -5,16 +5,10 @@ import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
-import { byKey, type CatalogDifference } from '../rules/catalog-decision.ts';
+import { byKey } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
-import type { Tombstone } from '../rules/leaf-decision.ts';
-import { catalogKinds, type ByKind, type CatalogReading } from './both-catalogs.ts';
-
-/** What is to be done with the entries of one kind. */
-export interface CatalogPlan {
-  readonly difference: CatalogDifference;
-  readonly deletes: readonly Tombstone[];
-}
+import type { CatalogReading } from './both-catalogs.ts';
+import { catalogKinds, type ByKind, type CatalogPlan } from '../rules/catalog-plan.ts';
 
 export interface CatalogRecords {
   readonly records: readonly MirrorRecord[];

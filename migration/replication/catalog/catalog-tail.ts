@@ -6,29 +6,28 @@ import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { tripsBreaker } from '../rules/breaker.ts';
-import { agreeOnCatalog, compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
+import { compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
-import type { ForkEvidence } from '../rules/leaf-decision.ts';
 import { Committer, Outdated } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, isUnreachable, orAborted, retryMsAfter, wasInterrupted } from '../errors.ts';
 import { noCounts, type TailCounts } from '../keys/kv-cursor.ts';
 import type { BreakerQuestion } from '../keys/leaf-state.ts';
 import { untilOthersCaughtUp } from '../replication-backlog.ts';
-import {
-  byKind,
-  byKindInSteps,
-  catalogKinds,
-  storedCatalog,
-  readCatalog,
-  type ByKind,
-  type CatalogReading,
-} from './both-catalogs.ts';
+import { byKindInSteps, storedCatalog, readCatalog, type CatalogReading } from './both-catalogs.ts';
 import { hiddenEntries } from './hidden-entries.ts';
 import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
-import { catalogRecords, type CatalogPlan, type CatalogRecords } from './catalog-records.ts';
+import { catalogRecords, type CatalogRecords } from './catalog-records.ts';
 import { Task, until } from '../../ports/task.ts';
+import {
+  byKind,
+  catalogKinds,
+  planOfOneReading,
+  planOfTwoReadings,
+  type ByKind,
+  type CatalogPlan,
+} from '../rules/catalog-plan.ts';
 
 const namedMax = 5;
 const oddNameText = 'the name does not fit in a URL';
@@ -232,10 +231,8 @@ export class CatalogTail {
       compareCatalog(timeline, term, stored[kind], first[kind].entries),
     );
     let readings: ByKind<CatalogReading> = first;
-    let plan = byKind((kind): CatalogPlan => ({ difference: differences[kind], deletes: [] }));
-    if (
-      catalogKinds.some((kind) => differences[kind].absent.length + differences[kind].suspects.length > 0)
-    ) {
+    let plan = planOfOneReading(differences);
+    if (plan === undefined) {
       const missing = byKind((kind) => differences[kind].absent);
       const findHidden = async (): Promise<ByKind<ReadonlySet<string>>> =>
         hidesSilently(source())
@@ -248,21 +245,20 @@ export class CatalogTail {
       const second = await readCatalog(reader, this.#instances, isCopied, signal);
       const after = await findHidden();
       readings = second;
-      const evidence: ForkEvidence[] = [];
-      plan = await byKindInSteps(function* (kind) {
-        const index = first[kind].index === null ? null : second[kind].index;
-        const hidden = new Set([...before[kind], ...after[kind]]);
-        const seen = { items: second[kind].entries, index, hidden };
-        const decision = yield* agreeOnCatalog(timeline, term, stored[kind], differences[kind], seen);
-        if (decision.kind === 'plan')
-          return { difference: decision.difference, deletes: decision.tombstones };
-        evidence.push(...decision.evidence);
-        return { difference: differences[kind], deletes: [] };
-      });
-      if (evidence.length > 0) {
-        await this.#deps.fork(timeline, evidence);
+      const seen = byKind((kind) => ({
+        items: second[kind].entries,
+        index: first[kind].index === null ? null : second[kind].index,
+        hidden: new Set([...before[kind], ...after[kind]]),
+      }));
+      const agreed = await scheduler.run(
+        'replicating the catalog',
+        planOfTwoReadings(timeline, term, stored, differences, seen),
+      );
+      if (agreed.kind === 'fork') {
+        await this.#deps.fork(timeline, agreed.evidence);
         throw new Outdated('forked');
       }
+      plan = agreed.plan;
     }
     const mayGoOn = (): boolean => {
       if (timeline !== this.#deps.timeline() || phases.catalog?.step !== this.rule.step)

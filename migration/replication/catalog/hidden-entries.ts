@@ -6,7 +6,8 @@ import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
-import { byKind, byKindInSteps, catalogKinds, kindNumbers, type ByKind } from './both-catalogs.ts';
+import { byKindInSteps, kindNumbers } from './both-catalogs.ts';
+import { byKind, catalogKinds, type ByKind } from '../rules/catalog-plan.ts';
 
 /**
  * Finds the entries that a response lacks only because the migration token may not read them. This is needed for versions of
