@@ -70,7 +70,7 @@ const commands: Readonly<Record<string, (stage: Stage, ...words: string[]) => vo
     fleet.command(fleet.gateway(name), { kind: 'zone-takeover', prefix, reason: 'scenario' }, () => {}),
   'source put {} = {}': (stage, key = '', value = '') => {
     stage.migration ??= new Migration(stage.fleet);
-    stage.migration.source.put(key, value);
+    stage.migration.source.set(key, value);
   },
   'migrate {} up to {} at {}': ({ migration }, prefix = '', phase, name = '') =>
     void migration?.walk(prefix, phase as Phase, name),

@@ -26,12 +26,14 @@ import { isLive } from '../../src/swim/member.ts';
 import { epochUs } from '../sim/lib/clock.ts';
 import type { SimGateway } from '../sim/lib/gateway.ts';
 import { apiRequest } from '../support/state.ts';
-import { ModelConsul } from './model-consul.ts';
+import { exchangeText } from './consul-text.ts';
 import { currentZones } from '../../migration/fleet/current-zones.ts';
 import type { SmallFleet } from './small-fleet.ts';
 import { keepBody } from '../support/keep-body.ts';
 import { openConsul } from '../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
+import { asAnswer, respond } from '../migration/fake-consul/api.ts';
+import { FakeConsul } from '../migration/fake-consul/fake-consul.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -53,7 +55,7 @@ interface Parts {
 
 /** The migration of a small fleet from a source Consul. The first gateway copies from the source. */
 export class Migration {
-  readonly source = new ModelConsul();
+  readonly source = new FakeConsul();
   readonly #fleet: SmallFleet;
   readonly #parts = new Map<string, Parts>();
 
@@ -187,12 +189,14 @@ export class Migration {
         // What the gates read is no part of the protocol.
         if (/absent|acl|agent|namespaces|partitions/.test(question.path))
           return { kind: 'unsent', why: 'a gate' };
-        const { asked, told, answer } = this.source.answer(question);
+        const body = String(question.body ?? '');
+        const reply = respond(this.source, question.method, question.path, body);
+        const { asked, told } = exchangeText(question.path, body, reply, this.source.index);
         fleet.noteOf('migration', `${name} -> source  ${asked}`);
         await fleet.sleep(sourceMs);
         fleet.noteOf('migration', `source -> ${name}  ${told}`);
         await fleet.sleep(sourceMs);
-        return answer;
+        return asAnswer(reply);
       },
     } as unknown as SourceProxy;
   }

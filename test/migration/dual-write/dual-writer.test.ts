@@ -5,16 +5,16 @@ import { decodeKv, encodeValue } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { until } from '../../support/until.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let phases: FakePhases;
 let migrating: MigratingGateway;
 /** Time that passes while the gateway is paused, milliseconds. */
 let passMs = 0;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'app/', 'dual', { term: 3 }));
   passMs = 0;
   migrating = await new MigratingGateway(source.address, phases, { passMs: () => passMs }).open();
@@ -58,7 +58,7 @@ test('in local-reads a write is stored here, under the index that the source gav
   expect([answer.status, answer.text]).toEqual([200, 'true']);
   expect(stored('app/a')).toBe('one');
   const row = migrating.gateway.view.get(Kind.kv, 'app/a');
-  expect(row?.stamp).toBe(source.entries.get('app/a')?.modify);
+  expect(row?.stamp).toBe(source.entries.get('app/a')?.modifyIndex);
   expect(open()).toEqual([]);
   expect(migrating.acknowledged.map(({ key, index }) => [key, index])).toEqual([['app/a', row?.stamp]]);
 });
@@ -217,7 +217,7 @@ test('a key that waits for a repair shows the lower index of the source, and its
   await migrating.requests.dual?.repairer.stop();
   migrating.requests.intents.addRepairs(['k/app/a'], 'crash');
   const after = await migrating.http.request(`/v1/kv/app/a?index=${before.index}&wait=600s`);
-  expect(after.index).toBe(source.entries.get('app/a')?.modify);
+  expect(after.index).toBe(source.entries.get('app/a')?.modifyIndex);
   expect(after.index).toBeLessThan(before.index);
 });
 
@@ -236,7 +236,7 @@ test('the source refuses a write of a gateway that missed a step, and the client
   const answer = await put('app/a', 'two');
   expect(answer.status).toBe(500);
   expect(answer.text).toContain('the migration of "app/" made a step (term 4)');
-  expect(source.entries.get('app/a')?.value).toBe('one');
+  expect(source.text('app/a')).toBe('one');
   expect(open()).toEqual([]);
   phases.set(ruleOf('kv', 'app/', 'dual', { term: 4 }));
   expect((await put('app/a', 'two')).status).toBe(200);
@@ -257,7 +257,7 @@ test('the deletion of all keys sets the term keys again in the same transaction'
   const answer = await migrating.http.request('/v1/kv/?recurse', { method: 'DELETE' });
   expect(answer.text).toBe('true');
   await migrating.settled();
-  expect(source.entries.get('_gw/term/')?.value).toBe('5');
+  expect(source.text('_gw/term/')).toBe('5');
   expect(stored('app/a')).toBeUndefined();
   const before = source.seen.length;
   expect((await putStored('app/b', 'two')).text).toBe('true');
@@ -425,7 +425,7 @@ test('a write that is too large for a transaction is sent under a lease, and ref
   await new Promise((resolve) => setTimeout(resolve, leaseMs));
   const refused = await putStored('app/large', `${large}2`);
   expect([refused.status, refused.text.includes('made a step (term 4)')]).toEqual([500, true]);
-  expect(source.entries.get('app/large')?.value).toBe(large);
+  expect(source.text('app/large')).toBe(large);
   expect(open()).toEqual([]);
 });
 

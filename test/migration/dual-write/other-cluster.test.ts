@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let phases: FakePhases;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'app/', 'dual', { term: 3 }));
   migrating = await new MigratingGateway(source.address, phases).open();
 });
@@ -55,5 +55,5 @@ test('a term key that was deleted in the same cluster is set again', async () =>
   await put('app/a', 'ours');
   source.delete('_gw/term/app/');
   expect((await put('app/a', 'two')).text).toBe('true');
-  expect(source.entries.get('_gw/term/app/')?.value).toBe('3');
+  expect(source.text('_gw/term/app/')).toBe('3');
 });

@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 // The source refuses the gateways' own token. The client's may write its keys, and may not read the term key.
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   source.bend = ({ headers, body }) =>
     headers['x-consul-token'] === 'gateways' || body.includes('_gw/')
       ? { status: 403, body: 'ACL not found' }
@@ -41,7 +41,7 @@ const another = (alive: boolean, answer: () => unknown): void => {
 test('a client writes what the source lets it write, though the source refuses the gateways’ token', async () => {
   another(true, () => ({ term: 3, isHeld: false }));
   expect(await put()).toEqual([200, 'true']);
-  expect(source.entries.get('app/a')?.value).toBe('one');
+  expect(source.text('app/a')).toBe('one');
 });
 
 test('nothing is written where another gateway knows of a later step', async () => {

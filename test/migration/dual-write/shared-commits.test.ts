@@ -3,17 +3,17 @@ import { SharedCommits } from '../../../migration/dual-write/shared-commits.ts';
 import { systemClock } from '../../../migration/ports/clock.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
 // In the phase dual writes are stored together after a while. Here that while never ends by itself.
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 let storeAll: () => Promise<void>;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   migrating = await new MigratingGateway(source.address, new FakePhases(ruleOf('kv', 'app/', 'dual'))).open();
   // oxlint-disable-next-line typescript/unbound-method -- it is called on its object below
   const { next: original } = SharedCommits.prototype;

@@ -3,13 +3,13 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   const phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'app/', 'dual', { term: 3 }));
   migrating = await new MigratingGateway(source.address, phases).open();
 });

@@ -2,11 +2,11 @@ import { expect, jest, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { readZones } from '../../../src/state/zones/zones.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
 test('a lock-delay goes on when its key is lent to the source, and then ends', async () => {
-  const source = await new FakeSource().open();
+  const source = await new FakeServer().open();
   let passedMs = 0;
   const migrating = await new MigratingGateway(source.address, new FakePhases(), {
     passMs: () => passedMs,

@@ -1,11 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import { MemoryTarget } from './memory-target.ts';
-import { FakeConsul } from '../fake-consul.ts';
+import { FakeReader } from '../fake-consul/reader.ts';
 import { copy } from '../support.ts';
 
 /** A source and a target that has copied it. */
-async function copied(keys: readonly string[]): Promise<{ source: FakeConsul; target: MemoryTarget }> {
-  const source = new FakeConsul();
+async function copied(keys: readonly string[]): Promise<{ source: FakeReader; target: MemoryTarget }> {
+  const source = new FakeReader();
   for (const key of keys) source.set(key, 'v');
   const target = new MemoryTarget();
   await copy(source, target);
@@ -107,7 +107,7 @@ describe('the guards of a copy', () => {
   });
 
   test('an interrupted copy commits what is done', async () => {
-    const source = new FakeConsul();
+    const source = new FakeReader();
     for (let at = 0; at < 3000; at += 1) source.set(`k${String(at).padStart(4, '0')}`, 'v');
     const target = new MemoryTarget();
     const abort = new AbortController();

@@ -6,7 +6,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
 const local = ruleOf('kv', 'app/', 'local-reads', { step: 5, term: 1 });
@@ -24,11 +24,11 @@ function afterPanic(register: PhaseRule = local): readonly PhaseRule[] {
   return open(register)[0].rules;
 }
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   source.set('app/a', 'old');
   migrating = await new MigratingGateway(source.address, new FakePhases(...afterPanic())).open();
 });
@@ -62,7 +62,7 @@ test('a gateway that was told of a panic makes its step, where nobody else did',
 
 test('after a panic writes go to the source, and are not stored here', async () => {
   expect(await put()).toMatchObject({ status: 200, text: 'true' });
-  expect(source.entries.get('app/a')?.value).toBe('new');
+  expect(source.text('app/a')).toBe('new');
   expect(migrating.gateway.view.get(Kind.kv, 'app/a')).toBeUndefined();
 });
 
@@ -72,5 +72,5 @@ test('after a panic a gateway that missed a cutover writes nothing at the source
   const ops = [{ KV: { Verb: 'set', Key: 'app/a', Value: 'eA==' } }];
   const txn = await migrating.http.request('/v1/txn', { method: 'PUT', body: JSON.stringify(ops) });
   expect(txn.status).toBe(500);
-  expect(source.entries.get('app/a')?.value).toBe('old');
+  expect(source.text('app/a')).toBe('old');
 });

@@ -1,11 +1,11 @@
-import { FakeSource } from './fake-source.ts';
+import { FakeTailReader } from '../fake-consul/tail-reader.ts';
 import { TailFixture, until } from './fixture.ts';
 
 type Options = ConstructorParameters<typeof TailFixture>[1];
 
 /** Tails of one source in memory, which are stopped together. */
 export class Mirrored {
-  source = new FakeSource();
+  source = new FakeTailReader();
   readonly #running: TailFixture[] = [];
 
   readonly start = (options: Options = {}): TailFixture => {

@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ConnectionError } from '../../../migration/consul/http/connection.ts';
-import type { FakeSource } from './fake-source.ts';
+import type { FakeTailReader } from '../fake-consul/tail-reader.ts';
 import { Disk, until } from './fixture.ts';
 import { Mirrored } from './mirrored.ts';
 
 jest.setTimeout(60_000);
 
 let all: Mirrored;
-let source: FakeSource;
+let source: FakeTailReader;
 let start: Mirrored['start'];
 let mirrored: Mirrored['mirrored'];
 let caughtUp: Mirrored['caughtUp'];

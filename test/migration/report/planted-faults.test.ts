@@ -164,9 +164,9 @@ const faults: readonly Fault[] = [
     'target-newer',
     'fork',
     ({ a, b, source }) => {
-      const [before, index] = [source.keys.get(key), source.index];
+      const [before, index] = [source.entries.get(key), source.index];
       b.copy(a.put(key, 'new'));
-      if (before !== undefined) source.keys.set(key, before);
+      if (before !== undefined) source.entries.set(key, before);
       source.index = index;
       a.shadow.mark('fork', 'timeline 1');
     },

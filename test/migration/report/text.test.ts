@@ -14,7 +14,7 @@ import { parseReport } from '../../../migration/report/parse.ts';
 import { comparisonText, gatesText, reportText } from '../../../migration/report/report-text.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { Redactor } from '../../../migration/report/rules/redactor.ts';
-import { FakeConsul } from '../fake-consul.ts';
+import { FakeReader } from '../fake-consul/reader.ts';
 import { jumpingClock } from '../support.ts';
 import { endMs, facts, healthy, syntheticEvidence } from './synthetic.ts';
 
@@ -29,7 +29,7 @@ afterAll(() => rm(directory, { recursive: true }));
 
 /** The report that `migrate compare` writes of two sides where `differ` of 60 keys differ. */
 async function writtenReport(differ: number, reveal = false): Promise<Report> {
-  const [source, target] = [new FakeConsul(), new FakeConsul()];
+  const [source, target] = [new FakeReader(), new FakeReader()];
   for (let at = 0; at < 60; at += 1) {
     source.set(`app/${at}`, 'v');
     target.set(`app/${at}`, at < differ ? 'other' : 'v');

@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { put } from '../../node/machine.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   source.set('app/a', 'only there');
   source.set('_gw/term/app/', '2');
   const phases = new FakePhases(ruleOf('kv', 'app/', 'local-reads', { term: 1 }));

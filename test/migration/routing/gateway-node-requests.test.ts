@@ -3,13 +3,13 @@ import { getService, serviceValue } from '../../../src/state/catalog/catalog.ts'
 import type { Row } from '../../../src/state/store.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { check, register, serviceOf } from '../../node/machine.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   source.bend = () => ({ status: 200, body: 'true' });
   migrating = await new MigratingGateway(
     source.address,

@@ -6,17 +6,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
 const keys = Array.from({ length: 1000 }, (_, nth) => `${nth < 500 ? 'a' : 'z'}/${1000 + nth}`);
 const all = '/v1/kv/?recurse';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   const phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'cut/', 'cutover'));
   migrating = await new MigratingGateway(source.address, phases).open();
   // An answer of 1.1 MB.

@@ -6,14 +6,14 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { encodeKv } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeServer } from '../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let phases: FakePhases;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   phases = new FakePhases(
     ruleOf('kv', '', 'passthrough'),
     ruleOf('kv', 'cut/', 'cutover'),
@@ -78,7 +78,7 @@ test('the source answers reads up to shadow, and decides writes up to local-read
   const answers = await Promise.all(['a', 'shadow/a', 'local/a', 'cut/a'].map((key) => ask(`/v1/kv/${key}`)));
   expect(answers.map(({ text }) => valueOf(text))).toEqual(['there', 'there', 'here', 'here']);
   expect(valueOf((await ask('/v1/kv/local/a?consistent')).text)).toBe('there');
-  expect(source.entries.get('cut/a')?.value).toBe('there');
+  expect(source.text('cut/a')).toBe('there');
 });
 
 test('a list that needs the source for keys in local-reads has those after a cutover from here', async () => {

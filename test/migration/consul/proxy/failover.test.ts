@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../support/tcp-gates.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';
-import { FakeSource, type Seen } from '../../fake-source.ts';
+import { FakeServer, type Seen } from '../../fake-consul/server.ts';
 
 jest.setTimeout(60_000);
 
@@ -13,12 +13,12 @@ jest.setTimeout(60_000);
 const limits = { timeoutMs: 600_000, noticeMs: 100 };
 const probe = '/v1/status/leader';
 
-let sources: readonly FakeSource[];
+let sources: readonly FakeServer[];
 let gates: readonly TcpGate[];
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  sources = await Promise.all([new FakeSource().open(), new FakeSource().open()]);
+  sources = await Promise.all([new FakeServer().open(), new FakeServer().open()]);
   gates = await Promise.all(sources.map(({ address }) => openTcpGate(Number(new URL(address).port))));
   const addresses = gates.map(({ port }) => `127.0.0.1:${port}`);
   const passthrough = new FakePhases(ruleOf('kv', '', 'passthrough'));
@@ -31,7 +31,7 @@ afterEach(async () => {
   await Promise.all(sources.map((source) => source.close()));
 });
 
-const at = (n: number): FakeSource => sources[n] as FakeSource;
+const at = (n: number): FakeServer => sources[n] as FakeServer;
 const valueOf = (text: string): string => {
   const [entry] = JSON.parse(text) as { Value: string }[];
   return Buffer.from(entry?.Value ?? '', 'base64').toString();

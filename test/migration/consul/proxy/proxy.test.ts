@@ -6,14 +6,14 @@ import { upstreamRequest } from '../../../../compat/proxy/upstream-request.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { apiRequest } from '../../../support/state.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';
-import { FakeSource } from '../../fake-source.ts';
+import { FakeServer } from '../../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 const phases = (): FakePhases => new FakePhases(ruleOf('kv', '', 'passthrough'));
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   migrating = await new MigratingGateway(source.address, phases()).open();
 });
 afterEach(async () => {
@@ -141,11 +141,11 @@ test('while the source does not answer, clients get Consul’s error, and the lo
   expect(put.status).toBe(500);
   expect(migrating.gateway.base.complaints).toEqual(['Consul does not respond']);
   expect(migrating.gateway.counts.get('proxy.unreachable')).toBe(4);
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
 });
 
 test('requests that the first address cannot have seen go to the next one, and later requests, too', async () => {
-  const other = await new FakeSource().open();
+  const other = await new FakeServer().open();
   other.set('a', 'there');
   const free = createServer().listen(0, '127.0.0.1');
   await once(free, 'listening');
@@ -157,7 +157,7 @@ test('requests that the first address cannot have seen go to the next one, and l
   }).open();
   expect((await both.http.request('/v1/kv/b', { method: 'PUT', body: 'x' })).text).toBe('true');
   expect((await both.http.request('/v1/kv/a')).status).toBe(200);
-  expect(other.entries.get('b')?.value).toBe('x');
+  expect(other.text('b')).toBe('x');
   await both.close();
   await other.close();
 });

@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';
-import { FakeSource } from '../../fake-source.ts';
+import { FakeServer } from '../../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let migrating: MigratingGateway;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
 });
 afterEach(async () => {
   await migrating.close();
@@ -146,7 +146,7 @@ test('all clients that wait hear of an error', async () => {
   await source.close();
   const answers = await Promise.all(waiting);
   expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([500]));
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
 });
 
 test('each client asks itself for an answer that is too long to share', async () => {
@@ -175,7 +175,7 @@ test('with more watches than connections, the watches take turns, and no change 
     return undefined;
   };
   const watchesIt = async (key: string): Promise<void> => {
-    let index = source.entries.get(key)?.modify ?? 0;
+    let index = source.entries.get(key)?.modifyIndex ?? 0;
     for (let round = 0; round < rounds; round += 1) {
       const answer = await get(`/v1/kv/${key}?index=${index}&wait=60s`);
       expect([key, answer.status, answer.index > index]).toEqual([key, 200, true]);

@@ -2,13 +2,13 @@ import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeTailReader } from '../../fake-consul/tail-reader.ts';
 import { TailFixture, until } from '../fixture.ts';
 import { withShortSlices } from '../../../support/counting-scheduler.ts';
 
 jest.setTimeout(60_000);
 
-const source = { current: new FakeSource() };
+const source = { current: new FakeTailReader() };
 let fixture: TailFixture;
 
 function register(
@@ -74,7 +74,7 @@ async function mirrored(): Promise<void> {
 
 afterEach(async () => {
   await fixture.tail.stop();
-  source.current = new FakeSource();
+  source.current = new FakeTailReader();
 });
 
 describe('the tail of the catalog', () => {

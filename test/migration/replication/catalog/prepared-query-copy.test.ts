@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { JsonObject } from '../../../../compat/wire/go-json.ts';
 import { allPreparedQueries, preparedQueryValue } from '../../../../src/state/catalog/prepared-queries.ts';
-import { FakeSource } from '../fake-source.ts';
+import { FakeTailReader } from '../../fake-consul/tail-reader.ts';
 import { TailFixture, until } from '../fixture.ts';
 
 jest.setTimeout(60_000);
 
 const ids = ['aaaaaaaa-0000-0000-0000-000000000001', 'aaaaaaaa-0000-0000-0000-000000000002'] as const;
-let source: FakeSource;
+let source: FakeTailReader;
 let fixture: TailFixture;
 
 function put(id: string, name: string, service: string, more: JsonObject = {}): void {
@@ -41,7 +41,7 @@ const shown = (): unknown => [stored(), problem(), fixture.tail.status()];
 
 describe('the copy of prepared queries', () => {
   beforeEach(() => {
-    source = new FakeSource();
+    source = new FakeTailReader();
     fixture = new TailFixture(source);
     fixture.tail.start();
   });

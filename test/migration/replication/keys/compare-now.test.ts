@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
-import type { FakeSource } from '../fake-source.ts';
+import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
 import { Disk, until, type TailFixture } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
@@ -17,7 +17,7 @@ const tree = digits.flatMap((a) => digits.flatMap((b) => digits.map((c) => `app/
 const values = Object.fromEntries(tree.map((key) => [key, 'first']));
 
 let all: Mirrored;
-let source: FakeSource;
+let source: FakeTailReader;
 
 function begin(): void {
   all = new Mirrored();

@@ -3,14 +3,14 @@ import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
 import { Discovery } from '../../../../migration/replication/keys/discovery.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../src/state/migration/mirror.ts';
-import type { FakeSource } from '../fake-source.ts';
+import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
 import { fastLimits, until } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
 jest.setTimeout(60_000);
 
 let all: Mirrored;
-let source: FakeSource;
+let source: FakeTailReader;
 let start: Mirrored['start'];
 let mirrored: Mirrored['mirrored'];
 let caughtUp: Mirrored['caughtUp'];

@@ -3,7 +3,7 @@ import type { TailReader } from '../../../../migration/replication/reader/tail-r
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../support/tcp-gates.ts';
-import { FakeSource } from '../../fake-source.ts';
+import { FakeServer } from '../../fake-consul/server.ts';
 import { HttpTailReader } from '../../../../migration/replication/reader/http-tail-reader.ts';
 import { openConsul } from '../../../../migration/consul/consul.ts';
 
@@ -13,13 +13,13 @@ jest.setTimeout(60_000);
 
 const timeoutMs = 600_000;
 
-let source: FakeSource;
+let source: FakeServer;
 let gates: readonly TcpGate[];
 let proxy: SourceProxy;
 let reader: TailReader;
 
 beforeEach(async () => {
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   const port = Number(new URL(source.address).port);
   gates = await Promise.all([openTcpGate(port), openTcpGate(port)]);
   const addresses = gates.map((gate) => `127.0.0.1:${gate.port}`);

@@ -13,9 +13,9 @@ import {
   sourceSettings,
 } from '../../../support/live-gateway.ts';
 import { MigratingGateway } from '../../migrating-gateway.ts';
-import { FakeSource } from '../../fake-source.ts';
+import { FakeServer } from '../../fake-consul/server.ts';
 
-let source: FakeSource;
+let source: FakeServer;
 let gateways: readonly MigratingGateway[];
 let marks: string[] = [];
 let parts: readonly BypassPart[];
@@ -52,7 +52,7 @@ beforeEach(async () => {
   away = undefined;
   asked = 0;
   forgetful = undefined;
-  source = await new FakeSource().open();
+  source = await new FakeServer().open();
   source.set('app/before', 'x');
   const made = names.map(
     () => new MigratingGateway(source.address, new FakePhases(ruleOf('kv', 'app/', 'dual', { term: 3 }))),
@@ -113,11 +113,9 @@ class Tail {
 
   look(): void {
     const records: MirrorRecord[] = [];
-    const now = new Map([...source.entries].map(([key, { modify }]) => [key, modify]));
-    for (const [key, { modify, create, value }] of source.entries) {
-      if (this.#seen.get(key) === modify) continue;
-      const entry = { key, modifyIndex: modify, createIndex: create, flags: 0n, lockIndex: 0, session: '' };
-      records.push(kvRecord({ ...entry, value: Buffer.from(value) }));
+    const now = new Map([...source.entries].map(([key, { modifyIndex }]) => [key, modifyIndex]));
+    for (const [key, entry] of source.entries) {
+      if (this.#seen.get(key) !== entry.modifyIndex) records.push(kvRecord(entry));
     }
     for (const key of this.#seen.keys()) if (!now.has(key)) records.push(kvAbsence(key, source.index));
     this.#seen = now;
@@ -198,7 +196,7 @@ test('a write past the gateways that the copier has stored is not taken for its 
   tail.look();
   source.set('app/past', 'theirs');
   tail.look();
-  const { modify = 0 } = source.entries.get('app/past') ?? {};
+  const { modifyIndex: modify = 0 } = source.entries.get('app/past') ?? {};
   const entry = { key: 'app/past', modifyIndex: modify, createIndex: modify, flags: 0n, lockIndex: 0 };
   await gateways[0]?.gateway.propose({
     kind: 'mirror-apply',

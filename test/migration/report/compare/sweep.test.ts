@@ -1,11 +1,11 @@
 import { describe, expect, test } from '@jest/globals';
 import { Sweep, type SweepOptions, type SweepResult } from '../../../../migration/report/compare/sweep.ts';
-import { FakeConsul } from '../../fake-consul.ts';
+import { FakeReader } from '../../fake-consul/reader.ts';
 import { jumpingClock } from '../../support.ts';
 
 function sweep(
-  source: FakeConsul,
-  target: FakeConsul,
+  source: FakeReader,
+  target: FakeReader,
   options: Partial<SweepOptions> = {},
 ): Promise<SweepResult> {
   return new Sweep({
@@ -22,8 +22,8 @@ function sweep(
   }).run();
 }
 
-function pair(keys: number): [FakeConsul, FakeConsul] {
-  const sides: [FakeConsul, FakeConsul] = [new FakeConsul(), new FakeConsul()];
+function pair(keys: number): [FakeReader, FakeReader] {
+  const sides: [FakeReader, FakeReader] = [new FakeReader(), new FakeReader()];
   for (const side of sides) for (let at = 0; at < keys; at += 1) side.set(`k/${at}`, `v${at}`);
   return sides;
 }

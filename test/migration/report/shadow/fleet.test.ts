@@ -159,7 +159,7 @@ describe('a gateway that is started again', () => {
     const before = first.shadow.ownEvidence();
     await first.stop();
     const second = await new Rig({ disk: store, source: first.source }).start();
-    second.copy(...second.source.keys.values());
+    second.copy(...second.source.entries.values());
     await second.reads('/v1/kv/k/1', '/v1/kv/k/2');
     const after = second.shadow.ownEvidence();
     expect(after).toMatchObject({ restarts: 1, sinceMs: before.sinceMs, redaction: before.redaction });
