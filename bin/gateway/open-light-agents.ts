@@ -27,7 +27,7 @@ export interface LightAgentParts {
   readonly agent: BuiltAgent;
   readonly access: AccessControl;
   readonly interceptor: Interceptor;
-  /** Set while the source of a migration has the catalog. */
+  /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
   readonly log: Logger;
 }

@@ -25,11 +25,11 @@ export interface Migration {
   /** What the token of a request allows; asked before the interceptor is. */
   readonly access: AccessControl;
   readonly port: MigrationPort;
-  /** Reads the source's catalog by path, for DNS; undefined while this gateway answers by its own. */
+  /** Reads Consul's catalog by path, for DNS; undefined while this gateway serves its own catalog. */
   catalogElsewhere(datacenter: string): AskRemote | undefined;
-  /** The other datacenters as the source reaches them; undefined: no source is asked. */
+  /** The other datacenters as Consul reaches them; undefined: Consul is not asked. */
   datacentersElsewhere(): DatacentersElsewhere | undefined;
-  /** The index from which the source needs tombstones; undefined: it needs none. */
+  /** The index from which Consul needs tombstones; undefined: it needs none. */
   tombstonesNeededFrom(): number | undefined;
   /** Answers what the migrations of other gateways ask. */
   serve(body: Uint8Array, from: string): Promise<Uint8Array>;

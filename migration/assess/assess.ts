@@ -26,6 +26,7 @@ import { distancesOf, networkForms, type Network } from './distances.ts';
 import type { Assessment, PrefixUse } from './model.ts';
 import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 
 export interface AssessOptions {
   readonly consul: AssessedConsul;
@@ -163,7 +164,7 @@ async function watchPrefixes(
       const changes = watched.has(tally) ? await countChanges(reader, tally, clock, over.signal) : null;
       return { prefix, keys, bytes, changes };
     } catch (error) {
-      unwatched.push(`changes below ${JSON.stringify(prefix)}: ${(error as Error).message}`);
+      unwatched.push(`changes below ${JSON.stringify(prefix)}: ${errorText(error)}`);
       return { prefix, keys, bytes, changes: null };
     }
   });

@@ -31,7 +31,9 @@ const awaitedMsMax = 5000;
  * 2. Each server shows indexes of its own. A `?cas=` with another server's index is sent to Consul with the index that Consul
  *    gave that version, which only the other server can tell.
  *
- * A server that does not respond delays a write by the call's time limit, and may serve the older value until replication reaches it.
+ * Rule 1 has a gap. A server that does not respond delays a write by the call's time limit of one second, and the write is then
+ * acknowledged without it. If that server was only stalled or cut off, it serves the older value until the call or replication
+ * reaches it, so a client can miss its own write there.
  */
 export class GroupPeers {
   readonly #context: PartContext;

@@ -12,7 +12,7 @@
 // P2. A request counts as under way until it is answered, so that a step can wait for those that were routed before it.
 // P3. A transaction or tree deletion whose keys have different authoritative sides is refused.
 
-import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
+import type { AnsweredRequest, Interceptor, ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
 import type { Route } from '../../compat/routes/route.ts';
@@ -36,7 +36,6 @@ import { DatacenterRouter } from './datacenter-router.ts';
 import { consulLocks } from '../locks/consul-locks.ts';
 import { familyOf, type Family } from './endpoint-family.ts';
 import { KeyRouter } from './key-router.ts';
-import { watchForOwnError } from './own-errors.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
 import { SourcePass } from './source-pass.ts';
@@ -263,4 +262,18 @@ export class PhaseInterceptor implements Interceptor {
         return failure(500, `unexpected result ${routed.kind}`);
     }
   }
+}
+
+/**
+ * Calls `count` if the client gets an error that this gateway made, such as "Consul did not respond". An error that Consul made
+ * does not count, because the client would have got it without the gateway, too.
+ */
+function watchForOwnError(routed: Routed, count: () => void): void {
+  const look = (reply: Reply | ProxiedReply): void => {
+    const isOwn = 'kind' in reply ? reply.isForwarded !== true : reply.isOwn === true;
+    if (isOwn && (reply.status >= 500 || reply.status === 429)) count();
+  };
+  if (routed?.kind === 'reply') look(routed);
+  // A promise that rejects is a defect, which the client gets as a 500.
+  else if (routed?.kind === 'deferred' || routed?.kind === 'proxied') routed.reply.then(look, count);
 }

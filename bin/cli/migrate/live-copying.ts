@@ -4,7 +4,7 @@ import { textFlag } from '../../../compat/cli/shared/flags.ts';
 import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { sendOrder, type MigrateFlags } from './live-request.ts';
 
-// The commands that pause and allow copying, say which cluster is the source, and send everything back to it.
+// The commands that pause and resume replication, accept another Consul cluster, and send all requests back to Consul.
 
 export function registerCopying(migrate: Command): void {
   registerPause(migrate);

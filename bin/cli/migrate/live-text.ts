@@ -142,7 +142,7 @@ function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse'])
   return uncopied && uncopied.count > 0 ? [uncopiedText(uncopied)] : [];
 }
 
-/** Whose rights count, and what is open that the source denies. */
+/** Whose ACLs are enforced, and what the gateways allow although Consul denies it. */
 function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody): readonly string[] {
   if (ownAcls === true) return ["Access control: the fleet's own ACLs"];
   if (source?.acl === undefined || source.acl === 'off') return [];

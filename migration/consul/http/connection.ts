@@ -1,3 +1,12 @@
+// The HTTP client of the commands that run without a gateway: `copy`, `compare`, `acl` and `assess`.
+//
+// Promise: a command stays within its request limits, outlasts short outages, and fails with one line that says why.
+//
+// Mechanism: axios sends each request, and retry-policy.ts decides about repetitions. A gateway uses ../consul.ts instead,
+// which shares that policy and the errors of this file.
+//
+// Invariant: only requests that are safe to repeat may be sent through a `Connection`.
+
 import http from 'node:http';
 import https from 'node:https';
 import type { Readable } from 'node:stream';

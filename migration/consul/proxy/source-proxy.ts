@@ -1,3 +1,13 @@
+// A gateway's connections to Consul.
+//
+// Promise: a forwarded request reaches Consul with its client's token, and the number of connections is bounded however many
+// clients wait.
+//
+// Mechanism: a request takes a slot in one of four lanes, and transport.ts sends it to an address that is not in trouble. Equal
+// blocking queries share one query at Consul (shared-waits.ts).
+//
+// Invariant: a request is reported as `unsent` only if Consul cannot have seen it. Rule C2 depends on that.
+
 import { setMaxListeners } from 'node:events';
 import type { Readable } from 'node:stream';
 import { observedBytesMax, type ProxiedReply } from '../../../compat/http/interceptor.ts';

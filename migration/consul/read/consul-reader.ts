@@ -1,3 +1,13 @@
+// Reading Consul's keys and catalog.
+//
+// Promise: a tree of any size can be read in responses of bounded size, by a gateway or by a command.
+//
+// Mechanism: http-consul-reader.ts implements this interface over either HTTP client. plan-leaves.ts splits a tree into
+// *leaves* that fit one response each. walk-leaves.ts reads them in order, and splits a leaf that turns out too large.
+//
+// Invariant: keys and catalog entries come with their `ReadMeta`, so that the caller can judge what an absence proves (rule
+// R2).
+
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
 
 /** Makes a read a blocking query: it is answered once its index is above `index`, or after `waitMs`. */

@@ -1,3 +1,13 @@
+// The fence for writes to Consul.
+//
+// Promise: Consul refuses the transaction of a gateway that has missed a step (rule D2).
+//
+// Mechanism: each rule has a *term key* at Consul, whose value is a term. A gateway remembers the index at which the key had
+// its own term, and consul-txn.ts sends a check of that index with each write.
+//
+// Invariant: a writer never lowers a term key. Only the zone's owner does, after an aborted cutover
+// (steps/term-key-restore.ts).
+
 import type { IndexCheck } from './consul-txn.ts';
 import type { Consul } from '../consul.ts';
 import { gatewayKey } from '../rules/gateway-keys.ts';

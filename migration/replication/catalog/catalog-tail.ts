@@ -1,3 +1,13 @@
+// Replication of the catalog from Consul, under the rules R1 to R4 of ../tail.ts.
+//
+// Promise: the gateways converge on Consul's nodes, services, checks and prepared queries. The gateways' own nodes are left
+// alone.
+//
+// Mechanism: each round reads both catalogs (both-catalogs.ts), makes a plan (../rules/catalog-plan.ts), commits its records
+// (catalog-records.ts), and waits for the next change.
+//
+// Invariant: an entry is deleted only if two readings lack it, and the token may read it (hidden-entries.ts).
+
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';

@@ -1,3 +1,12 @@
+// Replication of keys from Consul, under the rules R1 to R4 of ../tail.ts.
+//
+// Promise: every change below a rule's prefix is found, with a bounded number of connections and responses of bounded size.
+//
+// Mechanism: leaf-loop.ts lists each leaf, and compare-leaf.ts turns the response into records. discovery.ts finds keys that no
+// leaf covers. compare-now.ts compares all leaves for a step.
+//
+// Invariant: the stored cursor is never ahead of the stored records, so a restart skips no change.
+
 import { setMaxListeners } from 'node:events';
 import { sortedUnique } from '../../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';

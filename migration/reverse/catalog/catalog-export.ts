@@ -1,3 +1,13 @@
+// Reverse replication of the catalog.
+//
+// Promise: until `final`, clients that still use Consul find the services that are registered at the gateways.
+//
+// Mechanism: each round works out what Consul should have (../rules/wanted-nodes.ts, host-export.ts, query-export.ts), and
+// source-entries.ts sends what differs. A registration that Consul refuses is repeated later, and blocks no other
+// (refusals.ts).
+//
+// Invariant: `toldThrough` passes a deregistration only once Consul has received it. Its tombstone is kept until then.
+
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';

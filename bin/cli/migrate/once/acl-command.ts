@@ -44,7 +44,7 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
     return 2;
   }
   const { sourceToken, targetToken } = settings.value;
-  // The gateways take the source's tokens, as long as its lists count.
+  // The gateways accept Consul's tokens for as long as they enforce Consul's ACLs.
   const tokens = { ...settings.value, targetToken: targetToken || sourceToken };
   let isLastSent = false;
   const sides = openSides(tokens, host.clock, host.signal, (_side, text) => host.progress.line(text));
