@@ -53,6 +53,7 @@ import { SourceVersions } from './versions/source-versions.ts';
 import { VisibilityProbe } from './versions/visibility-probe.ts';
 import { askAll, failuresOf, repliesOf, serve } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
+import { Task } from '../../ports/task.ts';
 
 export interface ShadowOptions {
   readonly routes: readonly Route[];
@@ -315,7 +316,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     await restore();
     let savedMs = monoMs();
     let exchangedMs = -Infinity;
-    while (!queue.signal.aborted) {
+    const round = async (): Promise<number> => {
       await clock.sleep(tickMs, queue.signal);
       visibility.tick();
       intake.guarded(() => {
@@ -333,10 +334,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
         for (const { of, prefix, phase } of phases.rules)
           if (isCompared(phase)) evidence.listening({ of, prefix, phase }, clock.now());
       }
-      if (monoMs() - savedMs < shadowLimits.persistEveryMs) continue;
+      if (monoMs() - savedMs < shadowLimits.persistEveryMs) return 0;
       await save();
       savedMs = monoMs();
-    }
+      return 0;
+    };
+    const onProblem = (why: string): void => gateway.log.error({ why }, 'the upkeep of shadow reads failed');
+    await new Task(gateway, { round, retryMs: tickMs, onProblem }).runUntil(queue.signal);
   };
 
   let comparableVersions = '';
