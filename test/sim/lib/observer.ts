@@ -222,6 +222,8 @@ export class Observer {
   /** Checks that a log entry shows as a whole: each of its other registers is there, or a newer version. */
   #inspectEntry(gateway: SimGateway, origin: string, row: Row): void {
     const { ledger, excuses, migration } = this.#fleet;
+    // An incomplete gateway fetches whole state in pages, and serves nothing meanwhile.
+    if (gateway.machine?.isComplete === false) return;
     // Registers that were set aside are missing rightly.
     if (row.kind !== Kind.kv || migration.prefixOf(row.key) !== undefined || excuses.covers(row.key)) return;
     for (const other of ledger.entry(origin, row.seq)) {
