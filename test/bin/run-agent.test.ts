@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
@@ -25,9 +25,6 @@ afterEach(async () => {
   }
   rmSync(dir, { recursive: true, force: true });
 });
-
-// Where the program is not built it starts from its sources, which takes a while.
-jest.setTimeout(60_000);
 
 const agents: Agent[] = [];
 

@@ -23,7 +23,7 @@ describe('three new servers with ACLs', () => {
   beforeAll(async () => {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: master } };
     // A machine under load may stall the servers for longer than the default of 7 s.
-    const performance = { rpc_hold_timeout: '60s' };
+    const performance = { rpc_hold_timeout: '60s', raft_multiplier: 3 };
     cluster = await ServerCluster.start({
       config: { acl, encrypt: newKey(), performance },
       isServing: listens,

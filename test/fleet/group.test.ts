@@ -11,7 +11,9 @@ describe('three servers with bootstrap_expect = 3', () => {
 
   beforeAll(async () => {
     // A machine under load may stall the servers for longer than the default of 7 s.
-    cluster = await ServerCluster.start({ config: { performance: { rpc_hold_timeout: '60s' } } });
+    cluster = await ServerCluster.start({
+      config: { performance: { rpc_hold_timeout: '60s', raft_multiplier: 3 } },
+    });
     await cluster.untilTolerant();
   }, 180_000);
   afterAll(() => cluster?.close(), 60_000);

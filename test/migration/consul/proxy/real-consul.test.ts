@@ -36,14 +36,17 @@ describeRealConsul('blocking queries at a real Consul, over 16 connections', () 
       await Promise.all(keys.map((key) => put(key, 'first')));
       // The gateway learns the source's highest index.
       await migrating.http.request('/v1/kv/?keys');
+      // One at a time: the proxy refuses a read that has queued for 5 s, as the last of 300 can on a busy machine.
+      const indexes = new Map<string, number>();
+      for (const key of keys) indexes.set(key, (await migrating.http.request(`/v1/kv/${key}`)).index);
       let most = 0;
       const clients = Array.from({ length: 300 }, async (__, at) => {
         const key = keys[at % keys.length] as string;
-        const first = await migrating.http.request(`/v1/kv/${key}`);
-        const next = await migrating.http.request(`/v1/kv/${key}?index=${first.index}&wait=60s`);
+        const index = indexes.get(key) as number;
+        const next = await migrating.http.request(`/v1/kv/${key}?index=${index}&wait=60s`);
         most = Math.max(most, status().underWay);
         const body = JSON.parse(next.text) as readonly { readonly Value: string }[];
-        return [next.status, next.index > first.index, atob(body[0]?.Value ?? '')];
+        return [next.status, next.index > index, atob(body[0]?.Value ?? '')];
       });
       await until(() => status().watchers === 300);
       expect(status().watches).toBe(keysCount);
