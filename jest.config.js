@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 
 // Three parts: `npm test` runs `quick`, `npm run test:slow` runs the files that test/slow.json names.
 // `clients` builds clients with Go and Maven, and wants the machine for itself. `npx jest <file>` runs a file of any part.
@@ -15,7 +16,7 @@ if (process.env.npm_lifecycle_event === 'test') {
 }
 
 const shared = {
-  testEnvironment: '<rootDir>/test/support/environment.ts',
+  testEnvironment: '<rootDir>/test/support/environment.js',
   setupFiles: ['<rootDir>/test/support/property-seed.ts'],
   // Tests run as CommonJS. d3 has such files for who asks for this condition, cookie and jose are transformed.
   testEnvironmentOptions: { customExportConditions: ['umd', 'node', 'node-addons'] },
@@ -36,6 +37,9 @@ export default {
   coverageProvider: 'v8',
   // Ends a test that hangs. It is no measure of speed: a busy machine may be ten times slower than an idle one.
   testTimeout: 180_000,
+  // One more than there are cores, because some test is always waiting for a process or a timer.
+  maxWorkers: availableParallelism() + 1,
+  testSequencer: '<rootDir>/test/support/sequencer.js',
   projects: [
     {
       ...shared,

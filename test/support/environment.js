@@ -13,10 +13,19 @@ setFlagsFromString('--invocation-count-for-osr=5000');
  */
 // oxlint-disable-next-line import/no-default-export -- as Jest requires
 export default class Environment extends TestEnvironment {
-  constructor(...args: ConstructorParameters<typeof TestEnvironment>) {
+  #timeoutMsMin;
+
+  constructor(config, context) {
     const { createContext } = vm;
     vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
-    super(...args);
+    super(config, context);
     vm.createContext = createContext;
+    this.#timeoutMsMin = config.globalConfig.testTimeout;
+  }
+
+  /** A timeout only ends a test that hangs. So a test or hook can ask for more time than `testTimeout`, but not for less. */
+  handleTestEvent(event, state) {
+    const timed = event.hook ?? event.test;
+    if (timed !== undefined) timed.timeout = Math.max(timed.timeout ?? state.testTimeout, this.#timeoutMsMin);
   }
 }
