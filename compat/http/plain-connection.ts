@@ -16,9 +16,15 @@ export class PlainConnections {
   readonly #route: PlainRouter;
   readonly #open = new Set<PlainConnection>();
   readonly #batch = new AnswerBatch();
+  readonly #silentMs: number;
 
-  constructor(route: PlainRouter) {
+  /**
+   * A new connection that sends nothing for `silentMs` goes to Node's server, which has time limits for it. The connection stays
+   * there, so that time should be well above what a burst of TLS handshakes takes.
+   */
+  constructor(route: PlainRouter, silentMs: number) {
     this.#route = route;
+    this.#silentMs = silentMs;
   }
 
   /**
@@ -35,7 +41,7 @@ export class PlainConnections {
         nodes.call(server, socket);
         return;
       }
-      const connection = new PlainConnection(socket, this.#route, this.#batch, (isNodes) => {
+      const connection = new PlainConnection(socket, this.#route, this.#batch, this.#silentMs, (isNodes) => {
         this.#open.delete(connection);
         if (isNodes) nodes.call(server, socket);
       });
@@ -48,9 +54,6 @@ export class PlainConnections {
     for (const connection of this.#open) connection.close();
   }
 }
-
-/** A connection that sends nothing for so long goes to Node's server, which has time limits for it. In milliseconds. */
-const silentMs = 100;
 
 const headBytesMax = 8 * 1024;
 
@@ -76,7 +79,13 @@ class PlainConnection implements AnswerSink, Unsent {
   #isBusy = false;
   #isClosing = false;
 
-  constructor(socket: Socket, route: PlainRouter, batch: AnswerBatch, onEnd: (isNodes: boolean) => void) {
+  constructor(
+    socket: Socket,
+    route: PlainRouter,
+    batch: AnswerBatch,
+    silentMs: number,
+    onEnd: (isNodes: boolean) => void,
+  ) {
     this.#socket = socket;
     this.#route = route;
     this.#batch = batch;

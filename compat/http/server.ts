@@ -99,9 +99,9 @@ export class HttpServer {
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
-    this.#plain = new PlainConnections(this.#routePlain);
     this.#connectionsPerClientMax = options.connectionsPerClientMax;
     this.#timeouts = options.timeouts ?? timeoutsDefault;
+    this.#plain = new PlainConnections(this.#routePlain, this.#timeouts.headersMs / 10);
     this.#sweep = setInterval(() => this.#watchSenders(), this.#timeouts.stalledMs / sweepsPerTimeout);
     this.#sweep.unref();
     this.#bodySweep = setInterval(() => this.#closeSilent(), this.#timeouts.requestMs / sweepsPerTimeout);
