@@ -1,4 +1,4 @@
-import { decode, encode } from '../kernel/codec.ts';
+import { bytesEqual, decode, encode } from '../kernel/codec.ts';
 import { isPlainMessagePack } from './plain-messagepack.ts';
 
 // A schema both encodes a message and checks what it decodes: the sender may be older, newer, broken or hostile.
@@ -109,14 +109,27 @@ function asUuid(digits: string): string {
 
 /** An id of hex digits, with or without a UUID's dashes: half as many bytes on the wire. */
 export function hexId<T extends string = string>(form: RegExp): Schema<T> {
+  // A fleet has few ids, and each offer of a group names a dozen. So the last id with each first byte is remembered.
+  const packed = new Map<number, { readonly id: T; readonly raw: Uint8Array }>();
+  const checked: typeof packed = new Map();
   return {
-    pack: hexBytes,
+    pack: (id) => {
+      const first = hexDigit(id.charCodeAt(0)) * 16 + hexDigit(id.charCodeAt(1));
+      let known = packed.get(first);
+      if (known?.id !== id) packed.set(first, (known = { id, raw: hexBytes(id) }));
+      return known.raw;
+    },
     unpack: (raw, at) => {
       if (!(raw instanceof Uint8Array) || raw.length > 64) return malformed(at, 'an id');
+      const first = raw[0] ?? 0;
+      const known = checked.get(first);
+      if (known !== undefined && bytesEqual(known.raw, raw)) return known.id;
       let digits = '';
       for (const byte of raw) digits += hexOfByte[byte] as string;
-      const value = form.test(digits) ? digits : asUuid(digits);
-      return form.test(value) ? (value as T) : malformed(at, 'an id');
+      const id = (form.test(digits) ? digits : asUuid(digits)) as T;
+      if (!form.test(id)) return malformed(at, 'an id');
+      checked.set(first, { id, raw: new Uint8Array(raw) });
+      return id;
     },
   };
 }

@@ -22,6 +22,8 @@ export class SqliteConnection implements PresentRows {
   #tableIndexes: number[] | undefined;
   /** Set during a transaction. */
   #tableIndexesBefore: number[] | undefined;
+  /** Whether SQLite has not been told of the present transaction yet. */
+  #isUnbegun = false;
 
   constructor(db: Sql, rowsPerPage: number | undefined) {
     this.#db = db;
@@ -35,7 +37,7 @@ export class SqliteConnection implements PresentRows {
 
   /** Whether SQLite has rolled back by itself, as it does on a full or failing disk. */
   get isAborted(): boolean {
-    return this.#db.inTransaction === false;
+    return !this.#isUnbegun && this.#db.inTransaction === false;
   }
 
   begin(): void {
@@ -43,8 +45,15 @@ export class SqliteConnection implements PresentRows {
     this.#tableIndexesBefore = this.tableIndexes.slice();
   }
 
+  /** As `begin`, but SQLite's transaction begins with the first statement that may write. Heartbeats and ticks have none. */
+  beginLazily(): void {
+    this.#tableIndexesBefore = this.tableIndexes.slice();
+    this.#isUnbegun = true;
+  }
+
   commit(): void {
-    this.statement('COMMIT').run();
+    if (this.#isUnbegun) this.#isUnbegun = false;
+    else this.statement('COMMIT').run();
     this.committed();
   }
 
@@ -56,6 +65,7 @@ export class SqliteConnection implements PresentRows {
     this.cache.clear();
     this.#tableIndexes = this.#tableIndexesBefore;
     this.#tableIndexesBefore = undefined;
+    this.#isUnbegun = false;
     if (!this.isAborted) this.statement('ROLLBACK').run();
   }
 
@@ -116,6 +126,10 @@ export class SqliteConnection implements PresentRows {
   }
 
   statement(sql: string): Statement {
+    if (this.#isUnbegun && !sql.startsWith('SELECT')) {
+      this.#isUnbegun = false;
+      this.statement('BEGIN IMMEDIATE').run();
+    }
     let statement = this.#statements.get(sql);
     if (statement === undefined) this.#statements.set(sql, (statement = this.#db.prepare(plannedOnce(sql))));
     return statement;

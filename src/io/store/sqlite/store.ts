@@ -181,6 +181,7 @@ export class SqliteStore implements Store {
 
   transact<T>(work: () => T): T {
     this.#finishEarlierCommits();
+    this.#connection.begin();
     const value = this.#commit(work);
     if (this.#pages === 0) return value;
     this.#file.disk?.flush();
@@ -195,6 +196,7 @@ export class SqliteStore implements Store {
     const { snapshots } = this.#connection;
     const before = snapshots.take();
     try {
+      this.#connection.beginLazily();
       this.#commit(work);
     } finally {
       // Nothing else is written until the flush ends, so the snapshot stays right.
@@ -222,7 +224,6 @@ export class SqliteStore implements Store {
   #commit<T>(work: () => T): T {
     this.#pages = 0;
     this.#needsFlush = false;
-    this.#connection.begin();
     try {
       const value = work();
       this.#write();
