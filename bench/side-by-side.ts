@@ -10,13 +10,14 @@ export const rateWarmUps = Math.ceil(3 / seconds);
 
 export type Side = 'gateway' | 'consul';
 
-/** A rate is steady once a round gains less than this share on the best one before it. */
-const [gainMax, steadyRoundsMax] = [0.03, 20];
+/** A rate is steady once so many rounds in a row gain less than this share on the best one before them. Fewer do so by chance. */
+const [steadyRounds, gainMax] = [5, 0.03];
+const warmUpRoundsMax = 30;
 
 /** Runs a load until its rate no longer rises. */
 export async function warmUp(rate: () => Promise<number>): Promise<void> {
   let [best, steady] = [0, 0];
-  for (let round = 0; round < steadyRoundsMax && steady < 2; round++) {
+  for (let round = 0; round < warmUpRoundsMax && steady < steadyRounds; round++) {
     const present = await rate();
     steady = present > best * (1 + gainMax) ? 0 : steady + 1;
     best = Math.max(best, present);
