@@ -194,6 +194,20 @@ test('a long log is shortened only when the header of the next one is on disk', 
   expect(logBytes()).toBeLessThan(long);
 });
 
+test('a checkpoint waits while flushes are slow', async () => {
+  let [nowMs, flushMs] = [0, 1200];
+  jest.spyOn(performance, 'now').mockImplementation(() => nowMs);
+  const beginsCheckpoint = async (key: string): Promise<boolean> => {
+    const flushed = commit(() => store.put(rowOf({ key, value: Buffer.alloc(3 * 1024 * 1024) })));
+    nowMs += flushMs;
+    await flushed;
+    return disk.isBusy();
+  };
+  expect(await beginsCheckpoint('a')).toBe(false);
+  flushMs = 1;
+  expect(await beginsCheckpoint('b')).toBe(true);
+});
+
 describe('a loss of power', () => {
   const blockBytes = 4096;
   const ends = ['', '-wal'];
@@ -247,6 +261,8 @@ describe('a loss of power', () => {
         flushed[nth] = readFileSync(file + ends[nth]);
         if (nth === 0) checkpoints += 1;
       };
+      // These flushes are slow, and would put checkpoints off.
+      jest.spyOn(performance, 'now').mockReturnValue(0);
       jest.spyOn(fs, 'fdatasyncSync').mockImplementation(flush);
       jest.spyOn(fs, 'fdatasync').mockImplementation((descriptor, done) => {
         flush(descriptor);

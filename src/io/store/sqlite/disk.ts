@@ -6,6 +6,9 @@ import { asSqliteError, schemaVersion, type OpenDatabase } from './open.ts';
 /** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
 const checkpointPagesDefault = 600;
 
+/** No commit can begin during the three flushes of a checkpoint. So after a flush this slow, the log may grow so many times as long. */
+const [slowFlushMs, slowDiskFactor] = [250, 20];
+
 /** To ask SQLite for that length costs as much as a write. So it is asked after about so many pages. */
 const unmeasuredPagesMax = 64;
 
@@ -46,6 +49,7 @@ export class SqliteDisk {
   #isInPool = false;
   readonly #checkpointPages: number;
   #unmeasuredPages = 0;
+  #isSlow = false;
   #error: unknown;
 
   constructor({ db, file }: OpenDatabase, checkpointPages = checkpointPagesDefault) {
@@ -71,7 +75,7 @@ export class SqliteDisk {
     this.#unmeasuredPages += pages;
     if (this.#unmeasuredPages < unmeasuredPagesMax) return false;
     this.#unmeasuredPages = 0;
-    return (this.#logState.get()?.log ?? 0) >= this.#checkpointPages;
+    return (this.#logState.get()?.log ?? 0) >= this.#checkpointPages * (this.#isSlow ? slowDiskFactor : 1);
   }
 
   /** Puts all commits on disk, and waits for that. */
@@ -181,8 +185,10 @@ export class SqliteDisk {
     const running = this.#running;
     if (this.#isInPool || running?.awaited === undefined) return;
     this.#isInPool = true;
+    const beganMs = performance.now();
     fdatasync(running.awaited.background, (error) => {
       this.#isInPool = false;
+      this.#isSlow = performance.now() - beganMs >= slowFlushMs;
       if (error !== null) this.#error ??= asSqliteError(error);
       // Else `hurry` has overtaken it.
       if (this.#running === running) this.#goOn(true);
