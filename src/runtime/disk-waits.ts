@@ -6,10 +6,13 @@ import type { Timers } from './timers.ts';
 /** Inputs that have waited so long for the disk are late: probes and heartbeats among them are answered at once. */
 const lateMs = 20;
 
+/** A longer gap between two looks at the disk was a stall of this process. The flush may have ended long before the second look. */
+const gapMsMax = 100;
+
 /** A disk that takes longer has stalled: this gateway's state may be out of date by now. */
 const stalledMs = 2000;
 
-/** A wait of so long is reported. */
+/** A longer wait is reported. */
 const reportedMs = 100;
 
 /** A disk that takes longer is waited for on this thread. So inputs do not pile up, and other gateways find this one failed. */
@@ -36,7 +39,6 @@ export class DiskWaits {
   readonly #options: DiskWaitsOptions;
   #isLate = false;
   #isStalled = false;
-  #lastMs = 0;
 
   constructor(options: DiskWaitsOptions) {
     this.#options = options;
@@ -52,26 +54,25 @@ export class DiskWaits {
     return this.#isStalled;
   }
 
-  /** How long the last wait took. */
-  get lastMs(): number {
-    return this.#lastMs;
-  }
-
   /** Calls once, when a transaction may begin. */
   whenIdle(call: () => void): void {
     const { disk, timers, nowMs, onSlow } = this.#options;
     if (!disk.isBusy()) return call();
-    const beganMs = nowMs();
+    let [lookedMs, waitedMs] = [nowMs(), 0];
+    const look = (): number => {
+      const beforeMs = lookedMs;
+      lookedMs = nowMs();
+      return (waitedMs += Math.min(lookedMs - beforeMs, waitedMs < hungMs ? gapMsMax : Infinity));
+    };
     const again = (): void => {
       cancel = timers.after(lateMs, again);
-      this.#waited(nowMs() - beganMs);
+      this.#waited(look());
     };
     let cancel = timers.after(lateMs, again);
     disk.whenIdle(() => {
       cancel();
       this.#isLate = this.#isStalled = false;
-      const ms = (this.#lastMs = nowMs() - beganMs);
-      if (ms >= reportedMs) onSlow?.(ms);
+      if (look() > reportedMs) onSlow?.(waitedMs);
       call();
     });
   }

@@ -76,8 +76,11 @@ interface Batch {
 /** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
 const batchMsMax = 3;
 
-/** After a slow flush it may run for as long as that took, up to a limit. Otherwise inputs would come faster than batches take them. */
-const [slowFlushMs, slowBatchMsMax] = [50, 100];
+/**
+ * A batch that had to wait, for the disk or for a busy event loop, may run for half of that time, up to this limit. Otherwise inputs
+ * would come faster than batches take them.
+ */
+const lateBatchMsMax = 250;
 
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
@@ -112,6 +115,7 @@ export class DriveLoop {
   #backlog = 0;
   #nextToken = 1;
   #scheduled = false;
+  #scheduledAtMs = 0;
   #stopped = false;
   #cancelTick: (() => void) | undefined;
   #armedForMs = Infinity;
@@ -249,6 +253,7 @@ export class DriveLoop {
   #schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
+    this.#scheduledAtMs = this.#options.now().monoMs;
     // After this round of I/O callbacks, so that every request that was read in it joins the same commit.
     const gather = (): void => {
       const before = this.#queue.length;
@@ -458,8 +463,8 @@ export class DriveLoop {
   #step(batch: Batch): void {
     const { machine, now, batchMax = 1024 } = this.#options;
     let at = now();
-    const waitedMs = this.#diskWaits?.lastMs ?? 0;
-    const endMs = at.monoMs + (waitedMs < slowFlushMs ? batchMsMax : Math.min(waitedMs, slowBatchMsMax));
+    const waitedMs = at.monoMs - this.#scheduledAtMs;
+    const endMs = at.monoMs + Math.max(batchMsMax, Math.min(waitedMs / 2, lateBatchMsMax));
     for (const input of this.#queue) {
       machine.step(input, at);
       at = now();

@@ -40,3 +40,11 @@ test.each([
   jest.runAllTimers();
   expect([events, waits.isLate]).toEqual([expected, false]);
 });
+
+test('a process that stood still during a flush does not blame its disk', () => {
+  waits.whenIdle(() => events.push('idle'));
+  jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 3000);
+  jest.advanceTimersToNextTimer();
+  idle?.();
+  expect(events).toEqual(['late', 'idle']);
+});

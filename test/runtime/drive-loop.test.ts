@@ -87,10 +87,9 @@ describe('the drive loop', () => {
     const { loop } = setUp({ machine: replicaMachine(replica), store: Object.assign(store, { disk }), now });
     store.commits = 0;
     const behind: boolean[] = [];
-    for (let i = 0; i < 120; i++)
+    for (let i = 0; i < 128; i++)
       loop.propose(put(`k${i}`, '1'), () => (behind[store.commits - 1] = loop.isBehind));
-    monoMs += 3000;
-    await until(() => loop.isStalled);
+    await until(() => ((monoMs += 100), loop.isStalled));
     isBusy = false;
     idle?.();
     await turns(10);
