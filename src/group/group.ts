@@ -110,6 +110,11 @@ export class Group {
     return this.#leading?.openMs ?? 0;
   }
 
+  /** See `Server.diskMs`. */
+  get diskMs(): number {
+    return this.#server.diskMs;
+  }
+
   /** Undefined unless this server leads. */
   get spares(): Spares | undefined {
     return this.#leading?.spares;
@@ -185,6 +190,7 @@ export class Group {
     if (message.to !== server.self.id || message.ballot !== server.ballot || !server.port.isReady()) return;
     this.#noteSilence(message);
     if (message.kind === 'held') this.#leading?.overhear(message.from, message);
+    if (message.kind === 'head-ask') this.#leading?.tellHead(message.from, message.id);
     if (message.kind !== 'offer' || this.#role?.kind !== 'follower') return;
     this.#ledMs = server.clock.ms;
     this.#wait();
@@ -212,7 +218,7 @@ export class Group {
       if (server.isChosen && server.slot?.ballot === server.ballot) this.#elections = 0;
     }
     const head = this.#leading?.head;
-    if (head !== undefined || this.#silentMs >= leaderlessMsMax) this.#headQuestions.answerAll(head);
+    if (head !== undefined || this.isLeaderless) this.#headQuestions.answerAll(head);
     this.#headQuestions.advance(this.#role?.kind === 'follower' ? this.#role.leader : undefined);
   }
 
@@ -229,12 +235,8 @@ export class Group {
         return this.#countVote(from, message.isTrial);
       case 'handover':
         return this.#stand(false);
-      case 'head-ask': {
-        const head = this.isUnchallenged(this.#server.clock.realMs) ? this.#leading?.head : undefined;
-        this.tell(from.nodeId);
-        if (head !== undefined) this.#server.send(from, { kind: 'head-tell', id: message.id, head });
-        return undefined;
-      }
+      case 'head-ask':
+        return this.#leading?.tellHead(from, message.id);
       case 'head-tell':
         return this.#headQuestions.told(message.id, message.head);
       case 'outdated':

@@ -38,10 +38,11 @@ export class HeadQuestions {
   /** `leader`: another server that is known to lead. */
   advance(leader: Seat | undefined): void {
     const { ms } = this.#server.clock;
-    this.#answer(({ askedMs }) => ms - askedMs >= leaderlessMsMax, undefined);
+    const waitMs = leaderlessMsMax * this.#server.patience.factor;
+    this.#answer(({ askedMs }) => ms - askedMs >= waitMs, undefined);
     if (leader === undefined || this.#waiting.length === 0 || ms < this.#repeatMs) return;
     this.#repeatMs = ms + heartbeatMs;
-    this.#server.send(leader, { kind: 'head-ask', id: ++this.#id });
+    this.#server.send(leader, { kind: 'head-ask', id: ++this.#id }, true);
   }
 
   #answer(isAnswered: (question: Question) => boolean, head: number | undefined): void {

@@ -137,6 +137,18 @@ export class Leader {
     }
   }
 
+  /** Answers a standby's question for the head. A leader that may have been replaced asks its majority first. */
+  tellHead(standby: Seat, id: number): void {
+    const answer = (isLeader: boolean): void => {
+      const { head } = this;
+      if (!isLeader || head === undefined) return;
+      this.tell(standby.nodeId);
+      this.#server.send(standby, { kind: 'head-tell', id, head });
+    };
+    if (this.isUnchallenged(this.#server.clock.realMs)) answer(true);
+    else this.confirm(answer);
+  }
+
   changeSeats(seats: readonly Seat[]): boolean {
     if (this.#chosen === undefined || this.#wanted !== undefined || this.#slot.seating.length > 1)
       return false;

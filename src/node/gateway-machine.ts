@@ -25,7 +25,7 @@ import { crossesClusters, type SwimMessage } from '../swim/messages.ts';
 import { Swim } from '../swim/swim.ts';
 import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { Calls } from './requests/calls.ts';
-import { isPartOfRenewal } from './requests/renewal-inputs.ts';
+import { isPartOfRenewal, mayLeaveEarly } from './requests/without-disk.ts';
 import { Completeness } from './startup/completeness.ts';
 import { FleetClock, type WrongClock } from './fleet-clock.ts';
 import { defaultGroupSettings } from './groups/group-forming.ts';
@@ -165,11 +165,7 @@ export class GatewayMachine {
       newSeatId: options.newOrigin,
       send: (nodeId, body, isEarly) => {
         const to = this.swim.memberById(nodeId)?.facts.endpoint;
-        if (to === undefined) return;
-        const message = { family: 'group', body } as const;
-        // An offer may name entries of this gateway's own log. No other gateway may learn of those before they are on disk.
-        const effects = isEarly && replica.headSeq === this.#flushedSeq ? this.#early : this.#effects;
-        effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
+        if (to !== undefined) this.#stream(to, { family: 'group', body }, isEarly);
       },
       emit: (effect) => this.#effects.push(effect),
     });
@@ -209,7 +205,7 @@ export class GatewayMachine {
         if (sameEndpoint(to, this.swim.self.facts.endpoint) && isToOwner(body)) this.#toSelf.push(body);
         else {
           if (body.kind === 'forward-reply' || body.kind === 'confirm-reply') this.groups.tell(to);
-          this.#send(to, 'stream', { family: 'rpc', body });
+          this.#stream(to, { family: 'rpc', body }, mayLeaveEarly(body));
         }
       },
       emit: (effect) => this.#effects.push(effect),
@@ -462,8 +458,8 @@ export class GatewayMachine {
   }
 
   /**
-   * The effects that need not wait for the flush: a leader's offers, so that all servers flush at the same time, and the results
-   * of `overhear`.
+   * The effects that need not wait for the flush: a leader's offers, so that all servers flush at the same time, requests to a
+   * leader, and the results of `overhear`.
    */
   takeEarlyEffects(): readonly Effect[] {
     return this.#early.length === 0 ? none : this.#early.splice(0).map(this.#logRemoval.marked);
@@ -604,6 +600,12 @@ export class GatewayMachine {
     // gateway's log.
     if (message.body.kind === 'heads' && !this.#startupCheck.isOver) return;
     this.#effects.push({ kind: 'send', pool: 'lan', to, lane, bulk, message: this.#withClock(message) });
+  }
+
+  #stream(to: Endpoint, message: Message, isEarly: boolean): void {
+    // The message may name entries of this gateway's own log. No other gateway may learn of those before they are on disk.
+    const effects = isEarly && this.replica.headSeq === this.#flushedSeq ? this.#early : this.#effects;
+    effects.push({ kind: 'send', pool: 'lan', to, lane: 'stream', bulk: false, message });
   }
 
   #withClock(message: Message): Message {

@@ -110,6 +110,7 @@ class Fleet {
         forSessions: () => undefined,
         askHead: () => {},
         fellowServers: () => [],
+        diskMs: () => 0,
       },
       firstId: 1,
       fetch: () => {},

@@ -3,7 +3,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { epochUs } from '../sim/lib/clock.ts';
-import { GroupFleet, textAt } from './group-fleet.ts';
+import { GroupFleet, groupId, textAt } from './group-fleet.ts';
 import { put } from './machine.ts';
 
 test.each([-2, 2])(
@@ -39,6 +39,27 @@ test('a leader whose disk hangs makes way although it hears only one of its stan
   quiet.fleet.slowDown(leader, 1e6, 60_000);
   void quiet.send(leader, put('k', 'v'));
   expect(await fleet.elected(leader)).toBeLessThan(4000);
+});
+
+test('with flushes of 1.6 s at all servers the leader stays, and each server takes writes and serves default reads', async () => {
+  const fleet = await GroupFleet.start(4);
+  const { quiet, leader, standbys } = fleet;
+  const other = quiet.at(3);
+  await quiet.do(other, { kind: 'zone-delegate', prefix: 'far/', toNodeId: other.nodeId });
+  await quiet.pass(100);
+  for (const { store } of [...standbys, leader])
+    store.device = { ...must(store.device), flushLater: (end) => quiet.fleet.queue.after(1600, end) };
+  const results: Promise<{ readonly kind: string }>[] = [];
+  for (let n = 0; n < 40; n++) {
+    // The writes of another owner keep all disks busy.
+    for (const gateway of quiet.fleet.up)
+      results.push(quiet.send(gateway, put(`${gateway === other ? 'far' : gateway.name}/${n}`, 'v')));
+    for (const standby of standbys) results.push(fleet.confirm(standby, { kind: 'leader', id: groupId }));
+    await quiet.pass(250);
+  }
+  const all = await quiet.result(Promise.all(results));
+  expect(all.filter(({ kind }) => kind !== 'kv' && kind !== 'confirmed')).toEqual([]);
+  expect(fleet.leader).toBe(leader);
 });
 
 test('a server that has lost a row is incomplete until it has the row from a peer', async () => {

@@ -144,6 +144,11 @@ export class Groups {
     return seat?.leadership !== undefined && seat.group.isUnchallenged(nowMs);
   }
 
+  /** See `Server.diskMs`; 0 unless this server has a seat in the group. */
+  diskMs(groupId: string): number {
+    return this.#seats.get(groupId)?.group.diskMs ?? 0;
+  }
+
   /** The groups for which this server serves default reads only after the leader has confirmed its position. */
   followed(nowMs: number): readonly string[] {
     if (this.#seats.size === 0) return none;

@@ -22,7 +22,7 @@ export interface ForwardingOptions extends Omit<OwnedCommandsOptions, 'counts'> 
   readonly view: ReadView;
   readonly indexQuestions: IndexQuestions;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers'>;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers' | 'diskMs'>;
   /** Above the ids of earlier runs of this gateway, to which replies may still come. */
   readonly firstId: number;
   readonly answer: (token: number, outcome: CommandOutcome) => void;
@@ -33,6 +33,9 @@ const pendingMax = 50_000;
 
 /** How much longer than other commands the deletion of a tree may take at a group. */
 const jobMsMax = 300_000;
+
+/** On slow disks a command of a group may wait for so many flushes in a row, at this server and at others. */
+const flushesMax = 6;
 
 /** Retry delay while a zone's new owner has not received its grant: at first, and at most. */
 const backoff = { firstMs: 10, ceilingMs: 200 };
@@ -237,13 +240,19 @@ export class Forwarding {
     this.check(now);
   }
 
-  /** A group deletes a large tree batch by batch. Its response is awaited for as long as the leader that got the command leads. */
+  /**
+   * A group takes longer to delete a large tree, and on slow disks. Its response is then awaited while the leader that got the
+   * command leads. A lock gets no more time, because its intent expires.
+   */
   #waitsLonger({ pending, to, attempts }: Sent, { monoMs }: Instant): boolean {
-    if (attempts === undefined || attempts.inDoubt === 0 || deletedTrees(pending.command).length === 0)
+    const { owner, groups, holdMs } = this.#options;
+    const { command, dueMs } = pending;
+    if (attempts === undefined || attempts.inDoubt === 0 || owner(to)?.ballot !== attempts.ballot)
       return false;
-    if (this.#options.owner(to)?.ballot !== attempts.ballot || monoMs >= pending.dueMs + jobMsMax)
-      return false;
-    attempts.lateUntilMs = monoMs + this.#options.holdMs;
+    const flushesMs = sessionsOf(command).length > 0 ? 0 : Math.min(flushesMax * groups.diskMs(to), holdMs);
+    const lastMs = dueMs + (deletedTrees(command).length > 0 ? jobMsMax : flushesMs);
+    if (monoMs >= lastMs) return false;
+    attempts.lateUntilMs = Math.min(monoMs + holdMs, lastMs);
     return true;
   }
 

@@ -48,6 +48,7 @@ export interface RpcOptions
     | 'leadership'
     | 'leaderOf'
     | 'fellowServers'
+    | 'diskMs'
     | 'writers'
     | 'askHead'
     | 'hasSeat'
