@@ -109,7 +109,7 @@ function kinds(lines: string): ReadonlySet<string> {
 
 /** What Consul measures of its Raft, its own RPC, its gossip library and the Go runtime. */
 const ofConsulsInside =
-  /^con\.sul\.(HOST\.)?(raft|fsm|leader|rpc|client|memberlist|serf\.(events|snapshot)|runtime\.(num_goroutines|malloc_count|free_count|heap_objects))\b/;
+  /^con\.sul\.(HOST\.)?(raft|fsm|leader|rpc|client|memberlist|serf\.(events|queue|snapshot)|runtime\.(num_goroutines|malloc_count|free_count|heap_objects))\b/;
 
 /** What its DNS asks of its own catalog. */
 const ofConsulsDns = /service\.(not-found|query-tags)|service\.query(\.\|c|\|c.*,service)$/;

@@ -28,6 +28,8 @@ const mock = createServer(({ url = '' }, response) => {
   const file = files.get(url.replace(base, ''));
   response.writeHead(file === undefined ? 404 : 200).end(file);
 });
+// On a busy machine the server would close an idle connection just as the client uses it again.
+mock.keepAliveTimeout = 0;
 const fetchFor = (platform: NodeJS.Platform, arch: string): Promise<string> =>
   officialConsul({
     releases: `http://127.0.0.1:${(mock.address() as AddressInfo).port}`,

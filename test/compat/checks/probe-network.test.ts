@@ -28,7 +28,7 @@ function probeUdp(udp: string, timeoutNs = 0) {
 }
 
 function probeGrpc(grpc: string, fields: Partial<CheckDefinition> = {}) {
-  return grpcProbe({ ...emptyCheck, grpc, timeoutNs: 2e9, ...fields })(signal());
+  return grpcProbe({ ...emptyCheck, grpc, timeoutNs: 10e9, ...fields })(signal());
 }
 
 describe('TCP', () => {

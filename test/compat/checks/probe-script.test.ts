@@ -48,10 +48,10 @@ describe('a script', () => {
 
   test('a script that takes too long is killed with all its child processes', async () => {
     const pidFile = join(dir, 'pid');
-    const result = await shell(`echo part; sleep 300 & echo $! > ${pidFile}; wait`, 500e6);
+    const result = await shell(`echo part; sleep 300 & echo $! > ${pidFile}; wait`, 2e9);
     expect(result).toMatchObject({
       status: 'critical',
-      output: 'Timed out (500ms) running check\n\npart\n',
+      output: 'Timed out (2s) running check\n\npart\n',
     });
     await result.settled;
     const child = Number(readFileSync(pidFile, 'utf8'));

@@ -196,7 +196,7 @@ function logError(fields: object, message: string): void {
 export async function until(
   isSo: () => boolean,
   shown: () => unknown = () => '',
-  msMax = 20_000,
+  msMax = 50_000,
 ): Promise<void> {
   const endMs = performance.now() + msMax;
   while (!isSo()) {

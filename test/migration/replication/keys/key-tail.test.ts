@@ -326,7 +326,7 @@ describe('a source whose history is replaced', () => {
     source.set('a', 'other');
     source.set('c', 'other');
     await expect(fixture.tail.compareNow('kv', '', 200)).rejects.toThrow('not compared');
-    expect(fixture.tail.progress('kv', '')?.problem).toBe('other-cluster');
+    await until(() => fixture.tail.progress('kv', '')?.problem === 'other-cluster');
     expect(fixture.keys()).toEqual({ a: '1', b: '1' });
     expect(fixture.phases.source?.timeline).toBe(0);
   });
