@@ -1,3 +1,4 @@
+import { silenceMsMax } from '../../../src/group/timing.ts';
 import { noteLostRows } from '../../../src/node/startup/damage.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Fleet } from './fleet.ts';
@@ -14,6 +15,7 @@ export class Nemesis {
   readonly #counts = new Map<FaultKind, number>();
   #running = true;
   #hasWrongClock = false;
+  #wipedMs = -Infinity;
 
   constructor(fleet: Fleet, rng: Rng) {
     this.#fleet = fleet;
@@ -124,6 +126,8 @@ export class Nemesis {
         if (group.isServer(victim)) return undefined;
         return this.#restore(victim, lastMs);
       case 'leave':
+        // Until the leader misses a wiped server, it would let a second one go. No group of three survives the loss of two.
+        if (group.isServer(victim) && fleet.nowMs < this.#wipedMs + silenceMsMax) return undefined;
         if (up.length < 3 || !fleet.leave(victim)) return undefined;
         fleet.queue.after(2000 + lastMs, () => fleet.restart(victim));
         return victim.name;
@@ -146,6 +150,7 @@ export class Nemesis {
         if (!group.isServer(victim) || !group.bearsWipe) return undefined;
         this.#crash(victim, lastMs / 4);
         fleet.wipe(victim, rng);
+        this.#wipedMs = fleet.nowMs;
         return victim.name;
     }
   }
