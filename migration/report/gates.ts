@@ -467,7 +467,7 @@ function completeGate(report: Report): Gate {
     const { absent } = report.coverage;
     if (absent === undefined) return notInReport('which gateways took part');
     if (absent.length === 0) return { state: 'green', observed: 'every gateway gave its evidence' };
-    const why = 'start each of them, or remove it with `grapevine force-leave`';
+    const why = 'start each missing gateway, or remove it with `grapevine force-leave`';
     return { state: 'unknown', observed: `${absent.join(', ')} gave no evidence`, why };
   });
 }

@@ -196,7 +196,7 @@ function Figures({ rule, checks, history }: RuleProps) {
               <Sparkline series={history.of(`back ${key}`)} label="Keys that wait, over the last minutes" />
             }
           />
-          <Fact name="Source behind" value={duration(reverse.lagMs)} />
+          <Fact name="Consul is behind by" value={duration(reverse.lagMs)} />
         </>
       )}
     </dl>
