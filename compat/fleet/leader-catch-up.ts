@@ -71,14 +71,12 @@ export class LeaderCatchUp {
   async #insist(groupId: string, zone: string): Promise<LeadersWord> {
     const machine = this.#machine;
     const dueMs = this.#nowMs() + machine.holdMs;
-    // oxlint-disable-next-line no-await-in-loop -- one question after the other
     while (!(await this.#ask(groupId))) {
       if (!machine.groups.hasMajority(groupId)) return false;
       if (this.#nowMs() >= dueMs) {
         const reason = this.#loop.isStalled ? stalledText : noLeaderText;
         return { kind: 'unconfirmed', zone, owner: machine.ownerName(groupId) ?? groupId, reason };
       }
-      // oxlint-disable-next-line no-await-in-loop -- as above
       await (this.#pause ??= this.#loop.sleep(againMs).then(() => (this.#pause = undefined)));
     }
     return true;

@@ -149,7 +149,6 @@ export class Streams {
     this.#closed = true;
     const until = performance.now() + flushMsMax;
     while (this.#isBusy() && performance.now() < until) {
-      // eslint-disable-next-line no-await-in-loop
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
     clearInterval(this.#sweeper);

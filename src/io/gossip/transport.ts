@@ -179,9 +179,7 @@ async function listen(
   for (let attempt = 1; ; attempt++) {
     const server = createServer({ allowHalfOpen: false });
     try {
-      // eslint-disable-next-line no-await-in-loop
       const bound = await listenTcp(server, address, port);
-      // eslint-disable-next-line no-await-in-loop
       return { server, packets: await openPackets({ address, port: bound }), port: bound };
     } catch (error) {
       server.close();

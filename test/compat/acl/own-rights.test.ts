@@ -40,7 +40,6 @@ describeRealConsul("what a fleet's own token shows and changes", () => {
     const acl = { enabled: true, default_policy: 'deny', tokens: { master, default: master } };
     agents = await Promise.all([startRealConsul({ config: { acl } }), startGateway({ config: { acl } })]);
     for (const [method, path, body] of contents) {
-      // oxlint-disable-next-line no-await-in-loop -- in this order on both sides
       expect((await askBoth(method, path, body)).map(({ status }) => status)).toEqual([200, 200]);
     }
   }, testMsMax);

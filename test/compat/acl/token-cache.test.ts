@@ -199,7 +199,6 @@ test('policies that were read long ago make room for others', async () => {
     ['last', 'many-50000'],
   ] as const) {
     store.tokens.set(secret, { ...plain, policies: [id] });
-    // oxlint-disable-next-line no-await-in-loop -- the order of the questions counts
     await cache.resolve(secret);
   }
   expect(store.questions).toEqual(['token first', 'policy many-0', 'token last']);

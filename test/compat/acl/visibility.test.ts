@@ -85,7 +85,6 @@ describeRealConsul('what a token shows and changes', () => {
     });
     await gateway.open();
     for (const [method, path, body] of contents) {
-      // oxlint-disable-next-line no-await-in-loop -- in this order on both sides
       const both = await Promise.all([atConsul(method, path, body), atGateway(method, path, body)]);
       expect(both.filter(({ status }) => status !== 200)).toEqual([]);
     }

@@ -52,7 +52,6 @@ test('a token that is revoked while its query waits shows nothing more: neither 
   const unchanged = get(`/v1/kv/quiet?index=${quiet.index}&wait=500ms`, 'client');
   const others = get(`/v1/kv/a?raw&index=${index}&wait=10s`, 'admin');
   for (let turn = 0; turn < 100 && gateway.live.stats.waiting < 3; turn += 1) {
-    // oxlint-disable-next-line no-await-in-loop -- a poll
     await new Promise((resolve) => setTimeout(resolve, 2));
   }
   expect(gateway.live.stats.waiting).toBe(3);
@@ -122,7 +121,6 @@ test('the recovery token may order a pause and a panic, and nothing else', async
   await gateway.open();
   for (const { path, methods } of migrationRoutes) {
     for (const method of Object.keys(methods)) {
-      // oxlint-disable-next-line no-await-in-loop -- few
       await gateway.request(path, { method, body: '{}', headers: { 'X-Consul-Token': 'recover' } });
     }
   }
