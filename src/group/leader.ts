@@ -16,6 +16,8 @@ import {
 /** What the leader knows of another server, from its answers in this ballot. */
 interface Progress {
   readonly seat: Seat;
+  /** The number of the first slot that this leader has offered it. */
+  readonly first: number;
   taken: number;
   /** The last round that it has answered; 0 for none. */
   round: number;
@@ -195,8 +197,9 @@ export class Leader {
   whileFlushing(waitedMs: number): void {
     if (this.#hasResigned) return;
     const { clock, patience, self } = this.#server;
-    // They have not been asked yet.
-    for (const other of this.#others.values()) if (other.round === 0) other.heardMs = clock.ms;
+    // A server's first offer waits for this flush, so its silence says nothing yet.
+    for (const other of this.#others.values())
+      if (other.round === 0 && other.first === this.#slot.number) other.heardMs = clock.ms;
     const isFaster = ({ seat, round, diskMs }: Progress): boolean =>
       round > 0 && this.#isPresent(seat.id) && fasterMin * diskMs < waitedMs;
     // A server that this one does not hear may still reach the others, which refuse it their votes while they get heartbeats.
@@ -301,7 +304,15 @@ export class Leader {
     const { self, clock } = this.#server;
     // Who loses its seat by this slot is offered it too, and so learns of that.
     const seats = seatsOf([...this.#slot.seating, ...slot.seating]).filter(({ id }) => id !== self.id);
-    const unheard = { taken: 0, round: 0, told: 0, heardMs: clock.ms, mayLead: false, diskMs: 0 };
+    const unheard = {
+      first: slot.number,
+      taken: 0,
+      round: 0,
+      told: 0,
+      heardMs: clock.ms,
+      mayLead: false,
+      diskMs: 0,
+    };
     this.#others = new Map(
       seats.map((seat) => [seat.id, { ...(this.#others.get(seat.id) ?? unheard), seat, offeredIn: 0 }]),
     );
