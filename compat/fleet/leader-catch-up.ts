@@ -1,3 +1,4 @@
+import { leaderlessMsMax } from '../../src/group/timing.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -32,6 +33,8 @@ const againMs = 100;
  * - Once most count as failed, reads are served from this copy. A server that is cut off from all gateways cannot be told from
  *   that, but it has by then reported for seconds that it is not ready.
  * - A read of the catalog is always served. Every gateway writes a part of it, so no leader could vouch for all of it.
+ *
+ * A spare asks too, but it hears no heartbeats. So it waits only as long as an election takes, and then serves its copy.
  */
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
@@ -51,13 +54,18 @@ export class LeaderCatchUp {
   /** Undefined: there is nothing to wait for. */
   of(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
     const { groups, replica } = this.#machine;
-    const followed = groups.followed(this.#nowMs());
+    const spareOf = groups.spareOf().filter((id) => groups.hasMajority(id));
+    const followed = spareOf.length > 0 ? spareOf : groups.followed(this.#nowMs());
     if (followed.length === 0) return undefined;
     const zones = scopes.flatMap((scope) => zonesInScope(replica.zones, scope));
     const owners = zones.map(({ ownerId }) => ownerId);
     const hasSessions = scopes.some(({ kind }) => kind === 'sessions');
     const asked = followed.filter((id) => hasSessions || owners.includes(id));
     if (asked.length === 0) return undefined;
+    if (spareOf.length > 0) {
+      const caughtUp = Promise.all(asked.map((id) => this.#ask(id)));
+      return Promise.race([caughtUp, this.#loop.sleep(leaderlessMsMax)]).then(() => false);
+    }
     const isAll = !scopes.some(isOfEveryGateway) && owners.every((id) => asked.includes(id));
     const isCatalog = scopes.every(({ kind }) => kind === 'catalog');
     const words = asked.map((id) =>

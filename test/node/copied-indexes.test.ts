@@ -17,9 +17,13 @@ function copy(stamp: number, text: string): Command {
 
 const indexAt = ({ store }: SimGateway): bigint => BigInt(must(getKv(store, 'k')).modifyIndex);
 
-test('the index of a key that one server has copied from Consul is accepted at the other servers', async () => {
-  const { quiet, standbys } = await GroupFleet.start(3);
-  const [copier, other] = [must(standbys[0]), must(standbys[1])];
+test.each([
+  ['one server', 'another server', 1, 2],
+  ['a spare', 'a server', 3, 1],
+  ['a server', 'a spare', 1, 3],
+])('the index of a key that %s has copied from Consul is accepted at %s', async (_from, _to, from, to) => {
+  const { quiet } = await GroupFleet.start(4);
+  const [copier, other] = [quiet.at(from), quiet.at(to)];
   await quiet.do(copier, copy(7, 'copied'));
   await quiet.pass(500);
   await quiet.do(other, put('k', 'mine', { kind: 'cas', index: indexAt(copier) }));

@@ -95,6 +95,34 @@ test('a spare replaces a failed server, and the group grows and shrinks by comma
   }
 });
 
+test('a spare replaces a failed leader although the next leader has flushes of 30 ms', async () => {
+  const fleet = await GroupFleet.start(4);
+  const { quiet, leader, standbys } = fleet;
+  for (const { store } of standbys)
+    store.device = { ...must(store.device), flushLater: (end) => quiet.fleet.queue.after(30, end) };
+  leader.crash('for ever');
+  await fleet.elected(leader);
+  for (let n = 0; n < 60; n++) {
+    await quiet.do(fleet.leader, put('k', String(n)));
+    await quiet.pass(250);
+  }
+  expect(fleet.servers).toContain('g3');
+});
+
+test('a default read at a spare waits for the last write of the group, but not for a leader that is cut off', async () => {
+  const { quiet, leader } = await GroupFleet.start(4);
+  const spare = quiet.at(3);
+  const read = async (): Promise<string | undefined> => {
+    await spare.process.port.catchUp([{ kind: 'key', key: 'k' }]);
+    return textAt(spare, 'k');
+  };
+  expect(await quiet.result(quiet.send(leader, put('k', 'v')).then(read))).toBe('v');
+  quiet.cut(spare, leader);
+  const beganMs = quiet.fleet.nowMs;
+  expect(await quiet.result(read())).toBe('v');
+  expect(quiet.fleet.nowMs - beganMs).toBeLessThan(2100);
+});
+
 test('a resize to another size than 3 or 5, beyond the servers of the region, or of an unknown group is refused', async () => {
   const { leader } = await GroupFleet.start(4);
   const { groups } = leader.process.port;

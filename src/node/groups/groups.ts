@@ -11,10 +11,10 @@
 import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
 import type { Instant } from '../../kernel/instant.ts';
-import { groupOrigin, type GroupValue } from '../../state/groups.ts';
+import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
 import { isLive } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
-import { noSeat, seatTag } from './group-forming.ts';
+import { noSeat, seatTag, spareServers } from './group-forming.ts';
 import type { Leadership } from './group-leader.ts';
 import { GroupSeat, openMsMax, type SeatContext } from './group-seat.ts';
 import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
@@ -163,13 +163,32 @@ export class Groups {
     return this.#active(id ?? '')?.name;
   }
 
-  /** The other live servers of the groups in which this server has a seat. */
+  /** The groups of this server's region, if it is a spare. A load balancer may send it their clients before it has a seat. */
+  spareOf(): readonly string[] {
+    const { swim, replica } = this.#options;
+    if (!this.#takesSeats || replica.groups.size === 0) return none;
+    for (const id of this.#seats.keys()) if (this.hasSeat(id)) return none;
+    return [...replica.groups.keys()].filter((id) => this.#active(id)?.region === swim.self.facts.region);
+  }
+
+  /**
+   * The other live servers of this server's groups, with their spares. Spares that share a lane are left out, because they could
+   * give one fresh index to two versions.
+   */
   fellowServers(): readonly Endpoint[] {
     const { swim, replica } = this.#options;
-    return [...this.#seats.keys()]
-      .flatMap((id) => (this.hasSeat(id) ? (this.#active(id)?.seats ?? []) : []))
-      .filter(({ nodeId }) => nodeId !== replica.nodeId && this.#isLive(nodeId))
-      .flatMap(({ nodeId }) => swim.memberById(nodeId)?.facts.endpoint ?? []);
+    const { groups } = replica;
+    const own = [...[...this.#seats.keys()].filter((id) => this.hasSeat(id)), ...this.spareOf()];
+    if (own.length === 0) return none;
+    const seated = own.flatMap((id) => this.#active(id)?.seats ?? []).map(({ nodeId }) => nodeId);
+    const spares = spareServers({ members: swim.members(), groups }, swim.self.facts.region).map(
+      ({ facts }) => facts.id,
+    );
+    const hasOwnLane = (id: string): boolean =>
+      spares.every((other) => other === id || laneOf(groups, other) !== laneOf(groups, id));
+    return [...new Set([...seated, ...spares.filter(hasOwnLane)])]
+      .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
+      .flatMap((nodeId) => swim.memberById(nodeId)?.facts.endpoint ?? []);
   }
 
   /** Whether this server and those that `count` are a majority of one of its groups. */

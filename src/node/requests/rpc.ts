@@ -214,7 +214,7 @@ export class Rpc {
 
   #catchUpWithLeader(groupId: string, now: Instant, done: (result: Confirmation) => void): void {
     const { groups } = this.#options;
-    // A server that leaves gets no heartbeats any more.
+    // A spare, or a server that leaves, gets no heartbeats.
     if (!groups.hasSeat(groupId))
       return this.consistentReads.confirm(() => this.#zonesOf({ kind: 'group', id: groupId }), now, done);
     if (groups.leadership(groupId) === undefined) return this.#askLeader(groupId, now, done);
