@@ -64,7 +64,8 @@ export function ownGateFacts(
   return {
     repairs: requests.intents.repairsBelow(prefix),
     highestIndex: gateway.view.highestIndex(),
-    tail: tail?.progress(of, prefix),
+    // A prefix without a rule of its own is replicated with the rule around it.
+    tail: tail?.progress(of, of === 'kv' ? (context.phases.ofKey(prefix)?.prefix ?? prefix) : prefix),
     paused: tail?.paused,
     // The catalog has no versions to compare: its last writer wins, and nothing in it is contested.
     reverse:
