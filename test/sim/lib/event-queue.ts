@@ -50,7 +50,6 @@ export class EventQueue {
   async runUntilSettled(untilMs: number, settled: () => Promise<void> | undefined): Promise<void> {
     while (this.#runNext(untilMs)) {
       const quiet = settled();
-      // oxlint-disable-next-line no-await-in-loop -- one event after the other
       if (quiet !== undefined) await quiet;
     }
     this.#nowMs = Math.max(this.#nowMs, untilMs);

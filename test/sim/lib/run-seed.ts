@@ -103,12 +103,10 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
   if (plan.faults.includes('restore-backup')) every(fleet, backUpEveryMs, () => fleet.backUp());
   await runUntil(beginMs);
   fleet.group.form();
-  // oxlint-disable-next-line no-await-in-loop -- step by step
   while (!fleet.group.isReady && queue.nowMs < readyMsMax) await runUntil(queue.nowMs + 100);
   fleet.placeZones();
   migration.prepare();
   const isReady = (): boolean => migration.isReady || queue.nowMs > readyMsMax;
-  // oxlint-disable-next-line no-await-in-loop -- second by second
   do await runUntil(queue.nowMs + 1000);
   while (!isReady());
   const startMs = queue.nowMs;
@@ -131,7 +129,6 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
     const different = difference(fleet);
     if (different === undefined) return queue.nowMs - healedMs;
     fleet.log(`not equal yet: ${different}`);
-    // oxlint-disable-next-line no-await-in-loop -- second by second
     await runUntil(queue.nowMs + 1000);
   }
   return undefined;

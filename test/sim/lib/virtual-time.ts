@@ -132,7 +132,6 @@ export class VirtualTime {
   async #settle(): Promise<void> {
     while (this.#isStirred || this.#immediates > 0) {
       this.#isStirred = false;
-      // oxlint-disable-next-line no-await-in-loop -- until all is quiet
       await new Promise((resolve) => real.setImmediate(resolve));
     }
   }
