@@ -1,9 +1,11 @@
 import { hash } from 'node:crypto';
+import { slotSchema } from '../../../src/group/messages.ts';
 import { isFreshIndex } from '../../../src/kernel/stamp.ts';
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import { groupOrigin, readGroups } from '../../../src/state/groups.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
+import { fromBytes } from '../../../src/wire/schema.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { registerName, rowText, sameVersionAndBytes } from './ledger.ts';
@@ -92,8 +94,12 @@ export class SimGroup {
     const seats = (leader && readGroups(leader.store).get(this.id)?.seats) ?? [];
     const isKnown = ({ store }: SimGateway): boolean =>
       JSON.stringify(readGroups(store).get(this.id)?.seats) === JSON.stringify(seats);
+    // The register names the old seats until a change is complete, while the slot already needs a majority of the new seats.
+    const seatings = [...(leader?.store.range(Kind.seat, '', undefined) ?? [])].flatMap(({ key, value }) =>
+      key.endsWith(' slot') && value !== null ? fromBytes(slotSchema, value, key).seating : [],
+    );
     return (
-      seats.length >= 3 &&
+      [seats, ...seatings].every(({ length }) => length >= 3) &&
       !this.#fleet.hasLeavers &&
       seats.every(({ seatId }) => !this.#lostSeats.has(seatId)) &&
       gateways.filter((gateway) => this.isServer(gateway)).every(isKnown)
