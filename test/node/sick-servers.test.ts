@@ -123,6 +123,17 @@ test('a default read at a spare waits for the last write of the group, but not f
   expect(quiet.fleet.nowMs - beganMs).toBeLessThan(2100);
 });
 
+test('a group tolerates no failure while a server that has lost its slot waits for a new seat', async () => {
+  const { quiet, leader, standbys } = await GroupFleet.start(3, '1', { multiplier: 5 });
+  const { store, process } = must(standbys[0]);
+  const tolerates = (): number | undefined => leader.process.machine.groups.status()[0]?.tolerates;
+  store.transact(() => process.machine.groups.abandonSeats('its slot is damaged'));
+  await quiet.pass(1500);
+  expect(tolerates()).toBe(0);
+  await quiet.pass(5000);
+  expect(tolerates()).toBe(1);
+});
+
 test('a resize to another size than 3 or 5, beyond the servers of the region, or of an unknown group is refused', async () => {
   const { leader } = await GroupFleet.start(4);
   const { groups } = leader.process.port;

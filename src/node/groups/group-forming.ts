@@ -13,7 +13,7 @@ export const seatTag = 'seat';
 export const noSeat = 'none';
 
 /** Undefined: the member takes no seat. */
-function seatIdOf({ facts }: Member): string | undefined {
+export function seatIdOf({ facts }: Member): string | undefined {
   const id = facts.tags[seatTag] ?? facts.origin;
   return originForm.test(id) && facts.protocolMax >= groupsProtocol ? id : undefined;
 }

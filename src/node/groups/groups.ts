@@ -14,7 +14,7 @@ import type { Instant } from '../../kernel/instant.ts';
 import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
 import { isLive } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
-import { noSeat, seatTag, spareServers } from './group-forming.ts';
+import { noSeat, seatIdOf, seatTag, spareServers } from './group-forming.ts';
 import type { Leadership } from './group-leader.ts';
 import { GroupSeat, openMsMax, type SeatContext } from './group-seat.ts';
 import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
@@ -262,7 +262,8 @@ export class Groups {
         isLive: this.#isLive(nodeId),
         isLeader: nodeId === leaderId,
       }));
-      const tolerates = this.#tolerates(group);
+      const byLiveness = this.#tolerates(group);
+      const tolerates = byLiveness < 0 ? byLiveness : Math.max(byLiveness - this.#abandonedSeats(group), 0);
       return {
         id,
         name,
@@ -413,6 +414,14 @@ export class Groups {
   #tolerates({ seats }: GroupValue): number {
     const live = seats.filter(({ nodeId }) => this.#isLive(nodeId)).length;
     return Math.max(live - Math.floor(seats.length / 2) - 1, -1);
+  }
+
+  /** How many live servers have lost the database that their seat names. They cannot vote until they have a new seat (rule 10). */
+  #abandonedSeats({ seats }: GroupValue): number {
+    return seats.filter(({ nodeId, seatId }) => {
+      const member = this.#options.swim.memberById(nodeId);
+      return member !== undefined && isLive(member) && seatIdOf(member) !== seatId;
+    }).length;
   }
 
   #seat(groupId: string, founds?: GroupValue): GroupSeat {
