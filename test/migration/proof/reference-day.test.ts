@@ -86,6 +86,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       'keys below "us/": shadow -> local-reads',
     );
     await after('local-reads');
+    // The counter below us/ is read with ?consistent, which Consul serves. A tenth of these keys is sampled for comparison.
+    for (let n = 0; n < 50; n++) await balanced.get(`/v1/kv/us/absent-${n}`);
 
     expect(await dryRun(leader)).toMatchObject({
       code: 3,
