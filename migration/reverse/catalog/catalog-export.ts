@@ -94,6 +94,8 @@ class CatalogExport implements CatalogExportPart {
   readonly #awaited = new Set<{ readonly round: number }>();
   #stopped = false;
   #verifiedMs = -Infinity;
+  /** The step of the last cutover in which a round ran. */
+  #cutoverStep: number | undefined;
   /** Nodes of gateways at Consul that are no members here. */
   #missedSinceMs: ReadonlyMap<string, number> = new Map();
   #problem: string | undefined;
@@ -236,6 +238,12 @@ class CatalogExport implements CatalogExportPart {
       // sessions.
       this.#again = true;
       return;
+    }
+    if (phase === 'cutover') {
+      const step = phases.catalog?.step;
+      // Between two cutovers clients have written at Consul, so what Consul acknowledged in the first one may no longer hold.
+      if (step !== (this.#cutoverStep ?? step)) this.#verifiedMs = -Infinity;
+      this.#cutoverStep = step;
     }
     const before = this.#behindMs;
     const highestIndex = this.#context.gateway.view.highestIndex();
