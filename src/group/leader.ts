@@ -19,6 +19,7 @@ interface Progress {
   /** The number of the first slot that this leader has offered it. */
   readonly first: number;
   taken: number;
+  isBehind: boolean;
   /** The last round that it has answered; 0 for none. */
   round: number;
   /** The round in which the present slot was sent to it; 0 for none. */
@@ -37,8 +38,8 @@ export interface Standby {
   readonly seat: Seat;
   /** Whether its last answer, or the time at which it became a standby of this leader, is too long ago. */
   readonly isSilent: boolean;
-  /** Whether it has the last chosen slot, or a later one. */
-  readonly holdsSlot: boolean;
+  /** Whether it could not take the last offer that it has answered. */
+  readonly isBehind: boolean;
 }
 
 /**
@@ -114,10 +115,10 @@ export class Leader {
   standbys(): Standby[] {
     return [...this.#others.values()]
       .filter(({ seat }) => isSeated(this.#slot.seating, seat.id))
-      .map(({ seat, taken }) => ({
+      .map(({ seat, isBehind }) => ({
         seat,
         isSilent: !this.#isPresent(seat.id),
-        holdsSlot: taken >= (this.#chosen ?? this.#slot).number,
+        isBehind,
       }));
   }
 
@@ -281,11 +282,12 @@ export class Leader {
     if (successor !== undefined) this.#server.send(successor.seat, { kind: 'handover' }, true);
   }
 
-  #hear(from: Seat, { round, taken, mayLead, diskMs }: Held): Progress | undefined {
+  #hear(from: Seat, { round, taken, received, mayLead, diskMs }: Held): Progress | undefined {
     this.spares.heard(from.id);
     const other = this.#others.get(from.id);
     if (other === undefined) return undefined;
     other.taken = Math.max(other.taken, taken);
+    other.isBehind = received > other.taken;
     other.round = Math.max(other.round, round);
     other.heardMs = this.#server.clock.ms;
     other.mayLead = mayLead;
@@ -307,6 +309,7 @@ export class Leader {
     const unheard = {
       first: slot.number,
       taken: 0,
+      isBehind: false,
       round: 0,
       told: 0,
       heardMs: clock.ms,

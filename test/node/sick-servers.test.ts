@@ -206,3 +206,26 @@ test("a leader that gets no packets takes a standby's write that follows one in 
   await quiet.until(() => textAt(standby, 'k') === 'v', 200);
   expect(await quiet.result(write)).toMatchObject({ applied: true });
 });
+
+test('a standby with a slower disk that has restarted catches up while the leader writes without a pause', async () => {
+  const { quiet, leader, standbys } = await GroupFleet.start(3);
+  const standby = must(standbys[0]);
+  let last = 0;
+  /** Writes four keys every millisecond. Returns how often the standby was 100 ms behind. */
+  const write = async (ms: number): Promise<number> => {
+    let late = 0;
+    for (const endMs = quiet.fleet.nowMs + ms; quiet.fleet.nowMs < endMs;) {
+      for (let n = 0; n < 4; n++) void quiet.send(leader, put(`k${++last}`, 'v'));
+      await quiet.pass(1);
+      if (textAt(standby, `k${last - 400}`) === undefined) late += 1;
+    }
+    return late;
+  };
+  standby.crash('a restart');
+  await write(500);
+  quiet.fleet.restart(standby);
+  const { store } = standby;
+  store.device = { ...must(store.device), flushLater: (end) => quiet.fleet.queue.after(10, end) };
+  await write(300);
+  expect(await write(300)).toBe(0);
+});

@@ -142,8 +142,11 @@ export class GroupSeat {
   #merge(slot: Slot): void {
     const { replica, replication, now } = this.#context;
     const { id, leader } = this.group;
-    // Standbys that respond have the slot already, or will in a moment.
-    const holders = this.group.standbys().flatMap(({ seat, isSilent }) => (isSilent ? [] : seat.nodeId));
+    // Standbys that keep up have the slot already, or will in a moment. A standby that is behind needs the broadcast: under
+    // steady writes, there would be a new gap whenever it has fetched the last one.
+    const holders = this.group
+      .standbys()
+      .flatMap(({ seat, isSilent, isBehind }) => (isSilent || isBehind ? [] : seat.nodeId));
     const isLeader = leader?.id === this.self.id;
     if (slot.entries.length > 0) {
       replica.repeatably(() =>
