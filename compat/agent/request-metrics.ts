@@ -26,8 +26,10 @@ export function sampleRequest(
   metrics: Metrics,
   { route, rest }: { readonly route: Route; readonly rest: string },
   method: string,
-  ms: number,
+  tookMs: number,
 ): void {
+  // All digits of a double would take a quarter of each packet.
+  const ms = Math.round(tookMs * 1000) / 1000;
   const { label, dotted } = pathsOf(route);
   metrics.send('sample', 'api.http', ms, { method, path: label });
   metrics.send('sample', `http.${method}.${dotted}`, ms);
