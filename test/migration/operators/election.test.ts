@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { GroupRow } from '../../../compat/fleet/fleet-json.ts';
+import type { StatusBody } from '../../../migration/status.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { ServerCluster, type ClusterAgent } from '../../support/server-cluster.ts';
@@ -15,6 +16,7 @@ const groupAt = async (server: ClusterAgent | undefined): Promise<GroupRow | und
 describeRealConsul('a migration whose group has no leader', () => {
   let consul: RealConsul;
   let cluster: ServerCluster;
+  let survivor: ClusterAgent | undefined;
 
   beforeAll(async () => {
     consul = await startRealConsul();
@@ -31,6 +33,7 @@ describeRealConsul('a migration whose group has no leader', () => {
     });
     const leader = must(cluster.servers.find((each) => each.name === name));
     const [asked, standby] = cluster.servers.filter((each) => each !== leader);
+    survivor = asked;
     const order = JSON.stringify({ prefix: '', phase: 'mirror', dryRun: true });
     const step = () => must(asked).put(`${base}/step`, order);
     await until(async () => (await step()).status === 200);
@@ -45,5 +48,14 @@ describeRealConsul('a migration whose group has no leader', () => {
     await must(standby).agent.kill();
     await until(async () => (await groupAt(asked))?.Leader === '');
     expect(await step()).toMatchObject({ status: 409, text: expect.stringContaining('has no leader') });
+  });
+
+  test('names the failed servers in its status without calling them', async () => {
+    const problems = async (): Promise<readonly (string | null)[]> => {
+      const { gateways } = await must(survivor).json<StatusBody>(`${base}/status`);
+      return gateways.filter(({ alive }) => !alive).map(({ problem }) => problem);
+    };
+    await until(async () => (await problems()).length > 0);
+    expect(await problems()).toContainEqual(expect.stringMatching(/^\S+ has failed$/));
   });
 });
