@@ -188,9 +188,10 @@ describeRealConsul(
       const assessed = await run(program, [...assess, '-watch=1s'], place);
       expect(assessed).toMatch(/What would move\n {2}5 keys/);
       expect(assessed).not.toContain('the token lacks `');
-      const tried = await runTry([program, ...trial, '-json'], async (url) => {
+      const clients = async (url: string): Promise<void> => {
         for (let i = 0; i < 5; i++) expect(await read(url, `app/key-${i}`)).toMatch(/^200 /);
-      });
+      };
+      const tried = await runTry([program, ...trial, '-json'], clients, place);
       expect(tried.code).toBe(0);
       writeFileSync(join(place, 'report.json'), tried.stdout);
       expect(await run(program, ['report', 'show', 'report.json'], place)).toMatch(

@@ -49,14 +49,19 @@ export async function typeSteps(steps: readonly Step[], msMax: number): Promise<
   return printed;
 }
 
-/** The last line that a page shows of an output must be in the real one. Figures and spacing may differ. */
+/**
+ * What a page shows of an output must be in the real one: its last line, and all lines without figures. The wording of other lines
+ * depends on what was measured. Figures and spacing may differ.
+ */
 export function outdatedOutputs(steps: readonly Step[], printed: readonly string[]): readonly string[] {
   const plain = (text: string): string => text.replaceAll(/\d[\d.,]*/g, '0').replaceAll(/\s+/g, ' ');
   return steps.flatMap(({ commands, shown }, i) => {
-    const last = shown?.split('\n').findLast((line) => line.trim() !== '' && line.trim() !== '…');
     const real = printed[i] ?? '';
-    return last === undefined || plain(real).includes(plain(last).trim())
-      ? []
-      : [`${commands}printed:\n${real}`];
+    const missing = (shown ?? '')
+      .split('\n')
+      .filter((line) => !['', '…'].includes(line.trim()))
+      .filter((line, n, all) => n === all.length - 1 || !/\d/.test(line))
+      .filter((line) => !plain(real).includes(plain(line).trim()));
+    return missing.length === 0 ? [] : [`${commands}did not print:\n${missing.join('\n')}\nbut:\n${real}`];
   });
 }

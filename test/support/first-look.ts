@@ -12,9 +12,11 @@ export function policyOfHelp(help: string): string {
 export async function runTry(
   [program = '', ...args]: readonly string[],
   clients: (url: string) => Promise<void>,
+  cwd?: string,
 ): Promise<CommandResult> {
   const block = await takePortBlock();
   const child = spawn(program, [...args, `-http-port=${block.port(0)}`], {
+    cwd,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let [stdout, stderr] = ['', ''];
