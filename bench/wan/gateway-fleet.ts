@@ -45,7 +45,6 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
       `-client=${network.bindAddress(region)}`,
       `-retry-join=${network.advertiseAddress('A')}:${ports.grapevine.serfLan}`,
       '-retry-interval=1s',
-      '-log-level=warn',
     ]);
   const start = (region: Region) => must(portsOfServers.map((own, n) => startOne(region, own, n))[0]);
   const servers = { A: start('A'), B: start('B'), C: start('C') };

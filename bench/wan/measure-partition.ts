@@ -108,7 +108,9 @@ export async function changeBothSides(
     fleet.name === 'Consul' ? fill(cutOff, triedInVain, triedInVain) : fill(cutOff, changes, atOnce),
     ...others.map((region) => fill(region, changes / others.length, atOnce)),
   ]);
-  return { cutOff: inside, others: outside.reduce((sum, count) => sum + count, 0) };
+  const taken = { cutOff: inside, others: outside.reduce((sum, count) => sum + count, 0) };
+  if (fleet.name === 'Grapevine' && taken.cutOff + taken.others < 2 * changes) console.log(fleet.logs());
+  return taken;
 }
 
 /** Measures how long the fleet takes to recover. To be called when the network heals. */
