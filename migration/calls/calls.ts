@@ -55,7 +55,10 @@ export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
   return call.reply.parse(reply);
 }
 
-/** Calls several gateways at once, and returns a response for each, in their order. Never rejects. */
+/**
+ * Calls several gateways at once, and returns a response for each, in their order. Never rejects. A failed gateway is not called,
+ * because every status and report would then wait for the time limit.
+ */
 export function askAll<Request extends z.ZodType, Reply extends z.ZodType>(
   gateway: CallingGateway,
   members: readonly GatewayMember[],
@@ -63,12 +66,14 @@ export function askAll<Request extends z.ZodType, Reply extends z.ZodType>(
   request: z.input<Request>,
 ): Promise<readonly Answer<z.output<Reply>>[]> {
   return Promise.all(
-    members.map((member) =>
-      ask(gateway, member.nodeName, call, request).then(
-        (reply) => ({ member, ok: true, reply }) as const,
-        (error: unknown) => ({ member, ok: false, why: errorText(error) }) as const,
-      ),
-    ),
+    members.map(async (member): Promise<Answer<z.output<Reply>>> => {
+      if (!member.alive) return { member, ok: false, why: `${member.nodeName} has failed` };
+      try {
+        return { member, ok: true, reply: await ask(gateway, member.nodeName, call, request) };
+      } catch (error) {
+        return { member, ok: false, why: errorText(error) };
+      }
+    }),
   );
 }
 

@@ -1,15 +1,13 @@
-import { errorText } from '../../src/kernel/error-text.ts';
 import { isRehearsalRule } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
-import type { GatewayMember } from '../ports/gateway-port.ts';
 import { isOver } from '../ports/is-over.ts';
 import { hasConsul, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
 import { openHostCounts } from './hosts.ts';
-import { ask, serve } from '../calls/calls.ts';
+import { askAll, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-import type { GatewayAnswer, GatewayStatus, StatusBody } from '../status.ts';
+import type { GatewayStatus, StatusBody } from '../status.ts';
 
 export interface FleetStatusParts extends GateFactParts {
   readonly coordinator: StepCoordinator;
@@ -48,19 +46,14 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
 
   const readHosts = openHostCounts(context);
 
-  /** A failed gateway is not asked, since every status would wait for the time limit of its call. */
-  const answerOf = async ({ nodeName: name, alive }: GatewayMember): Promise<GatewayAnswer> => {
-    if (!alive) return { name, alive, status: null, problem: `${name} has failed` };
-    try {
-      return { name, alive, status: await ask(gateway, name, calls.status, {}), problem: null };
-    } catch (error) {
-      return { name, alive, status: null, problem: errorText(error) };
-    }
-  };
-
   return async () => {
     const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
-    const gateways = await Promise.all(gateway.gateways().map(answerOf));
+    const gateways = (await askAll(gateway, gateway.gateways(), calls.status, {})).map((answer) => ({
+      name: answer.member.nodeName,
+      alive: answer.member.alive,
+      status: answer.ok ? answer.reply : null,
+      problem: answer.ok ? null : answer.why,
+    }));
     return {
       source: phases.source ?? null,
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,

@@ -44,3 +44,10 @@ test('askAll returns a reply or a reason for each gateway, and takes a malformed
     { nodeName: 'odd', why: expect.stringContaining('term') },
   ]);
 });
+
+test('askAll names a failed gateway without waiting for it', async () => {
+  const gateway = Object.assign(new LiveGateway(), { call: () => new Promise(() => {}) });
+  const dead = { nodeId: 'dead', nodeName: 'us-2', region: '', alive: false };
+  const answers = await askAll(gateway, [dead], calls.ruleTerm, { prefix: '' });
+  expect(failuresOf(answers)).toEqual([{ nodeName: 'us-2', why: 'us-2 has failed' }]);
+});
