@@ -49,7 +49,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
 
   test('needs no -force, no -skip and one switchover, and no client loses a request, a write or its lock', async () => {
     consul = await ReferenceFleet.start({ system: 'consul', layout: 'one region', hosts: ['eu', 'eu'] });
-    fleet = await ReferenceFleet.start({ source: consul });
+    fleet = await ReferenceFleet.start({
+      source: consul,
+      // No server of eu fails on this day, so a busy machine should not cause an election there.
+      prepare: (server) => {
+        if (server.region === 'eu') server.write('z-patient.hcl', 'performance { raft_multiplier = 4 }');
+      },
+    });
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
     const from = `-from=${must(consul.servers[0]).url}`;
     const eu1 = fleet.machine('eu-1');

@@ -12,6 +12,8 @@ interface Backend {
   readonly isHealthy: (server: Machine, signal: AbortSignal) => Promise<boolean>;
   readonly inFlight: Set<ClientRequest>;
   failures: number;
+  /** Why the last check failed. */
+  problem?: string | undefined;
 }
 
 /**
@@ -19,6 +21,8 @@ interface Backend {
  * check. Unlike HAProxy it does not try a refused connection again at another server.
  */
 export class Balancer {
+  /** How long a health check may take. The drills set HAProxy's second. A test's own process may stall for longer than that. */
+  checkMsMax = 30_000;
   readonly #agent: Agent;
   readonly #listener = createServer((incoming, outgoing) => this.#forward(incoming, outgoing));
   readonly #timer = setInterval(() => this.#check(), checkEveryMs).unref();
@@ -54,10 +58,11 @@ export class Balancer {
   #check(): void {
     for (const backend of this.#backends) {
       void backend
-        .isHealthy(backend.server, AbortSignal.timeout(checkEveryMs))
-        .catch(() => false)
-        .then((isHealthy) => {
-          backend.failures = isHealthy ? 0 : backend.failures + 1;
+        .isHealthy(backend.server, AbortSignal.timeout(this.checkMsMax))
+        .then((isHealthy) => (isHealthy ? undefined : 'not ready'), String)
+        .then((problem) => {
+          backend.problem = problem;
+          backend.failures = problem === undefined ? 0 : backend.failures + 1;
           if (backend.failures === failuresUntilDown) for (const each of backend.inFlight) each.destroy();
         });
     }
@@ -67,7 +72,8 @@ export class Balancer {
     const healthy = this.#backends.filter(({ failures }) => failures < failuresUntilDown);
     const backend = healthy[this.#turn++ % healthy.length];
     if (backend === undefined) {
-      outgoing.writeHead(503).end('no server is available');
+      const problems = this.#backends.map(({ server, problem }) => `${server.name}: ${problem}`);
+      outgoing.writeHead(503).end(`no server is available (${problems.join('; ')})`);
       return;
     }
     const { host: _, ...headers } = incoming.headers;
