@@ -23,8 +23,10 @@ async function startPair({ fleet, hosts }: Scene, name: string, program: Program
   });
   const standby = await startOn(1);
   await until(async () => (await statusOf(standby)) !== 0, 180_000);
+  // An index belongs to the server that returned it, so the lock is read at a server that the drill never kills.
+  const witness = must(fleet.servers.find(({ region }) => region === 'us'));
   const holding = async (): Promise<string> => {
-    const lock = await must(hosts[0]).api.key(program.lockKey, 'consistent');
+    const lock = await witness.api.key(program.lockKey, 'consistent');
     return `session ${lock?.session}, created at index ${lock?.createIndex}`;
   };
   return { name, leader, standby, holding };
@@ -44,7 +46,8 @@ export const programDrill: Drill = {
   async run(scene) {
     const { fleet, clients } = scene;
     const before = await Promise.all(pairs.map(({ holding }) => holding()));
-    const lost = new Set<string>();
+    /** By program, the first sign that it had no leader. */
+    const lost = new Map<string, string>();
     const servers = fleet.servers.filter(({ region }) => region === 'eu');
     scene.harm(...servers);
     for (const server of [scene.leader, ...servers.filter((each) => each !== scene.leader)]) {
@@ -52,17 +55,22 @@ export const programDrill: Drill = {
       // Longer than the sessions of both programs last.
       for (const endMs = performance.now() + 35_000; performance.now() < endMs; await sleep(250)) {
         for (const { name, leader, standby } of pairs) {
-          const leading = await Promise.all([leads(leader), leads(standby)]);
-          if (leading.every(Boolean)) clients.seen.doubledLocks.push(name);
-          if (!leading[0]) lost.add(name);
+          const [status, isStandbyLeading] = await Promise.all([statusOf(leader), leads(standby)]);
+          if (status === 200 && isStandbyLeading) clients.seen.doubledLocks.push(name);
+          if (status !== 200 && !lost.has(name))
+            lost.set(name, `status ${status} at ${new Date().toISOString()}, while ${server.name} was down`);
         }
       }
       await server.restart();
       await fleet.untilWhole();
     }
     for (const [i, { name, leader, standby, holding }] of pairs.entries()) {
-      if (lost.has(name) || (await holding()) !== before[i])
-        clients.seen.lostLocks.push(`${name} lost its leader`);
+      const after = await holding();
+      const why = after === before[i] ? lost.get(name) : `its lock had ${before[i]}, and now has ${after}`;
+      if (why !== undefined) {
+        clients.seen.lostLocks.push(`${name} lost its leader: ${why}`);
+        console.log(leader.output());
+      }
       leader.child.kill('SIGTERM');
       await until(() => leads(standby), 120_000).catch(() =>
         clients.seen.wrong.push(`no standby of ${name} took over`),
