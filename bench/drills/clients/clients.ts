@@ -33,7 +33,6 @@ export class Clients {
     this.#hosts = hosts;
     this.discovery = new Discovery(this.seen, hosts);
     this.#history = new History(this.seen, () => fleet.servers.filter(({ region }) => region === 'eu'));
-    fleet.balancer.checkMsMax = 1000;
     const client = new FleetClient(fleet.balancer.url, { token: fleet.tokens.app });
     this.#balancer = { name: 'balancer', kind: 'balancer', region: 'eu', client };
   }

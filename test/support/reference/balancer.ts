@@ -21,8 +21,6 @@ interface Backend {
  * check. Unlike HAProxy it does not try a refused connection again at another server.
  */
 export class Balancer {
-  /** How long a health check may take. The drills set HAProxy's second. A test's own process may stall for longer than that. */
-  checkMsMax = 30_000;
   readonly #agent: Agent;
   readonly #listener = createServer((incoming, outgoing) => this.#forward(incoming, outgoing));
   readonly #timer = setInterval(() => this.#check(), checkEveryMs).unref();
@@ -58,7 +56,7 @@ export class Balancer {
   #check(): void {
     for (const backend of this.#backends) {
       void backend
-        .isHealthy(backend.server, AbortSignal.timeout(this.checkMsMax))
+        .isHealthy(backend.server, AbortSignal.timeout(checkEveryMs))
         .then((isHealthy) => (isHealthy ? undefined : 'not ready'), String)
         .then((problem) => {
           backend.problem = problem;
