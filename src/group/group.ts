@@ -102,7 +102,12 @@ export class Group {
 
   /** Whether no leader was heard for longer than an election takes. */
   get isLeaderless(): boolean {
-    return this.#silentMs >= leaderlessMsMax * this.#server.patience.factor;
+    return this.#silentMs >= this.silentMsMax;
+  }
+
+  /** How long the other servers may be silent before this server stops counting on them. */
+  get silentMsMax(): number {
+    return leaderlessMsMax * this.#server.patience.factor;
   }
 
   /** See `Leader.openMs`; 0 unless this server leads. */

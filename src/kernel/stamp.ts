@@ -38,6 +38,11 @@ export function freshIndex(highestShown: number, nowUs: number, lane: number): G
   return (least + ((period + 2 * lane + 1 - (least % period)) % period)) as GatewayIndex;
 }
 
+/** The lane of the gateway that made a fresh index. */
+export function laneOfIndex(index: number): number {
+  return ((index % (2 * lanes)) - 1) / 2;
+}
+
 /** A time in 2005, in microseconds. Lower indexes are those of a source Consul, copied. */
 export const readingMin = 2 ** 50;
 

@@ -110,6 +110,7 @@ class Fleet {
         forSessions: () => undefined,
         askHead: () => {},
         fellowServers: () => [],
+        responseMsMax: 2000,
         diskMs: () => 0,
       },
       firstId: 1,

@@ -10,6 +10,7 @@
 
 import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
+import { leaderlessMsMax } from '../../group/timing.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
 import { isLive } from '../../swim/member.ts';
@@ -21,6 +22,12 @@ import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
 import { ownerOf, type Owner } from '../replica/owner.ts';
 import { groupsProtocol } from '../protocol.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
+
+export interface FellowServer {
+  readonly endpoint: Endpoint;
+  /** See `freshIndex`. */
+  readonly lane: number;
+}
 
 export interface GroupsOptions
   extends SeatUpkeepOptions, Pick<SeatContext, 'replication' | 'holdMs' | 'random' | 'now'> {
@@ -175,7 +182,7 @@ export class Groups {
    * The other live servers of this server's groups, with their spares. Spares that share a lane are left out, because they could
    * give one fresh index to two versions.
    */
-  fellowServers(): readonly Endpoint[] {
+  fellowServers(): readonly FellowServer[] {
     const { swim, replica } = this.#options;
     const { groups } = replica;
     const own = [...[...this.#seats.keys()].filter((id) => this.hasSeat(id)), ...this.spareOf()];
@@ -188,7 +195,14 @@ export class Groups {
       spares.every((other) => other === id || laneOf(groups, other) !== laneOf(groups, id));
     return [...new Set([...seated, ...spares.filter(hasOwnLane)])]
       .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
-      .flatMap((nodeId) => swim.memberById(nodeId)?.facts.endpoint ?? []);
+      .flatMap((nodeId) => swim.memberById(nodeId)?.facts ?? [])
+      .map(({ id, endpoint }) => ({ endpoint, lane: laneOf(groups, id) }));
+  }
+
+  /** How long a slow server may take to respond. A question and its response each wait for up to two flushes. */
+  get responseMsMax(): number {
+    const limits = [...this.#seats.values()].map(({ group }) => group.silentMsMax + 4 * group.diskMs);
+    return Math.max(leaderlessMsMax * this.#options.settings.multiplier, ...limits);
   }
 
   /** Whether this server and those that `count` are a majority of one of its groups. */

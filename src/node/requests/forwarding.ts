@@ -22,7 +22,7 @@ export interface ForwardingOptions extends Omit<OwnedCommandsOptions, 'counts'> 
   readonly view: ReadView;
   readonly indexQuestions: IndexQuestions;
   readonly owner: (nodeId: string) => Owner | undefined;
-  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'fellowServers' | 'diskMs'>;
+  readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'diskMs'>;
   /** Above the ids of earlier runs of this gateway, to which replies may still come. */
   readonly firstId: number;
   readonly answer: (token: number, outcome: CommandOutcome) => void;
@@ -121,10 +121,10 @@ export class Forwarding {
    * its index at another server of this server's group.
    */
   command(token: number, command: Command, now: Instant): void {
-    const { view, groups, indexQuestions } = this.#options;
+    const { view, indexQuestions } = this.#options;
     const unknown = unknownIndexes(view, command);
     if (unknown.length === 0 || !isForwardable(command)) return this.#take(token, command, now);
-    return indexQuestions.ask(groups.fellowServers(), unknown, now, (stampOf, at) =>
+    return indexQuestions.ask(unknown, now, (stampOf, at) =>
       this.#take(token, withStamps(view, command, stampOf), at),
     );
   }

@@ -48,6 +48,7 @@ export interface RpcOptions
     | 'leadership'
     | 'leaderOf'
     | 'fellowServers'
+    | 'responseMsMax'
     | 'diskMs'
     | 'writers'
     | 'askHead'
@@ -84,7 +85,7 @@ export class Rpc {
   constructor(options: RpcOptions) {
     this.#options = options;
     const { nodeId, replica, holdMs, owner, groups, send, emit } = options;
-    this.#indexQuestions = new IndexQuestions(replica.view, send, options.firstId);
+    this.#indexQuestions = new IndexQuestions({ ...options, view: replica.view });
     this.#waiters = new AppliedWaiters((position) => this.hasUpTo(position), options.fetch);
     this.#intents = new LockIntents(options);
     this.#groupIntents = new GroupIntents({
