@@ -2,8 +2,8 @@ import type { Observations, Place } from './observations.ts';
 
 /** A counter that clients raise with `?cas=`. It is the list of its increments, so that each can be looked for afterwards. */
 export class Counter {
-  /** How many conditional writes were refused. With a single client, each of them had the current index. */
-  refused = 0;
+  /** The conditional writes that were refused, in words. With a single client, there should be none. */
+  readonly refused: string[] = [];
   readonly #seen: Observations;
   readonly #key: string;
   readonly #acknowledged: string[] = [];
@@ -31,12 +31,19 @@ export class Counter {
       const value = `${Buffer.from(entry?.Value ?? '', 'base64').toString()} ${id}`;
       const index = entry?.ModifyIndex ?? 0;
       const txn = JSON.stringify([{ KV: { Verb: 'cas', Key: key, Value: btoa(value), Index: index } }]);
+      const sentAt = new Date();
       const written = await (count % 2 === 0
         ? this.#seen.ask(place, 'PUT', 'txn', txn)
         : this.#seen.ask(place, 'PUT', `kv/${key}?cas=${index}`, value));
       if (written === undefined) return;
       if (written.status === 200 && written.text.trim() !== 'false') this.#acknowledged.push(id);
-      else this.refused += 1;
+      else {
+        const wasLatest = value.endsWith(`${this.#acknowledged.at(-1) ?? ''} ${id}`);
+        this.refused.push(
+          `${key}: index ${index} of ${wasLatest ? 'the latest' : 'an older'} value, sent at ${sentAt.toISOString()}, ` +
+            `was refused after ${Date.now() - sentAt.getTime()} ms`,
+        );
+      }
     });
   }
 

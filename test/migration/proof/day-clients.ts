@@ -64,12 +64,11 @@ export class DayClients {
   }
 
   /** Lets every client work for some rounds. Returns what they have noticed so far, and the refusals of each counter since the last call. */
-  async noticed(): Promise<{ readonly harm: readonly string[]; readonly refused: readonly number[] }> {
+  async noticed(): Promise<{ readonly harm: readonly string[]; readonly refused: readonly string[][] }> {
     const goals = this.#counters.map(({ value }) => value + 4);
     await until(() => this.#counters.every(({ value }, i) => value >= must(goals[i])));
     await until(() => this.#discovery.showsAllPassing);
-    const refused = this.#counters.map((counter) => counter.refused);
-    for (const counter of this.#counters) counter.refused = 0;
+    const refused = this.#counters.map((counter) => counter.refused.splice(0));
     return { harm: this.#harm(), refused };
   }
 

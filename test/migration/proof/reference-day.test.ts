@@ -73,8 +73,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
 
     /** `refusedMax`: how many conditional writes of each counter may have been refused since the last part. */
     const after = async (part: string, refusedMax = 0): Promise<void> => {
-      const { harm, refused: times } = await clients.noticed();
-      expect([part, harm, times.filter((each) => each > refusedMax)]).toEqual([part, [], []]);
+      const { harm, refused: byCounter } = await clients.noticed();
+      expect([part, harm, byCounter.filter(({ length }) => length > refusedMax)]).toEqual([part, [], []]);
       const { session, lockIndex } = must(await balanced.key(lockKey, 'consistent'));
       expect([part, session, lockIndex, holder.output]).toEqual([part, held.session, 1, 'leading\n']);
       expect([part, await resolver.resolve4('eu-1.node.consul')]).toEqual([part, [eu1.address]]);
