@@ -140,6 +140,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     },
     leaderships: () => fleet.machine.groups.leaderships().map((each) => leadershipPort(fleet, each)),
     serversOf: (ownerId) => replica.groups.get(ownerId)?.seats.map(({ name }) => name),
+    fellowServers: () => fleet.machine.groups.fellowServers().map(({ name }) => name),
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: async (origin, seq, waitMs) => {
       await untilSeen(parts, origin as OriginId, seq, waitMs);
@@ -148,6 +149,10 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     confirm: async (scope) => {
       const answer = await port.confirm(scope);
       return answer.kind === 'confirmed' ? undefined : notOwnedText({ ...answer, kind: 'not-owned' });
+    },
+    catchUp: async (scopes) => {
+      const word = await port.catchUp(scopes);
+      return typeof word === 'object' ? notOwnedText({ ...word, kind: 'not-owned' }) : undefined;
     },
     backlog: () => {
       const now = { wallUs: Date.now() * 1000, monoMs: performance.now() };

@@ -53,6 +53,9 @@ const waitAndMargin = (request: { readonly waitMs: number }): number => request.
 export const bypassBatchMax = 500;
 export const windowRestartsMax = 200;
 
+/** How long a write in `local-reads` waits for a silent server of its group. */
+export const writtenMsMax = 1000;
+
 export const calls = {
   // The fleet
 
@@ -168,8 +171,10 @@ export const calls = {
       head: z.object({ origin: z.string(), seq: z.number() }).nullable(),
     }),
     reply: nothing,
-    limitMs: () => 1000,
+    limitMs: () => writtenMsMax,
   }),
+  /** The reply proves that the called server's earlier `written` calls have arrived. */
+  contact: call({ topic: 'contact', request: z.null(), reply: nothing, limitMs: () => writtenMsMax }),
   /** Consul's index for each index that the gateway has shown. 0: it does not show that index for the key. */
   consulIndexes: call({
     topic: 'consul-indexes',

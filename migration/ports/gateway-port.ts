@@ -38,12 +38,16 @@ export interface GatewayPort {
   readonly leaderships?: () => readonly Leadership[];
   /** The node names of a group's servers; undefined for an owner that is no group. Left out: there are no groups. */
   readonly serversOf?: (ownerId: string) => readonly string[] | undefined;
+  /** The node names of the other live servers of this server's groups, with their spares. Left out: there are no groups. */
+  readonly fellowServers?: () => readonly string[];
   /** The origin of this gateway's log, and the seq of its newest entry. */
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */
   untilSeen(origin: string, seq: number, waitMs: number): Promise<void>;
   /** Resolves once this replica has all that the owners of a scope had, or to why not. Left out: it has. */
   readonly confirm?: (scope: ReadScope) => Promise<string | undefined>;
+  /** Waits for the group's leader as a default read does. Resolves to the reason if the read is refused. Left out: no groups. */
+  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<string | undefined>;
   /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
   readonly backlog?: () => { readonly messages: number; readonly bytes: number };
   /** Keeps the body of a response, in a file where memory has no room. */

@@ -1,17 +1,19 @@
 import { parseJson, renderJson } from '../../compat/wire/go-json.ts';
 import { withQuery, type ApiRequest } from '../../compat/wire/http.ts';
 import type { Command } from '../../src/state/command.ts';
-import { readGroups } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { conditionsOf } from '../../src/state/kv/conditions.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
+import { isCompared } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { withSourceIndexes } from '../dual-write/client-txn.ts';
 import { isTree, pathOf, type WriteTarget } from '../dual-write/write-target.ts';
 import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
+import { Task } from '../ports/task.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
-import { calls } from '../calls/table.ts';
+import { calls, writtenMsMax } from '../calls/table.ts';
 
 type Written = RequestOf<typeof calls.written>;
 type KeyIndex = RequestOf<typeof calls.consulIndexes>[number];
@@ -23,6 +25,8 @@ const consulIndexMax = 2n ** 50n;
 const arrivalMsMax = 250;
 /** How long Consul serves a key whose write does not arrive. Replication from Consul brings it by then. */
 const awaitedMsMax = 5000;
+/** The pause between the calls of rule 3. */
+const contactEveryMs = 200;
 
 /**
  * Lets any server of a group serve a client in `local-reads`, so that a load balancer may send each request to another server.
@@ -30,20 +34,41 @@ const awaitedMsMax = 5000;
  * 1. A write is acknowledged only when the other servers have it, or know that they lack it and forward reads of the key.
  * 2. Each server shows indexes of its own. A `?cas=` with another server's index is sent to Consul with the index that Consul
  *    gave that version, which only the other server can tell.
- *
- * Rule 1 has a gap. A server that does not respond delays a write by the call's time limit of one second, and the write is then
- * acknowledged without it. If that server was only stalled or cut off, it serves the older value until the call or replication
- * reaches it, so a client can miss its own write there.
+ * 3. A server that is stalled or cut off delays a write by one second, and the write is then acknowledged without it. So a server
+ *    trusts its copy only while all others have replied to a call that it made within the last second. Replies and announcements
+ *    share one ordered stream, so it has then received the announcement of every write that was acknowledged without it.
+ *    An announcement that is lost with a broken connection is not repeated: replication alone brings that write.
  */
 export class GroupPeers {
   readonly #context: PartContext;
   readonly #awaited = new Set<Written>();
+  readonly #contact: Task;
+  /** When this server last made a call to which all others replied. */
+  #contactMs = -Infinity;
+  #stopWaking = (): void => undefined;
 
   constructor(context: PartContext) {
     this.#context = context;
     const { gateway } = context;
     serve(gateway, calls.written, (written) => this.#expect(written));
     serve(gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#consulIndex(each)));
+    serve(gateway, calls.contact, () => null);
+    this.#contact = new Task(gateway, { round: () => this.#makeContact(), retryMs: contactEveryMs });
+  }
+
+  start(): void {
+    this.#contact.start();
+    this.#stopWaking = this.#context.phases.onChange(this.#contact.wake);
+  }
+
+  stop(): void {
+    this.#stopWaking();
+    void this.#contact.stop();
+  }
+
+  /** Rule 3: whether another server may have acknowledged a write that this server has not heard of. */
+  get mayLackWrites(): boolean {
+    return this.#context.gateway.monoMs() - this.#contactMs >= writtenMsMax && this.names().length > 0;
   }
 
   /** Whether another server has acknowledged a write of the key that is not here yet. `below`: or of a longer key. */
@@ -91,6 +116,16 @@ export class GroupPeers {
     });
   }
 
+  /** The calls begin in `shadow`, so that the copy is trusted from the start of `local-reads`. */
+  async #makeContact(): Promise<number> {
+    const { gateway, phases } = this.#context;
+    if (!phases.rules.some(({ of, phase }) => of === 'kv' && isCompared(phase))) return Infinity;
+    const askedMs = gateway.monoMs();
+    await Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null)));
+    this.#contactMs = askedMs;
+    return contactEveryMs;
+  }
+
   async #expect(written: Written): Promise<null> {
     const { gateway } = this.#context;
     this.#awaited.add(written);
@@ -126,28 +161,10 @@ export class GroupPeers {
     return sourceIndexOf(new Zones(readGrants(gateway.view)), row) ?? 0;
   }
 
-  /** The names of the other live servers of this server's groups. */
+  /** The names of the other live servers of this server's groups, with their spares. */
   names(): readonly string[] {
-    const { gateway } = this.#context;
-    const seated = [...readGroups(gateway.view).values()]
-      .filter(
-        ({ heirId, seats }) => heirId === undefined && seats.some(({ nodeId }) => nodeId === gateway.nodeId),
-      )
-      .flatMap(({ seats }) => seats.map(({ nodeId }) => nodeId));
-    if (seated.length === 0) return [];
-    return gateway
-      .gateways()
-      .filter(({ alive, nodeId }) => alive && nodeId !== gateway.nodeId && seated.includes(nodeId))
-      .map(({ nodeName }) => nodeName);
+    return this.#context.gateway.fellowServers?.() ?? [];
   }
-}
-
-function conditionsOf(command: Command): readonly { readonly key: string; readonly index: bigint }[] {
-  if (command.kind === 'kv-put')
-    return command.mode.kind === 'cas' ? [{ key: command.key, index: command.mode.index }] : [];
-  if (command.kind === 'kv-delete')
-    return command.cas === undefined ? [] : [{ key: command.key, index: command.cas }];
-  return command.kind === 'txn' ? command.ops.flatMap((op) => (op.kind === 'kv' ? [op] : [])) : [];
 }
 
 function replaceIndexes(

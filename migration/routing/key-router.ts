@@ -81,16 +81,20 @@ export class KeyRouter {
     this.#locked = new LockedKeys(context.gateway);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
-    this.#merged = context.proxy && new MergedLists(context, context.proxy);
+    const isCopyInDoubt = (request: ApiRequest): boolean =>
+      this.#mayMissWrite(request) || this.#isNewerAtSource(request.rest, true);
+    this.#merged = context.proxy && new MergedLists(context, context.proxy, isCopyInDoubt);
   }
 
   start(): void {
+    this.#peers.start();
     this.#locked.start();
     this.#lockDelays.start();
     this.#afterCutover.start();
   }
 
   stop(): void {
+    this.#peers.stop();
     this.#locked.stop();
     this.#lockDelays.stop();
     this.#afterCutover.stop();
@@ -107,10 +111,15 @@ export class KeyRouter {
     if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
     if (routing.reader === undefined) return this.#list(request);
-    if (this.#isReadHere(request, routing)) return undefined;
+    const { source } = this.#parts;
+    if (this.#isReadHere(request, routing)) {
+      if (routing.authority === 'here' || !this.#mayMissWrite(request)) return undefined;
+      const atConsul =
+        routing.authority === undefined ? this.#list(request) : source.pass(asked, routing.rules);
+      return source.orOwnCopy(asked, atConsul);
+    }
     if (routing.authority === undefined) return this.#list(request);
     const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
-    const { source } = this.#parts;
     const passed = source.pass(asked, routing.rules, isHere);
     if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
     return whileSourceDecides(passed, {
@@ -167,7 +176,8 @@ export class KeyRouter {
         !request.query.has('consistent') &&
         hasKnownRights(request) &&
         !keys.some((key) => this.#isNewerAtSource(key, true));
-      if (isHere) return undefined;
+      if (isHere)
+        return this.#mayMissWrite(request) ? source.orOwnCopy(asked, source.pass(asked, rules)) : undefined;
       const passed = source.pass(asked, rules);
       if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
@@ -294,6 +304,11 @@ export class KeyRouter {
     if (authority === 'here') return true;
     if (request.query.has('consistent') || !hasKnownRights(request)) return false;
     return !this.#isNewerAtSource(request.rest, isListing(request));
+  }
+
+  /** Whether the copy may lack a write that this read must show. A blocking query is woken when the write arrives. */
+  #mayMissWrite(request: ApiRequest): boolean {
+    return this.#peers.mayLackWrites && !request.query.has('stale') && !isBlocking(request);
   }
 
   /**

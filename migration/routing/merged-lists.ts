@@ -37,14 +37,16 @@ export function isListing({ query }: ApiRequest): boolean {
 export class MergedLists {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
+  readonly #isCopyInDoubt: (request: ApiRequest) => boolean;
   /** By list. */
   readonly #latest = new Map<string, ListIndex>();
   /** By list and shown index. */
   readonly #shown = new Map<string, ListIndex>();
 
-  constructor(context: PartContext, proxy: SourceProxy) {
+  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (request: ApiRequest) => boolean) {
     this.#context = context;
     this.#proxy = proxy;
+    this.#isCopyInDoubt = isCopyInDoubt;
   }
 
   async list(asked: ApiRequest, signal: AbortSignal): Promise<Reply> {
@@ -148,12 +150,12 @@ export class MergedLists {
 
   /**
    * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
-   * in a list that is merged only because Consul may have a newer state of them.
+   * if Consul may have a newer state of them. That is the only reason to merge a list whose keys are all read here.
    */
-  #keysHere({ query, rest: prefix }: ApiRequest): (key: string) => boolean {
+  #keysHere(request: ApiRequest): (key: string) => boolean {
     const { phases } = this.#context;
-    const side =
-      query.has('consistent') || routingBelow(phases, prefix).reader === 'here' ? 'authority' : 'reader';
+    const isInDoubt = routingBelow(phases, request.rest).reader === 'here' || this.#isCopyInDoubt(request);
+    const side = request.query.has('consistent') || isInDoubt ? 'authority' : 'reader';
     // A step that is made while a list is merged must not show a key twice, or not at all.
     const table = new PhaseTable(phases.rules);
     return (key) => routingOfKey(table, key)[side] === 'here';

@@ -1,19 +1,25 @@
+import { Readable } from 'node:stream';
 import { readScopes } from '../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
-import type { Reply, ApiRequest } from '../../compat/wire/http.ts';
+import { failure, type ApiRequest, type DeferredReply, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { inTime } from '../ports/in-time.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
+import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { renewed } from '../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
-import { askOwners } from './consistent-read.ts';
+import { askOwners, showsState } from './consistent-read.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
+
+/** How long Consul may take with a read that this gateway's copy could serve too. */
+const preferredMsMax = 1000;
 
 /** Forwards requests of clients to Consul. */
 export class SourcePass {
@@ -84,6 +90,24 @@ export class SourcePass {
       waits && isHere !== undefined
         ? this.#untilHere(asked, passed, isHere, cancel)
         : passed.finally(this.#underWay.begin(waits ? [] : rules));
+    return { kind: 'proxied', reply, cancel };
+  }
+
+  /** Prefers Consul's response to a read in `local-reads`. If none comes soon, the copy serves it, as when Consul is down. */
+  orOwnCopy(asked: Asked, atConsul: ProxiedRequest | DeferredReply | Reply): Routed {
+    if (atConsul.kind === 'reply') return undefined;
+    const { gateway } = this.#context;
+    const cancel = (): void => atConsul.cancel?.();
+    const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
+    const reply = inTime(gateway, preferredMsMax, passed).then(async (response) => {
+      if (response !== undefined && showsState(response)) return response;
+      cancel();
+      passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
+      const own = answerHere(asked);
+      const scopes = own.kind === 'read' ? readScopes(own) : own.kind === 'write' ? own.scopes : [];
+      const problem = await gateway.catchUp?.(scopes ?? []);
+      return ownReplyOf(problem === undefined ? own : failure(500, problem), gateway);
+    });
     return { kind: 'proxied', reply, cancel };
   }
 

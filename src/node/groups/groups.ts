@@ -24,6 +24,7 @@ import { groupsProtocol } from '../protocol.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
 
 export interface FellowServer {
+  readonly name: string;
   readonly endpoint: Endpoint;
   /** See `freshIndex`. */
   readonly lane: number;
@@ -196,7 +197,7 @@ export class Groups {
     return [...new Set([...seated, ...spares.filter(hasOwnLane)])]
       .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
       .flatMap((nodeId) => swim.memberById(nodeId)?.facts ?? [])
-      .map(({ id, endpoint }) => ({ endpoint, lane: laneOf(groups, id) }));
+      .map(({ id, name, endpoint }) => ({ name, endpoint, lane: laneOf(groups, id) }));
   }
 
   /** How long a slow server may take to respond. A question and its response each wait for up to two flushes. */

@@ -1,5 +1,6 @@
 import { isFreshIndex } from '../../kernel/stamp.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
+import { conditionsOf } from '../../state/kv/conditions.ts';
 import { getKv, matchesIndex } from '../../state/kv/kv.ts';
 import { rowOfOp } from '../../state/kv/txn.ts';
 import type { ReadView, Row } from '../../state/store.ts';
@@ -11,15 +12,6 @@ import type { KeyIndex } from './rpc-messages.ts';
 
 /** An index that no version ever has. */
 const impossibleIndex = 2n ** 64n - 1n;
-
-/** The conditions that a command puts on the indexes of keys. */
-export function conditionsOf(command: Command): readonly { readonly key: string; readonly index: bigint }[] {
-  if (command.kind === 'kv-put')
-    return command.mode.kind === 'cas' ? [{ key: command.key, index: command.mode.index }] : [];
-  if (command.kind === 'kv-delete')
-    return command.cas === undefined ? [] : [{ key: command.key, index: command.cas }];
-  return command.kind === 'txn' ? command.ops.filter((op) => op.kind === 'kv') : [];
-}
 
 /** The indexes in a client's conditions on keys that another gateway may have made. */
 export function unknownIndexes(view: ReadView, command: Command): readonly KeyIndex[] {

@@ -1,0 +1,123 @@
+import { describe, expect, test } from '@jest/globals';
+import type { Method } from '../../compat/wire/http.ts';
+import { must } from '../../src/kernel/assert.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+
+// In `local-reads`, a client behind a load balancer writes at one server of a group and reads at another.
+
+type Request = readonly [method: Method, url: string, body?: string];
+
+const key = `${prefix}own/k`;
+const url = `/v1/kv/${key}`;
+const reads: [string, Request][] = [
+  ['the key', ['GET', url]],
+  ['a list', ['GET', `/v1/kv/${prefix}own/?recurse`]],
+  ['a transaction', ['PUT', '/v1/txn', JSON.stringify([{ KV: { Verb: 'get', Key: key } }])]],
+  ['a list with keys in other phases', ['GET', '/v1/kv/?recurse']],
+];
+
+async function send(
+  { fleet, pass }: Scene,
+  at: SimGateway,
+  ...[method, path, body]: Request
+): Promise<string> {
+  const texts: string[] = [];
+  must(fleet.migration.process(at)).request(method, path, body, ({ text }) => texts.push(text));
+  for (let ms = 0; texts.length === 0 && ms < 120_000; ms += 5) await pass(5);
+  return must(texts[0]);
+}
+
+/** How many reads of the key Consul gets from a server that serves these requests. */
+async function forwarded(scene: Scene, at: SimGateway, ...queries: readonly string[]): Promise<number> {
+  let count = 0;
+  scene.fleet.migration.links.onRequest = (name, text) => {
+    if (name === at.name && text.startsWith(`GET ${url}`)) count += 1;
+  };
+  for (const query of queries) expect(await send(scene, at, 'GET', url + query)).toContain(btoa('old'));
+  return count;
+}
+
+function inGroup(script: (scene: Scene) => Promise<void>, gateways = 3): Promise<unknown> {
+  return play(
+    async (scene) => {
+      await send(scene, scene.owner, 'PUT', url, 'old');
+      await scene.pass(1000);
+      await script(scene);
+    },
+    3,
+    { gateways },
+  );
+}
+
+describe.each<[string, (scene: Scene) => unknown]>([
+  ['has stalled', ({ fleet, other }) => (other.pausedUntilMs = fleet.nowMs + 3000)],
+  [
+    'does not hear the writer',
+    ({ fleet, owner, other }) => {
+      const heal = fleet.network.cut((from, to) => from === owner && to === other);
+      fleet.queue.after(3000, heal);
+    },
+  ],
+])("a server that %s shows the client's own write", (_, harm) => {
+  test.each(reads)('in a read of %s', async (_what, read) => {
+    await inGroup(async (scene) => {
+      harm(scene);
+      loseEntries(scene.fleet, scene.other, 4000);
+      expect(await send(scene, scene.owner, 'PUT', url, 'new')).toContain('true');
+      expect(await send(scene, scene.other, ...read)).toContain(btoa('new'));
+    });
+  });
+});
+
+describe('when another server dies', () => {
+  test('Consul serves default reads until that server counts as failed, but no stale read or blocking query', async () => {
+    await inGroup(async (scene) => {
+      const { fleet, other, pass } = scene;
+      expect(await forwarded(scene, other, '')).toBe(0);
+      must(fleet.gateways[1]).crash('killed');
+      await pass(1500);
+      expect(await forwarded(scene, other, '')).toBe(1);
+      expect(await forwarded(scene, other, '?stale', '?index=1')).toBe(0);
+      await pass(30_000);
+      expect(await forwarded(scene, other, '')).toBe(0);
+    });
+  });
+
+  test.each(reads.slice(0, 3))(
+    'a read of %s is served from the copy if Consul is down too',
+    async (_, read) => {
+      await inGroup(async (scene) => {
+        const { fleet, other, pass } = scene;
+        for (const gateway of fleet.gateways) fleet.migration.links.cut(gateway, 10_000);
+        must(fleet.gateways[1]).crash('killed');
+        await pass(1500);
+        expect(await send(scene, other, ...read)).toContain(btoa('old'));
+      });
+    },
+  );
+});
+
+test('a server that reaches neither Consul nor its group refuses a default read', async () => {
+  await inGroup(async (scene) => {
+    const { fleet, owner, other, pass } = scene;
+    fleet.migration.links.cut(other, 20_000);
+    const seated = new Set<unknown>(fleet.gateways.slice(0, 3));
+    const heal = fleet.network.cut((a, b) => (a === other || b === other) && seated.has(a) && seated.has(b));
+    await send(scene, owner, 'PUT', url, 'new');
+    await pass(1500);
+    expect(await send(scene, other, 'GET', url)).toContain('No cluster leader');
+    heal();
+  }, 4);
+});
+
+test("a spare shows the client's own write, and its index is accepted at a server with a seat", async () => {
+  await inGroup(async (scene) => {
+    const spare = must(scene.fleet.gateways[3]);
+    expect(spare.process.machine.groups.spareOf()).toHaveLength(1);
+    loseEntries(scene.fleet, spare, 2000);
+    const [read] = JSON.parse(await send(scene, spare, 'GET', url)) as [{ ModifyIndex: number }];
+    expect(await send(scene, scene.owner, 'PUT', `${url}?cas=${read.ModifyIndex}`, 'new')).toContain('true');
+    expect(await send(scene, spare, 'GET', url)).toContain(btoa('new'));
+  }, 4);
+});
