@@ -2,8 +2,8 @@ import JestSequencer from '@jest/test-sequencer';
 
 /** Short files that run long. In a new clone Jest goes by size, so it would start them last, and they would run alone. */
 const longFiles = [
-  /proof\/(reference-|cutovers|every-phase)/,
-  /packaging\/(tutorial|drills|demo|fleet|walk)/,
+  /proof\/(cutovers|every-phase)/,
+  /packaging\/(drills|demo|fleet|walk)/,
   /endurance\/endurance|fleet\/chaos|conformance\/(kv|light-agent)/,
   /sim\/(seeds|mutations|run-seed|acl\/access)|group\/model|store\/stores/,
 ];
