@@ -10,7 +10,7 @@ import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { renewed } from '../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
-import { askOwners, showsState } from './consistent-read.ts';
+import { askOwners } from './consistent-read.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
@@ -100,7 +100,8 @@ export class SourcePass {
     const cancel = (): void => atConsul.cancel?.();
     const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
     const reply = inTime(gateway, preferredMsMax, passed).then(async (response) => {
-      if (response !== undefined && showsState(response)) return response;
+      // A denial stands: this gateway may not know yet that the token has lost a permission.
+      if (response !== undefined && response.status < 500 && response.status !== 429) return response;
       cancel();
       passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
       const own = answerHere(asked);

@@ -84,6 +84,24 @@ describe('when another server dies', () => {
     });
   });
 
+  test.each([
+    [403, 'refused by Consul'],
+    [500, btoa('old')],
+  ])('a read to which Consul responds with %d gets "%s"', async (status, text) => {
+    await inGroup(async (scene) => {
+      const { fleet, other, pass } = scene;
+      must(fleet.gateways[1]).crash('killed');
+      await pass(1500);
+      const { source } = fleet.migration;
+      const serve = source.serve.bind(source);
+      const refusal = { status, body: Buffer.from('refused by Consul') };
+      source.serve = (method, path, body, reply) =>
+        serve(method, path, body, (answer) => reply(path === url ? { ...answer, ...refusal } : answer));
+      expect(await send(scene, other, 'GET', url)).toContain(text);
+      source.serve = serve;
+    });
+  });
+
   test.each(reads.slice(0, 3))(
     'a read of %s is served from the copy if Consul is down too',
     async (_, read) => {
