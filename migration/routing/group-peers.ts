@@ -53,7 +53,15 @@ export class GroupPeers {
     serve(gateway, calls.written, (written) => this.#expect(written));
     serve(gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#consulIndex(each)));
     serve(gateway, calls.contact, () => null);
-    this.#contact = new Task(gateway, { round: () => this.#makeContact(), retryMs: contactEveryMs });
+    this.#contact = new Task(gateway, {
+      round: () => this.#makeContact(),
+      retryMs: contactEveryMs,
+      onProblem: (why) =>
+        gateway.log.info(
+          { why },
+          'a server of the group does not respond: in local-reads, Consul serves default reads of keys meanwhile',
+        ),
+    });
   }
 
   start(): void {
