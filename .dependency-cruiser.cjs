@@ -150,7 +150,8 @@ module.exports = {
       from: { path: '^migration/(?!swap/)' },
       to: {
         path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|bin|test)/',
-        pathNot: scheduler,
+        // The commands among them run on the clock of their own process.
+        pathNot: [scheduler, '^src/io/host/clock\\.ts$'],
       },
     },
     {

@@ -211,7 +211,7 @@ export function openMigrator(
   });
   const askVerdicts = openFleetVerdicts(
     context,
-    new VerdictCheck(access, origin, gateway.monoMs, () => requests.interceptor.hasTokenlessClients),
+    new VerdictCheck(access, origin, gateway.clock.monoMs, () => requests.interceptor.hasTokenlessClients),
   );
   const coordinatorParts: StepCoordinatorParts = {
     peers,

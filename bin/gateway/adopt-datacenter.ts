@@ -48,7 +48,7 @@ async function askSource(config: AgentConfig): Promise<string | undefined> {
     await Promise.all([
       import('../../migration/consul/http/connection.ts'),
       import('../../migration/consul/cluster/source-fit.ts'),
-      import('../../migration/ports/clock.ts'),
+      import('../../src/io/host/clock.ts'),
       import('../../src/io/host/machine-authorities.ts'),
     ]);
   trustMachineAuthorities();

@@ -7,7 +7,7 @@ import { decideGossip } from '../../compat/config/decide-gossip.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { registersPerEntryMax, type OriginId } from '../../src/crdt/log-entry.ts';
-import { instant } from '../../src/io/host/clock.ts';
+import { instant, systemClock } from '../../src/io/host/clock.ts';
 import { addressFilter } from '../../src/io/gossip/address-filter.ts';
 import { openTransport, type GossipTransport, type Received } from '../../src/io/gossip/transport.ts';
 import { keyringFile, loadKeyring } from '../../src/io/gossip/keyring-file.ts';
@@ -208,6 +208,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     coordinates: !config.gossip.disableCoordinates,
     transport: () => ({ ...transportCounts('lan', lan), ...transportCounts('wan', wan), ...counts }),
     now: instant,
+    ownClock: systemClock,
   });
   if (wan !== undefined) relay = wanRelay(port);
   return {

@@ -7,7 +7,6 @@ import { isLive } from '../../compat/fleet/member-status.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
-import { systemClock } from '../../migration/ports/clock.ts';
 import { openMigrator, type Migrator } from '../../migration/migrator.ts';
 import type { GatewayPort, PartMetrics, Leadership } from '../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
@@ -155,15 +154,13 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
       return typeof word === 'object' ? notOwnedText({ ...word, kind: 'not-owned' }) : undefined;
     },
     backlog: () => {
-      const now = { wallUs: Date.now() * 1000, monoMs: performance.now() };
-      const { unacked, queues } = fleet.machine.replication.status(now);
+      const { unacked, queues } = fleet.machine.replication.status(port.now());
       return {
         messages: unacked.messages + queues.write.messages,
         bytes: unacked.bytes + queues.write.bytes,
       };
     },
-    clock: systemClock,
-    monoMs: () => performance.now(),
+    clock: port.clock,
     random: parts.random ?? Math.random,
     log,
     metrics: partMetrics(parts.metrics),
@@ -198,12 +195,12 @@ function untilSeen(
   };
   if (reached()) return Promise.resolve();
   return new Promise((resolve, reject) => {
-    const dueMs = performance.now() + waitMs;
+    const dueMs = fleet.port.clock.monoMs() + waitMs;
     const stop = fleet.loop.onCommit(() => look());
     const timer = setInterval(() => look(), seenPollMs);
     const look = (): void => {
       const isReached = reached();
-      if (!isReached && performance.now() < dueMs) return;
+      if (!isReached && fleet.port.clock.monoMs() < dueMs) return;
       clearInterval(timer);
       stop();
       if (isReached) resolve();

@@ -47,6 +47,7 @@ import { GossipGroups } from './gossip-groups.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 import { neverProvedMs, ZoneFreshness } from './zone-freshness.ts';
 import { WanNeighbour } from './wan-neighbour.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 export interface GossipFleetOptions {
   readonly machine: GatewayMachine;
@@ -57,6 +58,8 @@ export interface GossipFleetOptions {
   /** Counters of the network: packets, bytes, drops. */
   readonly transport: () => Readonly<Record<string, number>>;
   readonly now: () => Instant;
+  /** The clock of this process, whose wall time may be wrong. */
+  readonly ownClock: Clock;
 }
 
 /** A gateway's machine, the loop that drives it, and the fleet as the rest of the process sees it. */
@@ -87,6 +90,8 @@ export class GossipFleet implements FleetPort {
   readonly #awaitingData = new Set<() => void>();
   /** Set if this gateway is not in the WAN pool. */
   readonly wanNeighbour: WanNeighbour | undefined;
+  /** The one clock of this gateway. */
+  readonly clock: Clock;
   readonly zone: ZonePort;
   readonly groups: GossipGroups;
   readonly keyring: FleetPort['keyring'];
@@ -94,6 +99,7 @@ export class GossipFleet implements FleetPort {
   constructor(options: GossipFleetOptions) {
     this.#options = options;
     const { machine } = options;
+    this.clock = { ...options.ownClock, fleetMs: () => this.nowMs() };
     this.#startedMs = wallMs(options);
     this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop, () => options.now().monoMs);
     this.wanNeighbour = machine.wan === undefined ? new WanNeighbour(this) : undefined;

@@ -90,7 +90,7 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
   // Pages and metrics ask every few seconds, and for every rule.
   let last: { readonly fact: Promise<VerdictsFact>; readonly atMs: number } | undefined;
   return (ageMsMax, without) => {
-    const atMs = gateway.monoMs();
+    const atMs = gateway.clock.monoMs();
     if (last === undefined || atMs - last.atMs >= Math.min(ageMsMax, sharedMs))
       last = { fact: ask(ageMsMax, without), atMs };
     return last.fact;

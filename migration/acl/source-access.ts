@@ -29,7 +29,7 @@ import type { AclOrigin } from './acl-origin.ts';
 import { OnlyAgentAnswered } from './read-acl.ts';
 
 export interface SourceAccessOptions {
-  readonly gateway: Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock'>;
+  readonly gateway: Pick<GatewayPort, 'datacenter' | 'clock'>;
   readonly phases: Phases;
   readonly origin: AclOrigin;
   /** Whether a gateway that is alive, this one among them, has Consul. Undefined: that is not known yet. */
@@ -140,7 +140,7 @@ export class SourceAccess implements AccessControl {
     if (stored === undefined || stored === 'deny' || stored === this.#found) return undefined;
     // After the migration, Consul is asked only once after each start.
     const everyMs = this.#askedAtMs > -Infinity && isOver(this.#options.phases) ? Infinity : askEveryMs;
-    if (gateway.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
+    if (gateway.clock.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
       const done = new AbortController();
       const asked = this.#ask().catch(() => {});
       if (this.#confirming === undefined) {
@@ -154,7 +154,7 @@ export class SourceAccess implements AccessControl {
   }
 
   #ask(): Promise<void> {
-    this.#askedAtMs = this.#options.gateway.monoMs();
+    this.#askedAtMs = this.#options.gateway.clock.monoMs();
     this.#asked ??= this.#options.origin
       .acl()
       .then((found) => void (this.#found = found))
@@ -201,8 +201,8 @@ export class SourceAccess implements AccessControl {
       // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
       defaultPolicy: acl,
-      monoMs: gateway.monoMs,
-      nowMs: () => gateway.clock.now(),
+      monoMs: gateway.clock.monoMs,
+      nowMs: () => gateway.clock.fleetMs(),
       sleep: (ms, signal) => gateway.clock.sleep(ms, signal),
     });
   }

@@ -12,7 +12,6 @@ import type { z } from 'zod';
 import { planMigration } from '../operators/plan.ts';
 import { judgeMesh, readLeftBehind } from '../steps/left-behind.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
-import type { Clock } from '../ports/clock.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
 import { ConnectionError, type Requester } from '../consul/http/connection.ts';
@@ -27,6 +26,7 @@ import type { Assessment, PrefixUse } from './model.ts';
 import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 export interface AssessOptions {
   readonly consul: AssessedConsul;
@@ -49,7 +49,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
   const { datacenter, acl, lacking } = await makeContact(consul);
   const requester = consul.withToken(consul.token);
   const context: SourceContext = {
-    gateway: { datacenter, nodeName: '', monoMs: clock.now },
+    gateway: { datacenter, nodeName: '', clock },
     phases: { rules: [], source: undefined },
     settings: { source: { isReadOnly: true }, acl: { dnsToken: '' } },
     consul: clientOf(consul),
@@ -73,7 +73,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
   const uncopied = countUncopied(keys.uncopied);
   return {
     schema: 'assessment/1',
-    at: new Date(clock.now()).toISOString(),
+    at: new Date(clock.fleetMs()).toISOString(),
     verdict: verdictOf({
       blockers: [mesh.state === 'red' ? mesh.detail : undefined, enterprise].flatMap((each) =>
         each === undefined ? [] : sentence(each),

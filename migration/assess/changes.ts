@@ -1,5 +1,5 @@
-import type { Clock } from '../ports/clock.ts';
 import type { ConsulReader } from '../consul/read/consul-reader.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** Consul walks a whole prefix for each query, so the pause between two grows with its keys. */
 const pauseMsMin = 100;

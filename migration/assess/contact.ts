@@ -8,7 +8,7 @@ import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 import { addressHint } from '../../compat/cli/terminal/hints.ts';
 import { lackingPermissions, type Permission } from './permissions.ts';
 import { openConsul, type Consul } from '../consul/consul.ts';
-import { systemClock } from '../ports/clock.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
 
 /** A Consul that a command reads, with the user's token. */
 export interface AssessedConsul {
@@ -60,7 +60,7 @@ export async function makeContact(consul: AssessedConsul): Promise<Contact> {
 
 /** Lets the parts of a migration send their requests over a command's connections, which have their own limits and retries. */
 export function clientOf(consul: AssessedConsul): Consul {
-  const time = { clock: systemClock, monoMs: systemClock.now, random: Math.random };
+  const time = { clock: systemClock, random: Math.random };
   return openConsul(time, linkOf(consul), { token: consul.token, requestsPerSecondMax: 1 }).forClient;
 }
 

@@ -36,7 +36,7 @@ export function serveLong(
 ): void {
   const open = new Set<string>();
   const ended = new Set<string>();
-  const run = `${gateway.clock.now()}:${gateway.random()}`;
+  const run = `${gateway.clock.fleetMs()}:${gateway.random()}`;
   gateway.serve(topic, async (call, from) => {
     const { id, body } = callSchema.parse(call);
     open.add(id);
@@ -65,7 +65,7 @@ export async function callLong(
   body: unknown,
   waitMs: number,
 ): Promise<unknown> {
-  const id = `${gateway.nodeId}:${gateway.clock.now()}:${gateway.random()}`;
+  const id = `${gateway.nodeId}:${gateway.clock.fleetMs()}:${gateway.random()}`;
   const done = new AbortController();
   const askState = (): Promise<unknown> => gateway.call(nodeName, `${topic}-open`, { id }, answerMsMax);
   const watched = untilEnded(gateway, nodeName, askState, done.signal);

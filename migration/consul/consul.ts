@@ -56,7 +56,7 @@ export interface KeyText {
 
 /** What all manners of one gateway share. */
 interface Shared {
-  readonly gateway: Pick<GatewayPort, 'clock' | 'monoMs' | 'random'>;
+  readonly gateway: Pick<GatewayPort, 'clock' | 'random'>;
   readonly link: SourceAsker;
   readonly token: string;
   readonly budget: RequestBudget;
@@ -145,9 +145,9 @@ export class Consul implements Requester {
 
   async #turn(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> {
     const { budget, gateway } = this.#shared;
-    const startMs = gateway.monoMs();
+    const startMs = gateway.clock.monoMs();
     await budget.take(queue, signal);
-    if (gateway.monoMs() - startMs >= noticedWaitMs)
+    if (gateway.clock.monoMs() - startMs >= noticedWaitMs)
       this.#manner.onDelay?.(`own bound of ${budget.perSecond} requests/s`, shownMs);
   }
 
@@ -187,7 +187,9 @@ export class Consul implements Requester {
   /** The index of Consul's newest write of any key. Consul responds with it to a read of a missing key. */
   async index(): Promise<Result<number, string>> {
     // If `migration.source` is a gateway, a missing key keeps the index of its first response. So the name changes.
-    const reading = await this.readKey(`${gatewayKey.absent}-${Math.round(this.#shared.gateway.monoMs())}`);
+    const reading = await this.readKey(
+      `${gatewayKey.absent}-${Math.round(this.#shared.gateway.clock.monoMs())}`,
+    );
     if (reading.kind === 'absent') return ok(reading.index);
     return err(reading.kind === 'trouble' ? reading.why : `somebody has written ${reading.entry.key}`);
   }

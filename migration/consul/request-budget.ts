@@ -1,5 +1,5 @@
 import { TokenBucket } from '../../src/kernel/token-bucket.ts';
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /**
  * - `step`: a step of the migration waits for the request, possibly while writes are paused;
@@ -24,7 +24,6 @@ const sameRefusalMs = 250;
 export class RequestBudget {
   readonly perSecond: number;
   readonly #clock: Clock;
-  readonly #monoMs: () => number;
   readonly #bucket: TokenBucket;
   readonly #queues: Readonly<Record<BudgetQueue, Set<() => void>>> = {
     step: new Set(),
@@ -36,14 +35,10 @@ export class RequestBudget {
   #refused = { atMs: -Infinity, gapMs: 0 };
   #nextTurnMs = 0;
 
-  constructor(
-    { clock, monoMs }: { readonly clock: Clock; readonly monoMs: () => number },
-    perSecond: number,
-  ) {
+  constructor({ clock }: { readonly clock: Clock }, perSecond: number) {
     this.perSecond = perSecond;
     this.#clock = clock;
-    this.#monoMs = monoMs;
-    this.#bucket = new TokenBucket(perSecond, Math.max(burstMin, perSecond * savedSeconds), monoMs());
+    this.#bucket = new TokenBucket(perSecond, Math.max(burstMin, perSecond * savedSeconds), clock.monoMs());
   }
 
   /**
@@ -51,14 +46,14 @@ export class RequestBudget {
    * fail, so requests that no step waits for slow down.
    */
   yieldToClients(): void {
-    const atMs = this.#monoMs();
+    const atMs = this.#clock.monoMs();
     if (atMs - this.#refused.atMs < sameRefusalMs) return;
     this.#refused = { atMs, gapMs: Math.min(Math.max(2 * this.#gapMs, gapMsMin), gapMsMax) };
   }
 
   get #gapMs(): number {
     const { atMs, gapMs } = this.#refused;
-    const now = gapMs === 0 ? 0 : gapMs / 2 ** Math.floor((this.#monoMs() - atMs) / calmMs);
+    const now = gapMs === 0 ? 0 : gapMs / 2 ** Math.floor((this.#clock.monoMs() - atMs) / calmMs);
     return now < gapMsMin ? 0 : now;
   }
 
@@ -66,14 +61,14 @@ export class RequestBudget {
   take(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
     const gapMs = queue === 'step' ? 0 : this.#gapMs;
     if (gapMs === 0) return this.#inQueue(queue, signal);
-    const waitMs = Math.max(0, this.#nextTurnMs - this.#monoMs());
-    this.#nextTurnMs = this.#monoMs() + waitMs + gapMs;
+    const waitMs = Math.max(0, this.#nextTurnMs - this.#clock.monoMs());
+    this.#nextTurnMs = this.#clock.monoMs() + waitMs + gapMs;
     return this.#clock.sleep(waitMs, signal).then(() => this.#inQueue(queue, signal));
   }
 
   #inQueue(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
     if (signal?.aborted === true) return undefined;
-    if (!this.#isServing && this.#bucket.tryTake(1, this.#monoMs())) return undefined;
+    if (!this.#isServing && this.#bucket.tryTake(1, this.#clock.monoMs())) return undefined;
     return new Promise((resolve) => {
       const end = (): void => {
         this.#queues[queue].delete(end);
@@ -91,8 +86,8 @@ export class RequestBudget {
     for (;;) {
       const queue = (['step', ...this.#turn] as const).find((name) => this.#queues[name].size > 0);
       if (queue === undefined) break;
-      if (!this.#bucket.tryTake(1, this.#monoMs())) {
-        await this.#clock.sleep(this.#bucket.waitMs(this.#monoMs()));
+      if (!this.#bucket.tryTake(1, this.#clock.monoMs())) {
+        await this.#clock.sleep(this.#bucket.waitMs(this.#clock.monoMs()));
         continue;
       }
       if (queue === this.#turn[0]) this.#turn = this.#turn.toReversed();

@@ -86,7 +86,7 @@ export class DualWriter {
     this.#commits = new SharedCommits(gateway.clock, shareMsMax);
     this.#batches = new TxnBatches(gateway.clock, (plan) => txns.send(plan));
     this.#leased = new LeasedWrites(writes);
-    this.ownWrites = new OwnWrites(gateway.monoMs);
+    this.ownWrites = new OwnWrites(gateway.clock.monoMs);
     this.repairer = new Repairer({
       gateway,
       phases,
@@ -191,7 +191,7 @@ export class DualWriter {
     void stored.finally(() => {
       for (const target of targets) this.#unstored.delete(target);
     });
-    this.#tookMs(this.#context.gateway.monoMs() - plan.startedMs);
+    this.#tookMs(this.#context.gateway.clock.monoMs() - plan.startedMs);
     return answered.reply;
   }
 
@@ -247,7 +247,7 @@ export class DualWriter {
   /** Stores here what Consul has. */
   async #store(plan: WritePlan, written: Written): Promise<void> {
     const { gateway, phases, evidence } = this.#context;
-    const sourceMs = gateway.monoMs();
+    const sourceMs = gateway.clock.monoMs();
     const { unclear, trees } = written;
     let { records } = written;
     this.#noteOwn(records);
@@ -271,7 +271,7 @@ export class DualWriter {
     this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
     const problem = await relayed;
     if (problem !== undefined) return this.#notStored(plan, problem);
-    const hereMs = gateway.monoMs();
+    const hereMs = gateway.clock.monoMs();
     for (const { key, stamp, value } of records.slice(0, acknowledgedMax)) {
       evidence.acknowledged({
         key,
@@ -304,7 +304,7 @@ export class DualWriter {
   /** Reads the targets at Consul, for a write whose response does not show the result. */
   async #lookUp({ targets, request }: WritePlan): Promise<void> {
     const { gateway, evidence } = this.#context;
-    const sourceMs = gateway.monoMs();
+    const sourceMs = gateway.clock.monoMs();
     await Promise.all(
       targets.map(async (target) => {
         const problem = await this.repairer.lookUp(target);
@@ -319,7 +319,7 @@ export class DualWriter {
           index,
           deleted: row?.value === null,
           sourceMs,
-          hereMs: gateway.monoMs(),
+          hereMs: gateway.clock.monoMs(),
           request,
         });
       }),

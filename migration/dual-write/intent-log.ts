@@ -86,7 +86,7 @@ export class IntentLog {
       keys += 1;
       oldest = Math.min(oldest, sinceMs);
     }
-    return { keys, oldestMs: keys === 0 ? 0 : Math.max(0, this.#gateway.clock.now() - oldest) };
+    return { keys, oldestMs: keys === 0 ? 0 : Math.max(0, this.#gateway.clock.fleetMs() - oldest) };
   }
 
   /** Whether a write of the key is under way, or the key waits for a repair. */
@@ -138,7 +138,7 @@ export class IntentLog {
   /** Returns why it could not; undefined: the intents are durable. */
   #write(targets: readonly WriteTarget[]): Promise<string | undefined> {
     for (const target of targets) this.#intents.set(target, true);
-    const sinceMs = this.#gateway.clock.now();
+    const sinceMs = this.#gateway.clock.fleetMs();
     return this.#propose({ puts: targets.map((key) => put(key, { cause: 'intent', sinceMs })) });
   }
 
@@ -152,7 +152,7 @@ export class IntentLog {
 
   /** Turns the intents of these targets into repairs, or adds repairs where there was no intent. */
   addRepairs(targets: readonly WriteTarget[], cause: RepairCause): void {
-    const sinceMs = this.#gateway.clock.now();
+    const sinceMs = this.#gateway.clock.fleetMs();
     const added: WriteTarget[] = [];
     const dropped: WriteTarget[] = [];
     for (const target of targets) {

@@ -41,7 +41,7 @@ export class LeasedWrites {
     const lease = await this.#lease(plan.rules);
     if (lease.kind === 'refused') return lease;
     const sent = await proxy.passWhole(plan.plain());
-    if (sent.kind !== 'unsent' && gateway.monoMs() > lease.untilMs) {
+    if (sent.kind !== 'unsent' && gateway.clock.monoMs() > lease.untilMs) {
       // The write may have reached Consul after a cutover that did not wait for it, so the term is checked again.
       const again = await this.#lease(plan.rules, true);
       if (again.kind === 'refused') return { kind: 'unknown', reply: again.reply };
@@ -64,7 +64,7 @@ export class LeasedWrites {
     const { gateway, consul, refuseMissedStep } = this.#context;
     for (const rule of rules) {
       if (this.#validUntilMs(rule) !== undefined) continue;
-      const untilMs = gateway.monoMs() + leaseMs;
+      const untilMs = gateway.clock.monoMs() + leaseMs;
       const term = termOf(await consul.readKey(gatewayKey.term(rule.prefix)));
       if (term > rule.term) return refuseMissedStep(rule, term);
       if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
@@ -75,7 +75,9 @@ export class LeasedWrites {
   /** Undefined: this gateway has no lease for the rule. */
   #validUntilMs({ prefix, term }: PhaseRule): number | undefined {
     const lease = this.#leases.get(prefix);
-    return lease?.term === term && lease.untilMs > this.#context.gateway.monoMs() ? lease.untilMs : undefined;
+    return lease?.term === term && lease.untilMs > this.#context.gateway.clock.monoMs()
+      ? lease.untilMs
+      : undefined;
   }
 
   /** Takes a lease for all of the rules. `anew`: existing leases do not count. */
@@ -101,7 +103,7 @@ export class LeasedWrites {
     const refused = (reply: Reply): Lease => ({ kind: 'refused', reply });
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       // The lease counts from the start of the request, since the value that is read cannot be older than that.
-      const untilMs = gateway.monoMs() + leaseMs;
+      const untilMs = gateway.clock.monoMs() + leaseMs;
       const reading = await consul.readKey(gatewayKey.term(rule.prefix));
       if (reading.kind === 'trouble') {
         return reading.denied ? this.#askFleet(rule, reading.why) : refused(unreachable(reading.why));
@@ -121,7 +123,7 @@ export class LeasedWrites {
   /** Takes a lease by asking all gateways, if Consul refuses the migration token. */
   async #askFleet(rule: PhaseRule, denied: string): Promise<Lease> {
     const { gateway, refuseMissedStep } = this.#context;
-    const untilMs = gateway.monoMs() + leaseMs;
+    const untilMs = gateway.clock.monoMs() + leaseMs;
     const told = await fleetTermOf(gateway, rule);
     if (told.kind === 'present') return { kind: 'valid', untilMs };
     if (told.kind === 'stale') return { kind: 'refused', reply: refuseMissedStep(rule, told.term) };

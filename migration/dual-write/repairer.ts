@@ -15,7 +15,7 @@ import { deleteInParts, relay } from './relay.ts';
 import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
 import type { Consul } from '../consul/consul.ts';
 import { readNames } from '../consul/read/key-reading.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface RepairerOptions {
   readonly gateway: GatewayPort;
@@ -50,7 +50,7 @@ export class Repairer {
     const { metrics } = options.gateway;
     this.#countDone = metrics.counter('dual.repaired');
     this.#countFailed = metrics.counter('dual.repair_failures');
-    this.#task = new Task(options.gateway, { round: () => this.#round(), retryMs: backoff.firstMs });
+    this.#task = new Task(options.gateway.clock, { round: () => this.#round(), retryMs: backoff.firstMs });
     options.intents.onRepair(this.#task.wake);
   }
 
@@ -89,7 +89,7 @@ export class Repairer {
   /** The next repairs that may be made, or how long until there is one. */
   #next(): { readonly due: readonly WriteTarget[]; readonly waitMs: number } {
     const { gateway, intents } = this.#options;
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     const due: WriteTarget[] = [];
     let waitMs = sleepMsMax;
     const spent = new Set<RepairCause>();
@@ -128,7 +128,7 @@ export class Repairer {
     }
     const tries = (this.#failed.get(target)?.tries ?? 0) + 1;
     const delayMs = backoffMs(tries - 1, backoff, gateway.random());
-    this.#failed.set(target, { tries, dueMs: gateway.monoMs() + delayMs });
+    this.#failed.set(target, { tries, dueMs: gateway.clock.monoMs() + delayMs });
     this.#countFailed();
   }
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../ports/clock.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** Delays writes that no client waits for, so that many share one commit. Each commit briefly blocks the event loop. */
 export class SharedCommits {

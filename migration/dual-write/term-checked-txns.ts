@@ -160,12 +160,12 @@ export class TermCheckedTxns {
 
   #lacksRights(token: string): boolean {
     const untilMs = this.#withoutRights.get(hashOf(token));
-    return untilMs !== undefined && untilMs > this.#gateway.monoMs();
+    return untilMs !== undefined && untilMs > this.#gateway.clock.monoMs();
   }
 
   #noteWithoutRights(token: string): void {
     if (this.#withoutRights.size >= tokensMax) this.#withoutRights.clear();
-    this.#withoutRights.set(hashOf(token), this.#gateway.monoMs() + withoutRightsMs);
+    this.#withoutRights.set(hashOf(token), this.#gateway.clock.monoMs() + withoutRightsMs);
   }
 }
 

@@ -1,6 +1,6 @@
-import type { Clock } from '../ports/clock.ts';
 import type { TxnOutcome } from './term-checked-txns.ts';
 import type { TxnPlan, WritePlan } from './write-plans.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** Operations in one batch: Consul takes 64 in a transaction, and the term key and its companions need some of them. */
 const opsMax = 60;

@@ -113,7 +113,7 @@ function planPut(
   return {
     request,
     token: forwardedToken(request.token),
-    startedMs: context.gateway.monoMs(),
+    startedMs: context.gateway.clock.monoMs(),
     rules,
     ops: [putOp(command, index)],
     targets: [keyTarget(key)],
@@ -144,7 +144,7 @@ function planDelete(
   return {
     request,
     token: forwardedToken(request.token),
-    startedMs: context.gateway.monoMs(),
+    startedMs: context.gateway.clock.monoMs(),
     rules,
     ops: [deleteOp(command, index)],
     targets: [tree ? treeTarget(command.prefix) : keyTarget(command.key)],
@@ -177,7 +177,7 @@ function planTxn(
   return {
     request,
     token: forwardedToken(request.token),
-    startedMs: context.gateway.monoMs(),
+    startedMs: context.gateway.clock.monoMs(),
     rules,
     targets,
     deletes,

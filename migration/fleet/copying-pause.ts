@@ -23,7 +23,7 @@ export class CopyingPause {
   /** `reason`: null ends the pause. Returns the names of live gateways that could not be told. */
   set(reason: string | null): Promise<readonly string[]> {
     // The clock of the gateway that set the value before may be ahead.
-    const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);
+    const atMs = Math.max(this.#gateway.clock.fleetMs(), (this.#newest.last()?.atMs ?? 0) + 1);
     return this.#newest.set({ atMs, reason });
   }
 

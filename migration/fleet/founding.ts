@@ -6,8 +6,8 @@ import { isFinished } from '../ports/is-over.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
-import { Task } from '../ports/task.ts';
 import type { PartsStatus } from '../status.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** How often Consul's identity is checked: until the fleet has agreed on a cluster, and afterwards. Milliseconds. */
 const foundEveryMs = 2000;
@@ -66,7 +66,7 @@ export function openFounding(context: ConsulContext): MigrationPart<PartsStatus[
     }
   };
 
-  const task = new Task(gateway, {
+  const task = new Task(gateway.clock, {
     round: async () => {
       if (copier.isHere && !isFinished(context)) await found();
       return phases.source === undefined ? foundEveryMs : checkEveryMs;

@@ -1,7 +1,7 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Peers } from './peers.ts';
 import { ruleAt, type ReplicaPhases } from './replica-phases.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** How long a gateway that just started waits to hear of the newest steps, milliseconds. Guess. */
 const waitMsMax = 5000;
@@ -28,10 +28,10 @@ export function learnPhases(
     phases.becameKnown();
     return () => {};
   }
-  const dueMs = gateway.monoMs() + waitMsMax;
+  const dueMs = gateway.clock.monoMs() + waitMsMax;
   const look = (): void => {
     if (awaitsRules()) return;
-    if (!isUpToDate(gateway, phases, peers) && gateway.monoMs() < dueMs) return;
+    if (!isUpToDate(gateway, phases, peers) && gateway.clock.monoMs() < dueMs) return;
     stop();
     phases.becameKnown();
   };
@@ -42,7 +42,7 @@ export function learnPhases(
     look();
     return 0;
   };
-  const task = new Task(gateway, { round, retryMs: lookMs });
+  const task = new Task(gateway.clock, { round, retryMs: lookMs });
   const stopHearing = peers.onHeard(look);
   const stop = (): void => {
     void task.stop();

@@ -5,7 +5,7 @@ import type { Phases } from '../ports/parts.ts';
 import { ask, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PeerFacts } from '../calls/schemas.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface Peer {
   readonly member: GatewayMember;
@@ -44,7 +44,7 @@ export class Peers {
       void this.ask();
       return everyMs;
     };
-    this.#task = new Task(options.gateway, { round, retryMs: everyMs });
+    this.#task = new Task(options.gateway.clock, { round, retryMs: everyMs });
     serve(options.gateway, calls.hello, () => this.#own());
   }
 

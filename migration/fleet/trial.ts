@@ -1,7 +1,7 @@
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import type { Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { MigrationPart, PartContext, TailControl } from '../ports/parts.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 // A trial (`grapevine try`) is one gateway whose source is read-only. It replicates Consul and compares reads as in `shadow`,
 // and has none of the parts that write to Consul: clients' writes are forwarded unchanged, and come back by replication.
@@ -23,7 +23,7 @@ export function openTrialSteps({ gateway, phases }: PartContext, tail: TailContr
     // A refused step is tried again in the next round.
     await gateway.propose({ kind: 'migration-step', ...order });
   };
-  const { start, stop } = new Task(gateway, {
+  const { start, stop } = new Task(gateway.clock, {
     round: () => Promise.all(phases.rules.map(step)).then(() => lookEveryMs),
     retryMs: lookEveryMs,
   });

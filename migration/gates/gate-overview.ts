@@ -65,7 +65,7 @@ export class GateOverview {
   async read(): Promise<Overview> {
     const { gateway, phases: rules } = this.#context;
     const last = this.#last;
-    if (last?.of === stepsOf(rules.rules) && gateway.monoMs() < last.dueMs) return last.looks;
+    if (last?.of === stepsOf(rules.rules) && gateway.clock.monoMs() < last.dueMs) return last.looks;
     this.#running ??= this.#readNow().finally(() => (this.#running = undefined));
     return this.#running;
   }
@@ -81,8 +81,8 @@ export class GateOverview {
     const evidence = await this.#evidence();
     const looked: RuleOverview[] = [];
     for (const rule of rules.rules) looked.push(await this.#ofRule(rule, evidence));
-    const looks = { atMs: gateway.clock.now(), rules: looked };
-    this.#last = { of, dueMs: gateway.monoMs() + keptMs, looks };
+    const looks = { atMs: gateway.clock.fleetMs(), rules: looked };
+    this.#last = { of, dueMs: gateway.clock.monoMs() + keptMs, looks };
     return looks;
   }
 

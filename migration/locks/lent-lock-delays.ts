@@ -38,12 +38,12 @@ export class LentLockDelays {
   }
 
   get isAnyRunning(): boolean {
-    return this.#delays.size > 0 && this.#gateway.monoMs() < this.#lastEndMs;
+    return this.#delays.size > 0 && this.#gateway.clock.monoMs() < this.#lastEndMs;
   }
 
   /** What Consul answers to a command that takes a lock during its delay; undefined for all others. */
   refusal(command: Command): CommandOutcome | undefined {
-    const runs = (key: string): boolean => this.#gateway.monoMs() < (this.#delays.get(key)?.endMs ?? 0);
+    const runs = (key: string): boolean => this.#gateway.clock.monoMs() < (this.#delays.get(key)?.endMs ?? 0);
     return delayRefusal(
       command,
       wantedLocks(command).filter(({ key }) => runs(key)),
@@ -51,12 +51,12 @@ export class LentLockDelays {
   }
 
   #look(): void {
-    const { view, clock, monoMs } = this.#gateway;
+    const { view, clock } = this.#gateway;
     for (const { lent, term, atMs = 0, lockDelays = [] } of readZones(view)) {
-      if (lent !== true || clock.now() - atMs > grantAgeMsMax) continue;
+      if (lent !== true || clock.fleetMs() - atMs > grantAgeMsMax) continue;
       for (const { key, leftMs } of lockDelays) {
         if (this.#delays.get(key)?.term === term) continue;
-        const endMs = monoMs() + Math.min(leftMs, lockDelayMsMax);
+        const endMs = clock.monoMs() + Math.min(leftMs, lockDelayMsMax);
         this.#delays.set(key, { term, endMs });
         this.#lastEndMs = Math.max(this.#lastEndMs, endMs);
       }

@@ -1,7 +1,6 @@
 import { getKv } from '../../src/state/kv/kv.ts';
 import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
-import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { putOp, txnBody } from '../consul/write/consul-txn.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
@@ -10,6 +9,7 @@ import type { WantedLock } from './lock-refusal.ts';
 import type { Consul } from '../consul/consul.ts';
 import { ask } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 /** How long a lock waits for Consul, and for the keeper. It must end within the write pause of a rollback. */
 const waitMs = 1000;
@@ -48,7 +48,7 @@ export class LocksAfterCutover {
   /** Whether `isDelayed` must be asked before a lock is granted. */
   isInDoubt({ key, session }: WantedLock): boolean {
     const { gateway, phases } = this.#context;
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     const rule = nowMs < this.#lastEndMs ? phases.ofKey(key) : undefined;
     if (rule === undefined || nowMs >= (this.#minutes.get(rule.prefix)?.endMs ?? 0)) return false;
     return getKv(gateway.view, key)?.ix !== session.toLowerCase();
@@ -57,7 +57,7 @@ export class LocksAfterCutover {
   async isDelayed({ key }: WantedLock): Promise<boolean> {
     const { gateway, phases, consul } = this.#context;
     const [atConsul, isKept] = await Promise.all([
-      consul === undefined ? 'free' : inTime(gateway, waitMs, this.#askConsul(consul.forClient, key)),
+      consul === undefined ? 'free' : inTime(gateway.clock, waitMs, this.#askConsul(consul.forClient, key)),
       this.#untilKept(key),
     ]);
     // After `final` Consul may be turned off at any time.
@@ -90,12 +90,13 @@ export class LocksAfterCutover {
 
   #look(): void {
     const { gateway, phases } = this.#context;
-    const isRecent = (rule: PhaseRule): boolean => gateway.clock.now() - lastMoveMs(rule) <= grantAgeMsMax;
+    const isRecent = (rule: PhaseRule): boolean =>
+      gateway.clock.fleetMs() - lastMoveMs(rule) <= grantAgeMsMax;
     for (const rule of phases.rules) {
       const { of, prefix, phase, term } = rule;
       if (of !== 'kv' || authorityOf(phase) !== 'here' || !isRecent(rule)) continue;
       if (this.#minutes.get(prefix)?.term === term) continue;
-      this.#lastEndMs = gateway.monoMs() + lockDelayMsMax;
+      this.#lastEndMs = gateway.clock.monoMs() + lockDelayMsMax;
       this.#minutes.set(prefix, { term, endMs: this.#lastEndMs });
     }
   }

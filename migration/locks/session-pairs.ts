@@ -33,8 +33,8 @@ import { SourceSessions, type SourceSession } from './source-sessions.ts';
 import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
 import type { PartsStatus } from '../status.ts';
-import { Task } from '../ports/task.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** Bounds the size of a commit that stores Consul's sessions. */
 const sessionsPerCommit = 128;
@@ -105,7 +105,10 @@ class Pairs implements SessionPairs {
   constructor(context: ConsulContext, paused: () => Promise<void> | undefined) {
     this.#context = context;
     this.#paused = paused;
-    this.#task = new Task(context.gateway, { round: (_, woken) => this.#round(woken), retryMs: pauseMs });
+    this.#task = new Task(context.gateway.clock, {
+      round: (_, woken) => this.#round(woken),
+      retryMs: pauseMs,
+    });
     this.#source = new SourceSessions(context.consul);
     this.#forStep = new SourceSessions(context.consul.with({ priority: 'step' }));
     this.#forClient = new SourceSessions(context.consul.forClient);
@@ -149,12 +152,12 @@ class Pairs implements SessionPairs {
 
   async ready(waitMs: number): Promise<void> {
     const { gateway } = this.#context;
-    const endMs = gateway.monoMs() + waitMs;
+    const endMs = gateway.clock.monoMs() + waitMs;
     const askedAt = gateway.view.highestIndex();
     const list = await this.#forStep.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     await this.#makeTwins(list.sessions, askedAt);
-    if (gateway.monoMs() > endMs)
+    if (gateway.clock.monoMs() > endMs)
       throw new Error('the sessions of Consul did not reach this gateway in time');
   }
 

@@ -162,7 +162,7 @@ export class SourceLocks {
   /** The keys to look at now. */
   async take(countMax: number): Promise<readonly string[]> {
     const { gateway, untilApplied, wake } = this.#options;
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     if (this.nextMs > nowMs) return [];
     if (this.#goal === 'keep' && this.#applied === 'unasked') {
       // A holder that still reads at Consul would see the keeper's id, and give up its lock.
@@ -232,7 +232,7 @@ export class SourceLocks {
       if (this.#refusals.get(key) !== why && !isDelay(why))
         gateway.log.warn({ key, why }, 'cannot change a lock at Consul');
       this.#refusals.set(key, why);
-      this.#due.set(key, gateway.monoMs() + (isDelay(why) ? delayRetryMs : retryMs));
+      this.#due.set(key, gateway.clock.monoMs() + (isDelay(why) ? delayRetryMs : retryMs));
     }
   }
 

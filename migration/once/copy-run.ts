@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import type { Clock } from '../ports/clock.ts';
 import { emptyTally, weighDeletes, type DeleteTally } from '../replication/rules/breaker.ts';
 import type { ForkEvidence } from '../replication/rules/leaf-decision.ts';
 import type { Leaf } from '../consul/rules/leaves.ts';
@@ -16,6 +15,7 @@ import {
 import { emptyCountsByKind, type CountsByKind } from './counts.ts';
 import { cursorName, encodeCursor, type CopyCursor } from './cursor.ts';
 import { NoticeBook, type Notice, type NoticeAction, type NoticeCode } from './notices.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** Asked when the mass-delete breaker trips. */
 export type DeleteQuestion = {
@@ -103,7 +103,7 @@ export class CopyRun {
     this.resumed = usable;
     this.notices = new NoticeBook(this.#onNotice, usable ? cursor.notices : []);
     this.counts = usable ? structuredClone(cursor.counts) : emptyCountsByKind();
-    this.startedAtMs = usable ? cursor.startedAtMs : options.clock.now();
+    this.startedAtMs = usable ? cursor.startedAtMs : options.clock.fleetMs();
     if (usable) {
       this.phase = cursor.phase;
       this.position = cursor.position;

@@ -38,7 +38,7 @@ export type CopySummary = {
  * resumes from the cursor that the target committed last. Rejects with a ConnectionError when either side fails permanently.
  */
 export async function copyFromConsul(options: CopyOptions): Promise<CopySummary> {
-  const begunAtMs = options.clock.now();
+  const begunAtMs = options.clock.monoMs();
   const state = await options.target.state(options.sourceId);
   if (state.timeline === 0 && state.otherSources.length > 0) {
     const others = state.otherSources.join(', ');
@@ -68,7 +68,7 @@ export async function copyFromConsul(options: CopyOptions): Promise<CopySummary>
     notices: run.notices.summary(),
     bytes: run.bytes,
     startedAtMs: run.startedAtMs,
-    tookMs: options.clock.now() - begunAtMs,
+    tookMs: Math.round(options.clock.monoMs() - begunAtMs),
   };
 }
 

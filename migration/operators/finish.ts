@@ -1,10 +1,10 @@
 import { CommandFailure } from '../../compat/cli/shared/failure.ts';
 import { plural } from '../../compat/cli/terminal/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
-import { systemClock } from '../ports/clock.ts';
 import type { GatewayAnswer, StatusBody } from '../status.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
 
 /** Sessions move within a second or two of the last step. */
 const sessionsMsMax = 30_000;

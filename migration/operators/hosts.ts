@@ -1,10 +1,10 @@
-import { inTime } from '../ports/in-time.ts';
 import { lightAgentNames } from '../ports/names-here.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { readAgents } from '../consul/read/inventory.ts';
 import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { HostCounts } from '../status.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
@@ -31,14 +31,14 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
   let asking: Promise<HostCounts['left']> | undefined;
   let kept: { readonly counts: HostCounts; readonly untilMs: number } | undefined;
   return async () => {
-    if (kept !== undefined && gateway.monoMs() < kept.untilMs) return kept.counts;
+    if (kept !== undefined && gateway.clock.monoMs() < kept.untilMs) return kept.counts;
     asking ??= (consul === undefined ? askCopier() : readLeft()).finally(() => (asking = undefined));
     const [left = null, { length: swapped }] = await Promise.all([
-      inTime(gateway, answerMsMax, asking),
+      inTime(gateway.clock, answerMsMax, asking),
       lightAgentNames(gateway.view),
     ]);
     const counts = { swapped, left };
-    kept = { counts, untilMs: gateway.monoMs() + keptMsPerHost * (swapped + (left?.count ?? 0)) };
+    kept = { counts, untilMs: gateway.clock.monoMs() + keptMsPerHost * (swapped + (left?.count ?? 0)) };
     return counts;
   };
 }

@@ -136,12 +136,12 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     what: MigrationOrder | MigrationQuestion,
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
-    dueMs = gateway.monoMs() + electionMsMax,
+    dueMs = gateway.clock.monoMs() + electionMsMax,
   ): Promise<Outcome> => {
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
     const answer = owner === undefined ? noOwner : await doAt(owner, what, asked, here);
-    if (answer.isMisdirected !== true || asked.handedOn || gateway.monoMs() >= dueMs) return answer;
+    if (answer.isMisdirected !== true || asked.handedOn || gateway.clock.monoMs() >= dueMs) return answer;
     await gateway.clock.sleep(100);
     return atOwner(prefix, what, asked, here, dueMs);
   };

@@ -6,7 +6,7 @@ import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
 import { indexFallsText } from '../steps/phase-order.ts';
 import { askAll, failuresOf, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** How often a gateway retries the steps that a panic could not store. */
 const retryMs = 5000;
@@ -82,7 +82,7 @@ export function finishPanics(
     due = open;
     return retryMs;
   };
-  const task = new Task(gateway, { round, retryMs });
+  const task = new Task(gateway.clock, { round, retryMs });
   task.start();
   return () => void task.stop();
 }

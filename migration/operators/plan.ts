@@ -125,7 +125,7 @@ export async function planMigration(
   const locks: Pick<KvEntry, 'key' | 'session'>[] = [];
   let total = 0;
   const sizer = new LeafSizer(bytesAim, namesMax);
-  const startMs = gateway.monoMs();
+  const startMs = gateway.clock.monoMs();
   const look = (entry: KvEntry): void => {
     onEntry(entry);
     sample.keys += 1;
@@ -167,7 +167,7 @@ export async function planMigration(
     },
     undefined,
   );
-  sample.tookMs = Math.round(gateway.monoMs() - startMs);
+  sample.tookMs = Math.round(gateway.clock.monoMs() - startMs);
   const listed = await tried('catalog', () => reader.nodes(), undefined);
   const nodes = listed?.names ?? [];
   if (listed?.meta.filtered === true) blind.push('the token sees only some of the nodes');

@@ -11,9 +11,9 @@ import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
 import type { StepOrder } from '../steps/step-order.ts';
-import { Task } from '../ports/task.ts';
 import { askAll, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface RehearsalReport {
   readonly ok: boolean;
@@ -46,11 +46,11 @@ export async function rehearse(context: ConsulContext, parts: RehearsalParts): P
   let term = 0;
 
   const timed = async (what: string, work: () => Promise<void>): Promise<void> => {
-    const startMs = gateway.monoMs();
+    const startMs = gateway.clock.monoMs();
     await work().catch((error: unknown) => {
       throw new Error(`${what}: ${errorText(error)}`);
     });
-    steps.push({ what, tookMs: Math.round(gateway.monoMs() - startMs) });
+    steps.push({ what, tookMs: Math.round(gateway.clock.monoMs() - startMs) });
   };
   const step = (phase: Phase): Promise<void> =>
     timed(phase, async () => {
@@ -63,7 +63,7 @@ export async function rehearse(context: ConsulContext, parts: RehearsalParts): P
     timed(what, () => untilEqual(context, reader, expected));
   const finish = async (ok: boolean, text: string): Promise<RehearsalReport> => {
     const by = gateway.nodeName;
-    await rehearsals.set({ atMs: gateway.clock.now(), ok, term, text: text.slice(0, 4096), by });
+    await rehearsals.set({ atMs: gateway.clock.fleetMs(), ok, term, text: text.slice(0, 4096), by });
     context.evidence.mark('rehearsal', ok ? 'a cutover and a rollback succeeded' : `failed: ${text}`);
     return { ok, text, steps };
   };
@@ -139,11 +139,11 @@ async function makeStep(
 
 /** Resolves once both sides have the same keys, and `expected` of them. */
 async function untilEqual({ gateway }: PartContext, reader: ConsulReader, expected: number): Promise<void> {
-  const dueMs = gateway.monoMs() + equalMsMax;
+  const dueMs = gateway.clock.monoMs() + equalMsMax;
   for (;;) {
     const { equal, compared } = await compareKeys(reader, gateway.view);
     if (equal === compared && compared === expected) return;
-    if (gateway.monoMs() > dueMs) {
+    if (gateway.clock.monoMs() > dueMs) {
       throw new Error(`${compared - equal} of ${compared} keys differ, and ${expected} were expected`);
     }
     await gateway.clock.sleep(100);
@@ -205,7 +205,7 @@ export function openRehearsalCleanup(
     if (isLeftOver()) await forgetRule(context);
     return cleanupMs;
   };
-  return new Task(gateway, { round, retryMs: cleanupMs });
+  return new Task(gateway.clock, { round, retryMs: cleanupMs });
 }
 
 /** Removes the rule of the rehearsal. */

@@ -13,12 +13,12 @@ import { isEqual, type Verification } from '../report/fleet/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import { indexFallsText } from '../steps/phase-order.ts';
-import { systemClock } from '../ports/clock.ts';
 import { duration, terminalText } from '../../compat/cli/terminal/format.ts';
 import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
 import { CommandFailure } from '../../compat/cli/shared/failure.ts';
 import { finishedText } from '../../src/state/migration/commands.ts';
 import type { StatusBody } from '../status.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
 
 /** How a run reaches a gateway and its operator. */
 export interface RunHost {

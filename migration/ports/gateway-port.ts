@@ -3,7 +3,7 @@ import type { Read, Reply } from '../../compat/wire/http.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { Clock } from './clock.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 import type { TlsSettings } from '../consul/http/address.ts';
 
 // The interface between a migration and the gateway that it runs in. Everything below `migration/` reaches state, time, other
@@ -53,8 +53,6 @@ export interface GatewayPort {
   /** Keeps the body of a response, in a file where memory has no room. */
   readonly keepBody: KeepBody;
   readonly clock: Clock;
-  /** Monotonic milliseconds. */
-  readonly monoMs: () => number;
   readonly random: () => number;
   readonly log: Logger;
   readonly metrics: PartMetrics;

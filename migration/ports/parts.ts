@@ -107,7 +107,7 @@ export function writesToConsul(context: PartContext): context is ConsulContext {
 
 /** The part of a context that reading Consul's inventory needs. `grapevine assess` provides it without a gateway. */
 export interface SourceContext {
-  readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'monoMs' | 'wan'>;
+  readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'clock' | 'wan'>;
   readonly phases: Pick<Phases, 'rules' | 'source'>;
   readonly settings: {
     readonly source: Pick<SourceSettings, 'isReadOnly'> | undefined;

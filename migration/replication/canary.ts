@@ -2,7 +2,7 @@ import type { TailReader } from './reader/tail-reader.ts';
 import { duration } from '../../compat/cli/terminal/format.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** A value that was written to Consul and has not been read back yet. */
 interface Sent {
@@ -40,13 +40,13 @@ export class Canary {
 
   /** For how many milliseconds a written value has not been seen. 0: all values have been seen. */
   get openMs(): number {
-    return this.#sent === undefined ? 0 : this.#gateway.monoMs() - this.#sent.atMs;
+    return this.#sent === undefined ? 0 : this.#gateway.clock.monoMs() - this.#sent.atMs;
   }
 
   /** Why Consul does not show a value that it has acknowledged. Undefined: it shows all values. */
   get uncertainty(): string | undefined {
     const since = this.#sent?.writtenAtMs;
-    const ms = since === undefined ? 0 : this.#gateway.monoMs() - since;
+    const ms = since === undefined ? 0 : this.#gateway.clock.monoMs() - since;
     if (ms < unseenMax * this.#everyMs) return undefined;
     return (
       `Consul accepted ${this.#key} ${duration(ms)} ago, and does not show it: does the token of this gateway have ` +
@@ -56,21 +56,25 @@ export class Canary {
 
   async run(): Promise<void> {
     const retryMs = this.#everyMs;
-    const writer = new Task(this.#gateway, { round: () => this.#write(), retryMs });
-    const watcher = new Task(this.#gateway, { round: () => this.#watch(), retryMs });
+    const writer = new Task(this.#gateway.clock, { round: () => this.#write(), retryMs });
+    const watcher = new Task(this.#gateway.clock, { round: () => this.#watch(), retryMs });
     await Promise.all([writer.runUntil(this.#signal), watcher.runUntil(this.#signal)]);
   }
 
   async #write(): Promise<number> {
-    const { clock, monoMs } = this.#gateway;
+    const { clock } = this.#gateway;
     if (this.mayWrite === false) return Infinity;
     if (this.#sent !== undefined) return this.#everyMs;
     this.#writes += 1;
-    const sent: Sent = { value: `${clock.now()} ${this.#writes}`, atMs: monoMs(), writtenAtMs: undefined };
+    const sent: Sent = {
+      value: `${clock.fleetMs()} ${this.#writes}`,
+      atMs: clock.monoMs(),
+      writtenAtMs: undefined,
+    };
     this.#sent = sent;
     try {
       this.mayWrite = await this.#reader.put(this.#key, sent.value);
-      sent.writtenAtMs = monoMs();
+      sent.writtenAtMs = clock.monoMs();
       if (!this.mayWrite) this.#sent = undefined;
     } catch {
       this.#sent = undefined;
@@ -88,7 +92,7 @@ export class Canary {
     this.#index = read.meta.index ?? 0;
     if (read.entry === null) return this.#everyMs / 10;
     if (Buffer.from(read.entry.value).toString() === this.#sent?.value) {
-      this.lagMs = this.#gateway.monoMs() - this.#sent.atMs;
+      this.lagMs = this.#gateway.clock.monoMs() - this.#sent.atMs;
       this.#sent = undefined;
     }
     return 0;

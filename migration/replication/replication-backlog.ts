@@ -1,6 +1,6 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { Throttles } from './throttles.ts';
-import { until } from '../ports/task.ts';
+import { until } from '../../src/kernel/clock.ts';
 
 /**
  * The bounds for what other gateways have not acknowledged yet. Beyond its own bounds, gossip drops messages and repairs the gaps
@@ -14,7 +14,7 @@ const reason = 'gossip backlog: other gateways do not keep up with replication';
 
 /** Resolves when the other gateways have most of what was written here, or after 500 ms. Undefined: they have it now. */
 export function untilOthersCaughtUp(
-  { backlog, clock, monoMs }: Pick<GatewayPort, 'backlog' | 'clock' | 'monoMs'>,
+  { backlog, clock }: Pick<GatewayPort, 'backlog' | 'clock'>,
   throttles: Throttles,
   signal: AbortSignal,
 ): Promise<void> | undefined {
@@ -24,6 +24,6 @@ export function untilOthersCaughtUp(
   };
   if (!isBehind()) return undefined;
   throttles.note(reason, 3000);
-  const caughtUp = until({ clock, monoMs }, () => !isBehind() || signal.aborted, waitMsMax);
+  const caughtUp = until(clock, () => !isBehind() || signal.aborted, waitMsMax);
   return caughtUp.then(() => throttles.note(reason, 3000));
 }

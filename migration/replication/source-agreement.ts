@@ -9,7 +9,7 @@ import type { SourceFacts } from './deps.ts';
 import type { Throttles } from './throttles.ts';
 import { describe } from './errors.ts';
 import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface SourceAgreementOptions {
   readonly gateway: GatewayPort;
@@ -51,7 +51,7 @@ export class SourceAgreement {
 
   constructor(options: SourceAgreementOptions) {
     this.#options = options;
-    this.#task = new Task(options.gateway, { round: () => this.#round(), retryMs: options.identityMs });
+    this.#task = new Task(options.gateway.clock, { round: () => this.#round(), retryMs: options.identityMs });
   }
 
   get isReached(): boolean {
@@ -188,7 +188,7 @@ export class SourceAgreement {
   #isOther(expected: string, found: string): void {
     if (this.other?.found === found) return;
     const { gateway, evidence } = this.#options;
-    this.other = { expected, found, sinceMs: gateway.clock.now() };
+    this.other = { expected, found, sinceMs: gateway.clock.fleetMs() };
     gateway.log.error(
       { expected, found },
       'another cluster responds at the address of Consul: replication stopped',

@@ -17,7 +17,7 @@ import type { TailLimits } from './limits.ts';
 import { SourceAgreement } from './source-agreement.ts';
 import type { Throttles } from './throttles.ts';
 import { orAborted } from './errors.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface TailRunOptions {
   readonly context: PartContext;
@@ -133,7 +133,7 @@ export class TailRun {
     if (this.#stop.signal.aborted) return;
     this.#onPhases();
     const { gateway } = this.#options.context;
-    const ticks = new Task(gateway, {
+    const ticks = new Task(gateway.clock, {
       round: (signal) => this.#tick(signal),
       retryMs: this.#options.limits.tickMs,
       onProblem: (why) => gateway.log.error({ why }, 'the regular check of replicated keys failed'),

@@ -66,9 +66,9 @@ class LiveTail implements Tail {
     this.#options = options;
     const { gateway, settings } = context;
     this.#limits = { ...limitsOf(settings.source), ...options.limits };
-    this.#throttles = new Throttles(gateway.monoMs);
+    this.#throttles = new Throttles(gateway.clock.monoMs);
     const histogram = gateway.metrics.histogram('tail.lag_ms');
-    this.#lag = new LagMeter(gateway.monoMs, histogram);
+    this.#lag = new LagMeter(gateway.clock.monoMs, histogram);
     gateway.metrics.gauge('tail.running', () => (this.#run === undefined ? 0 : 1));
     gateway.metrics.gauge('tail.canary_ms', () => this.#run?.canary.lagMs ?? 0);
     gateway.metrics.gauge('tail.leaves', () =>
@@ -195,7 +195,7 @@ class LiveTail implements Tail {
   }
 
   #ofKeys(run: TailRun, tail: KeyTail, trouble: string | undefined): TailProgress {
-    const now = this.#context.gateway.monoMs();
+    const now = this.#context.gateway.clock.monoMs();
     const { leaves } = tail;
     const compared = leaves.filter((leaf) => leaf.compared);
     const { uncopied } = tail;
@@ -239,7 +239,7 @@ class LiveTail implements Tail {
   }
 
   #ofCatalog(_run: TailRun, tail: CatalogTail, trouble: string | undefined): TailProgress {
-    const now = this.#context.gateway.monoMs();
+    const now = this.#context.gateway.clock.monoMs();
     const rate = this.#rate('catalog', tail.items, tail.items);
     const isKnown = tail.compared && trouble === undefined && this.#paused === undefined;
     const pending = tail.pendingSinceMs === undefined ? 0 : now - tail.pendingSinceMs;
@@ -265,7 +265,7 @@ class LiveTail implements Tail {
     done: number,
     total: number,
   ): { readonly perSecond: number; readonly etaMs: number | undefined } {
-    const { monoMs } = this.#context.gateway;
+    const { monoMs } = this.#context.gateway.clock;
     let meter = this.#rates.get(name);
     if (meter === undefined) this.#rates.set(name, (meter = new RateMeter(monoMs())));
     const { perSecond, etaMs } = meter.update(done, total, monoMs());

@@ -3,7 +3,6 @@ import { GoFields } from '../../compat/wire/go-json.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
-import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
@@ -21,6 +20,7 @@ import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
 const registration = /^\/v1\/catalog\/(register|deregister)$/;
@@ -80,7 +80,7 @@ export class CatalogRouter {
       // If it fails, reverse replication to Consul repeats it.
       const passed = proxy.pass(upstreamRequest(atSource, proxy.highWater), new AbortController().signal);
       await inTime(
-        gateway,
+        gateway.clock,
         relayMsMax,
         passed.catch(() => undefined),
       );
@@ -126,7 +126,7 @@ export class CatalogRouter {
         'a change of the catalog was not relayed: replication will copy it',
       ),
     );
-    await inTime(gateway, relayMsMax, relayed);
+    await inTime(gateway.clock, relayMsMax, relayed);
   }
 
   /** Stores here what Consul holds of the node that a request changed there. */

@@ -9,11 +9,11 @@ import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { withSourceIndexes } from '../dual-write/client-txn.ts';
 import { isTree, pathOf, type WriteTarget } from '../dual-write/write-target.ts';
-import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { Task } from '../ports/task.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls, writtenMsMax } from '../calls/table.ts';
+import { inTime } from '../../src/kernel/clock.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 type Written = RequestOf<typeof calls.written>;
 type KeyIndex = RequestOf<typeof calls.consulIndexes>[number];
@@ -53,7 +53,7 @@ export class GroupPeers {
     serve(gateway, calls.written, (written) => this.#expect(written));
     serve(gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#consulIndex(each)));
     serve(gateway, calls.contact, () => null);
-    this.#contact = new Task(gateway, {
+    this.#contact = new Task(gateway.clock, {
       round: () => this.#makeContact(),
       retryMs: contactEveryMs,
       onProblem: (why) =>
@@ -76,7 +76,7 @@ export class GroupPeers {
 
   /** Rule 3: whether another server may have acknowledged a write that this server has not heard of. */
   get mayLackWrites(): boolean {
-    return this.#context.gateway.monoMs() - this.#contactMs >= writtenMsMax && this.names().length > 0;
+    return this.#context.gateway.clock.monoMs() - this.#contactMs >= writtenMsMax && this.names().length > 0;
   }
 
   /** Whether another server has acknowledged a write of the key that is not here yet. `below`: or of a longer key. */
@@ -128,7 +128,7 @@ export class GroupPeers {
   async #makeContact(): Promise<number> {
     const { gateway, phases } = this.#context;
     if (!phases.rules.some(({ of, phase }) => of === 'kv' && isCompared(phase))) return Infinity;
-    const askedMs = gateway.monoMs();
+    const askedMs = gateway.clock.monoMs();
     await Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null)));
     this.#contactMs = askedMs;
     return contactEveryMs;
@@ -138,7 +138,7 @@ export class GroupPeers {
     const { gateway } = this.#context;
     this.#awaited.add(written);
     const arrived = this.#untilArrived(written).finally(() => this.#awaited.delete(written));
-    if (written.head !== null) await inTime(gateway, arrivalMsMax, arrived);
+    if (written.head !== null) await inTime(gateway.clock, arrivalMsMax, arrived);
     return null;
   }
 
@@ -157,7 +157,7 @@ export class GroupPeers {
     });
     const needsLog = paths.some(({ stamp }) => stamp === null);
     const log = needsLog ? gateway.untilSeen(head.origin, head.seq, awaitedMsMax) : undefined;
-    await inTime(gateway, awaitedMsMax, Promise.allSettled([keys, log]));
+    await inTime(gateway.clock, awaitedMsMax, Promise.allSettled([keys, log]));
     stop();
   }
 

@@ -5,7 +5,6 @@ import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
 import { canonicalSessionId } from '../../src/state/sessions/id.ts';
-import { inTime } from '../ports/in-time.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { readSourceQueries } from '../consul/read/read-queries.ts';
 import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
@@ -16,6 +15,7 @@ import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 /** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
 const otherSideMsMax = 3000;
@@ -97,16 +97,20 @@ export class QueryRouter {
     const body = renderDefinition({ ...query, id: '' }, { createIndex: 0, modifyIndex: 0 });
     const create = async (): Promise<Reply> => {
       const takenOver = takeOverQueries(gateway, consul).catch(() => undefined);
-      await inTime(gateway, otherSideMsMax, takenOver);
+      await inTime(gateway.clock, otherSideMsMax, takenOver);
       const told = consul.ask({ method: 'POST', path: '/v1/query', body });
-      const answer = await inTime(gateway, otherSideMsMax, told);
+      const answer = await inTime(gateway.clock, otherSideMsMax, told);
       const id = answer?.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
       const context = id === undefined ? asked.context : { ...asked.context, newId: () => id };
       const again = answerHere({ ...asked, context });
       if (again.kind !== 'write') throw new Error(`a query that was valid is answered by ${again.kind}`);
       const reply = again.reply(await gateway.propose(again.command));
       if (reply.status !== 200 && id !== undefined) {
-        await inTime(gateway, otherSideMsMax, consul.ask({ method: 'DELETE', path: `/v1/query/${id}` }));
+        await inTime(
+          gateway.clock,
+          otherSideMsMax,
+          consul.ask({ method: 'DELETE', path: `/v1/query/${id}` }),
+        );
       }
       return reply;
     };
@@ -127,7 +131,7 @@ export class QueryRouter {
         'a change of a prepared query was not relayed: replication will copy it',
       ),
     );
-    await inTime(gateway, otherSideMsMax, relayed);
+    await inTime(gateway.clock, otherSideMsMax, relayed);
   }
 
   async #relay(id: string): Promise<void> {

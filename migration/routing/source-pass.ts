@@ -3,7 +3,6 @@ import { readScopes } from '../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
 import { failure, type ApiRequest, type DeferredReply, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
-import { inTime } from '../ports/in-time.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
@@ -17,6 +16,7 @@ import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 /** How long Consul may take with a read that this gateway's copy could serve too. */
 const preferredMsMax = 1000;
@@ -75,7 +75,7 @@ export class SourcePass {
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
     const upstream = upstreamRequest(request, proxy.highWater);
-    const startedMs = gateway.monoMs();
+    const startedMs = gateway.clock.monoMs();
     const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
     const passed =
       near === undefined
@@ -99,7 +99,7 @@ export class SourcePass {
     const { gateway } = this.#context;
     const cancel = (): void => atConsul.cancel?.();
     const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
-    const reply = inTime(gateway, preferredMsMax, passed).then(async (response) => {
+    const reply = inTime(gateway.clock, preferredMsMax, passed).then(async (response) => {
       // A denial stands: this gateway may not know yet that the token has lost a permission.
       if (response !== undefined && response.status < 500 && response.status !== 429) return response;
       cancel();

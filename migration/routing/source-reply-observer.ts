@@ -36,7 +36,7 @@ export class SourceReplyObserver {
   #note(request: ApiRequest, startedMs: number, reply: ProxiedReply): void {
     // The shadow reads run in a later turn of the event loop, after the client's response is sent.
     if (this.#passed.length === 0) setImmediate(() => this.#report());
-    this.#passed.push({ request, startedMs, endedMs: this.#context.gateway.monoMs(), reply });
+    this.#passed.push({ request, startedMs, endedMs: this.#context.gateway.clock.monoMs(), reply });
   }
 
   #report(): void {

@@ -346,8 +346,8 @@ export class StepCoordinator {
           ? proposed
           : { ...proposed, head: leadership?.head() ?? gateway.ownHead() };
       },
-      monoMs: gateway.monoMs,
-      newId: () => `${gateway.nodeId}:${gateway.clock.now()}:${gateway.random()}`,
+      monoMs: gateway.clock.monoMs,
+      newId: () => `${gateway.nodeId}:${gateway.clock.fleetMs()}:${gateway.random()}`,
       stage: (stage) => {
         this.#stage = stage;
         gateway.log.info({ of, prefix, to, stage }, 'the authority moves');

@@ -8,10 +8,10 @@ import type { PartContext, TailControl } from '../ports/parts.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { PhaseInterceptor } from '../routing/phase-interceptor.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
-import { until } from '../ports/task.ts';
 import { learnMs } from './authority-move.ts';
 import { serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { until } from '../../src/kernel/clock.ts';
 
 /** The share of a write pause in which writes that are under way may finish. */
 const drainShare = 0.6;
@@ -41,7 +41,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
 
   serve(gateway, calls.untilApplied, async ({ of, prefix, step, waitMs }) => {
     const acts = (): boolean => stepOf(of, prefix) >= step && interceptor.older(of, prefix, step) === 0;
-    if (await until(gateway, acts, waitMs)) return {};
+    if (await until(gateway.clock, acts, waitMs)) return {};
     throw new Error(
       stepOf(of, prefix) < step
         ? `it has not received step ${step} yet`
@@ -64,7 +64,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     // The end of a twin is a write, too: it frees locks.
     const open = (): number =>
       interceptor.openWrites(of, prefix) + (of === 'kv' ? (sessions?.ending ?? 0) : 0);
-    await until(gateway, () => open() === 0, forMs * drainShare);
+    await until(gateway.clock, () => open() === 0, forMs * drainShare);
     // Commands are applied in order. So after this empty command, all earlier ones are in the log.
     await gateway.propose({ kind: 'local', puts: [], deletes: [], catalog: [] });
     return {
@@ -97,8 +97,8 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     gateway,
     calls.drainReverse,
     async ({ of, prefix, waitMs, heads, isHeld: isPaused, mayLoseLocks }) => {
-      const startMs = gateway.monoMs();
-      const leftMs = (): number => Math.max(0, waitMs - (gateway.monoMs() - startMs));
+      const startMs = gateway.clock.monoMs();
+      const leftMs = (): number => Math.max(0, waitMs - (gateway.clock.monoMs() - startMs));
       if (of === 'catalog') {
         if (exported === undefined) throw new Error('it has no migration.source');
         await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));

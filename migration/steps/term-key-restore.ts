@@ -8,7 +8,7 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
 import type { Consul } from '../consul/consul.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
-import { Task } from '../ports/task.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 /** How a gateway owns the zone of a prefix that is cut over. */
 export interface Ownership {
@@ -88,15 +88,15 @@ export function openTermKeyRestore(
   /** By prefix: the term and ownership under which its term key was last checked. */
   const looked = new Map<string, string>();
   const round = async (): Promise<number> => {
-    startMs ??= gateway.monoMs();
+    startMs ??= gateway.clock.monoMs();
     for (const rule of phases.rules) {
       const zone = zones().ofKey(rule.prefix)?.value;
       if (rule.of !== 'kv' || !isGuarded(rule) || zone === undefined || !actsFor(gateway, zone.ownerId))
         continue;
       const leadership = leadershipOf(gateway, zone.ownerId);
-      if (leadership === undefined && gateway.monoMs() - startMs < afterStartMs) continue;
+      if (leadership === undefined && gateway.clock.monoMs() - startMs < afterStartMs) continue;
       const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
-      const period = leadership && Math.floor(gateway.monoMs() / leaderLooksMs);
+      const period = leadership && Math.floor(gateway.clock.monoMs() / leaderLooksMs);
       const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
       if (looked.get(rule.prefix) === name || pauses.size > 0) continue;
       // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
@@ -121,7 +121,7 @@ export function openTermKeyRestore(
     return againMs;
   };
 
-  const { start, stop } = new Task(gateway, { round, retryMs: againMs });
+  const { start, stop } = new Task(gateway.clock, { round, retryMs: againMs });
   return {
     start,
     stop,

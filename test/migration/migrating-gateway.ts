@@ -19,10 +19,9 @@ class StateGateway implements GatewayPort {
   readonly nodeId = this.base.nodeId;
   readonly nodeName = this.base.nodeName;
   readonly datacenter = this.base.datacenter;
-  readonly clock = this.base.clock;
+  readonly clock = { ...this.base.clock, monoMs: (): number => this.base.clock.monoMs() + this.passedMs() };
   /** Time that a test lets pass, milliseconds. */
   passedMs: () => number = () => 0;
-  readonly monoMs = (): number => this.base.monoMs() + this.passedMs();
   readonly random = this.base.random;
   readonly log = this.base.log;
   readonly view: Store;

@@ -1,5 +1,3 @@
-import type { Clock } from '../../migration/ports/clock.ts';
-import { systemClock } from '../../migration/ports/clock.ts';
 import { copyFromConsul, type CopySummary } from '../../migration/once/copy.ts';
 import type { CopyOptions } from '../../migration/once/copy-run.ts';
 import type { ConsulReader } from '../../migration/consul/read/consul-reader.ts';
@@ -12,6 +10,8 @@ import {
 import { sourceIdentity } from '../../migration/consul/cluster/cluster-id.ts';
 import type { MirrorTarget } from '../../migration/once/target.ts';
 import type { Host } from '../../bin/cli/migrate/host.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
 
 export function connect(address: string, options: Partial<ConnectionOptions> = {}): Connection {
   return new Connection({
@@ -59,8 +59,10 @@ export function jumpingClock(startMs = 1_700_000_000_000): Clock & { readonly sl
   let nowMs = startMs;
   const slept: number[] = [];
   return {
+    ...systemClock,
     slept,
-    now: () => nowMs,
+    monoMs: () => nowMs,
+    fleetMs: () => nowMs,
     sleep: async (ms) => {
       slept.push(ms);
       nowMs += ms;

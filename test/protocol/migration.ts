@@ -247,7 +247,13 @@ class ScenarioGateway implements GatewayPort {
     this.nodeId = sim.nodeId;
     this.nodeName = sim.name;
     this.clock = {
-      now: () => epochUs / 1000 + fleet.queue.nowMs,
+      after: (ms, run) => {
+        const cancelled = new AbortController();
+        void fleet.sleep(ms, cancelled.signal).then(() => cancelled.signal.aborted || run());
+        return () => cancelled.abort();
+      },
+      monoMs: () => fleet.queue.nowMs,
+      fleetMs: () => epochUs / 1000 + fleet.queue.nowMs,
       sleep: (ms, signal) => fleet.sleep(ms, signal),
     };
     sim.process.services.migration = async (body, from) => {
@@ -265,7 +271,6 @@ class ScenarioGateway implements GatewayPort {
     return this.#sim.machine;
   }
 
-  monoMs = (): number => this.#fleet.queue.nowMs;
   random = (): number => 0.5;
 
   propose(command: Parameters<GatewayPort['propose']>[0]): Promise<CommandOutcome> {

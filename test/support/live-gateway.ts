@@ -1,5 +1,4 @@
 import { defaultAclSettings } from '../../compat/acl/acl-settings.ts';
-import { systemClock } from '../../migration/ports/clock.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, Phases, ConsulContext } from '../../migration/ports/parts.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
@@ -10,6 +9,7 @@ import { keepBody } from './keep-body.ts';
 import { SourceProxy, type SourceAsker } from '../../migration/consul/proxy/source-proxy.ts';
 import { openConsul, type Consul } from '../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -75,7 +75,6 @@ export class LiveGateway implements GatewayPort {
   readonly datacenter = 'dc1';
   readonly view = this.state.store;
   readonly clock = systemClock;
-  readonly monoMs = (): number => performance.now();
   readonly random = (): number => 0.5;
   /** Messages of warnings and errors. */
   readonly complaints: string[] = [];
@@ -146,7 +145,7 @@ export function sourceSettings(address: string, more: Partial<SourceSettings> = 
 
 /** A client of the Consul behind `link`, with this migration token. */
 export function consulOver(link: SourceAsker, token = ''): Consul {
-  const time = { clock: systemClock, monoMs: () => performance.now(), random: Math.random };
+  const time = { clock: systemClock, random: Math.random };
   return openConsul(time, link, { token, requestsPerSecondMax: 100_000 });
 }
 

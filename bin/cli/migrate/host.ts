@@ -1,5 +1,5 @@
-import type { Clock } from '../../../migration/ports/clock.ts';
 import type { Environment } from '../../../migration/terminal/tls-environment.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 export type ProgressStep = {
   readonly phase: string;

@@ -1,7 +1,6 @@
 import type { Command } from 'commander';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { PlanProgress } from '../../../migration/operators/plan.ts';
-import { systemClock } from '../../../migration/ports/clock.ts';
 import { Api } from '../../../compat/cli/shared/api.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
@@ -15,6 +14,7 @@ import { registerZones } from './live-zones.ts';
 import { registerRun } from './run.ts';
 import { bypassLines } from './bypass-text.ts';
 import type { StatusBody } from '../../../migration/status.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 // The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
 

@@ -1,8 +1,8 @@
 import { SingleBar } from 'cli-progress';
-import type { Clock } from '../../../migration/ports/clock.ts';
 import { count, duration, terminalText } from '../../../compat/cli/terminal/format.ts';
 import type { ProgressDisplay, ProgressStep } from './host.ts';
 import { RateMeter } from '../../../migration/terminal/rate-meter.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 export type ProgressOutput = {
   readonly isTTY: boolean;
@@ -21,11 +21,11 @@ export function progressDisplay(output: ProgressOutput, clock: Clock): ProgressD
 
 export function lineDisplay(write: (line: string) => void, clock: Clock): ProgressDisplay {
   const meters = new Map<string, RateMeter>();
-  let shownMs = clock.now();
+  let shownMs = clock.monoMs();
   let phase = '';
   return {
     step: (step) => {
-      const now = clock.now();
+      const now = clock.monoMs();
       const meter = meterOf(meters, step.phase, now);
       const speed = meter.update(step.done, step.total, now);
       if (step.phase === phase && now - shownMs < lineEveryMs) return;
@@ -64,7 +64,7 @@ function barDisplay(stream: NodeJS.WriteStream, clock: Clock): ProgressDisplay {
   let running = false;
   return {
     step: (step) => {
-      const now = clock.now();
+      const now = clock.monoMs();
       const speed = meterOf(meters, step.phase, now).update(step.done, step.total, now);
       const shown = progressLine(step, speed).slice(step.phase.length + 2);
       if (!running) bar.start(step.total, step.done, { phase: step.phase, shown });

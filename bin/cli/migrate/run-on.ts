@@ -8,7 +8,7 @@ import { allowSlowAddresses } from '../../../compat/cli/shared/slow-addresses.ts
 /** Gives a command the process: its streams, its signals, its exit code. */
 export async function runOn(command: (host: Host) => Promise<number>): Promise<void> {
   const [{ systemClock }, { progressDisplay }, { trustMachineAuthorities }] = await Promise.all([
-    import('../../../migration/ports/clock.ts'),
+    import('../../../src/io/host/clock.ts'),
     import('./progress-display.ts'),
     import('../../../src/io/host/machine-authorities.ts'),
   ]);

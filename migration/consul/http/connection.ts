@@ -14,12 +14,12 @@ import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
-import type { Clock } from '../../ports/clock.ts';
 import { connectionHint } from '../../../compat/cli/terminal/hints.ts';
 import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { backoffs, judgeAttempt, limitedAttempts, type Attempt } from './retry-policy.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 /** A request got no response, or none that the caller can use. `message` is one line for people. */
 export class ConnectionError extends Error {
@@ -132,7 +132,7 @@ export class Connection implements Requester {
     const httpsAgent = new https.Agent({ ...agentOptions, ...options.tls });
     this.#agents = [httpAgent, httpsAgent];
     this.#slots = new Slots(options.concurrencyMax);
-    this.#bucket = new TokenBucket(options.requestsPerSecondMax, burst, options.clock.now());
+    this.#bucket = new TokenBucket(options.requestsPerSecondMax, burst, options.clock.monoMs());
     this.#settings = {
       baseURL: target.value.baseUrl,
       ...(target.value.socketPath === undefined ? {} : { socketPath: target.value.socketPath }),
@@ -236,7 +236,7 @@ export class Connection implements Requester {
 
   async #throttle(signal: AbortSignal | undefined): Promise<void> {
     const { clock } = this.#options;
-    const waitMs = this.#bucket.reserve(clock.now());
+    const waitMs = this.#bucket.reserve(clock.monoMs());
     if (waitMs > 0) await clock.sleep(waitMs, signal);
   }
 

@@ -126,7 +126,7 @@ export class SharedWaits {
       this.#watches.set(key, watch);
     }
     const joined = watch;
-    const joinedMs = gateway.monoMs();
+    const joinedMs = gateway.clock.monoMs();
     const dueMs = joinedMs + waitMs;
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout | undefined;
@@ -147,7 +147,7 @@ export class SharedWaits {
         const endsMs = joined.poll === undefined ? Infinity : latestEndMs(joined.poll);
         const latestMs = dueMs + waitMs / jitterFraction + lateMs;
         // After a stall of this process, that response may have arrived already and not been read yet.
-        const leftMs = Math.max(lateMs, latestMs - gateway.monoMs());
+        const leftMs = Math.max(lateMs, latestMs - gateway.clock.monoMs());
         if (endsMs < latestMs) timer = setTimeout(() => end('alone'), leftMs);
         else end('alone');
       };
@@ -204,7 +204,7 @@ export class SharedWaits {
 
   /** Ends the oldest query whose turn is over. If there is none, sets a timer for the end of the oldest turn. */
   #takeTurns(): void {
-    const nowMs = this.#options.gateway.monoMs();
+    const nowMs = this.#options.gateway.clock.monoMs();
     const turnMs = this.#turnMs();
     for (const watch of this.#polling) {
       const { poll } = watch;
@@ -228,7 +228,7 @@ export class SharedWaits {
   }
 
   #begin(watch: Watch): void {
-    const startedMs = this.#options.gateway.monoMs();
+    const startedMs = this.#options.gateway.clock.monoMs();
     let index: bigint | undefined;
     let dueMs = 0;
     for (const waiter of watch.waiters) {
@@ -261,7 +261,7 @@ export class SharedWaits {
     this.#polling.delete(watch);
     // The watch is queued first, because it is removed from the queue when its last client ends below.
     this.#queue.add(watch);
-    const nowMs = this.#options.gateway.monoMs();
+    const nowMs = this.#options.gateway.clock.monoMs();
     for (const waiter of [...watch.waiters]) {
       if (outcome.kind === 'failed') waiter.end(outcome.reply);
       else if (isAnswer(watch.question, poll, outcome, waiter, nowMs)) {

@@ -73,7 +73,7 @@ export class Transport {
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
     this.health = new AddressHealth({
       count: this.#targets.length,
-      monoMs: gateway.monoMs,
+      monoMs: gateway.clock.monoMs,
       noticeMs: settings.noticeMs,
       probe: (at, signal) => this.#probe(at, signal),
       onChange: (at, isInTrouble) => this.#changed(at, isInTrouble),
@@ -113,10 +113,10 @@ export class Transport {
       const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
       const turn = open.indexOf(at);
       open = open.filter((_, i) => i !== turn);
-      const startedMs = this.#gateway.monoMs();
+      const startedMs = this.#gateway.clock.monoMs();
       const outcome = await this.#once(at, request, signal);
       if (outcome.kind === 'response') {
-        if (request.blocksMs === undefined) this.#tookMs(this.#gateway.monoMs() - startedMs);
+        if (request.blocksMs === undefined) this.#tookMs(this.#gateway.clock.monoMs() - startedMs);
         this.#answered(at);
         return outcome;
       }

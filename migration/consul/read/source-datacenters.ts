@@ -1,11 +1,11 @@
 import { jsonType, type Reply } from '../../../compat/wire/http.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import { inTime } from '../../ports/in-time.ts';
 import { ConnectionError } from '../http/connection.ts';
 import { bodyText } from './consul-requests.ts';
 import { decodeNames } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
 import type { Consul } from '../consul.ts';
+import { inTime } from '../../../src/kernel/clock.ts';
 
 /** How long the list of datacenters is cached. Guess: it seldom changes. */
 const keptMs = 30_000;
@@ -13,7 +13,7 @@ const keptMs = 30_000;
 /** How long the first list may take. */
 const firstMsMax = 1000;
 
-type Gateway = Pick<GatewayPort, 'datacenter' | 'monoMs' | 'clock' | 'wan'>;
+type Gateway = Pick<GatewayPort, 'datacenter' | 'clock' | 'wan'>;
 
 /**
  * Whether requests for a datacenter go through Consul. A datacenter that has gateways is reached only through them, even while
@@ -38,12 +38,12 @@ export class SourceDatacenters {
 
   /** The nearest first, as Consul last told them. */
   async names(): Promise<readonly string[]> {
-    const { monoMs } = this.#gateway;
+    const { monoMs } = this.#gateway.clock;
     if (monoMs() - this.#readMs >= keptMs) {
       this.#readMs = monoMs();
       this.#reading = this.#read();
     }
-    return this.#known ?? (await inTime(this.#gateway, firstMsMax, this.#reading)) ?? [];
+    return this.#known ?? (await inTime(this.#gateway.clock, firstMsMax, this.#reading)) ?? [];
   }
 
   /** @throws Error when Consul does not respond */

@@ -29,7 +29,6 @@ import { hiddenEntries } from './hidden-entries.ts';
 import { Instances } from './instances.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { catalogRecords, type CatalogRecords } from './catalog-records.ts';
-import { Task, until } from '../../ports/task.ts';
 import {
   byKind,
   catalogKinds,
@@ -38,6 +37,8 @@ import {
   type ByKind,
   type CatalogPlan,
 } from '../rules/catalog-plan.ts';
+import { Task } from '../../../src/kernel/task.ts';
+import { until } from '../../../src/kernel/clock.ts';
 
 const namedMax = 5;
 const oddNameText = 'the name does not fit in a URL';
@@ -87,7 +88,7 @@ export class CatalogTail {
   constructor(rule: PhaseRule, deps: TailDeps) {
     this.rule = rule;
     this.#deps = deps;
-    this.#task = new Task(deps.gateway, {
+    this.#task = new Task(deps.gateway.clock, {
       round: (_, woken) => this.#round(woken),
       retryMs: (failures) => retryMsAfter(failures, deps.gateway),
     });
@@ -153,11 +154,11 @@ export class CatalogTail {
   /** Resolves once a reading that began after this call was compared. Unless writes are paused, it asks for every service. */
   async compareNow(waitMs: number, isPaused: boolean): Promise<{ entries: number; changed: number }> {
     const { gateway } = this.#deps;
-    const startMs = gateway.monoMs();
+    const startMs = gateway.clock.monoMs();
     const before = this.counts.copied + this.counts.deleted;
     if (!isPaused) this.#instances.forget();
     this.#task.wake();
-    await until(gateway, () => this.comparedAtMs >= startMs || this.#stop.signal.aborted, waitMs);
+    await until(gateway.clock, () => this.comparedAtMs >= startMs || this.#stop.signal.aborted, waitMs);
     if (this.comparedAtMs < startMs) {
       const slow = isPaused ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
       throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
@@ -175,11 +176,11 @@ export class CatalogTail {
     }
     let isCompared = false;
     try {
-      const startMs = gateway.monoMs();
+      const startMs = gateway.clock.monoMs();
       await this.#compare(woken);
       isCompared = true;
       this.problem = undefined;
-      const costMs = gateway.monoMs() - startMs;
+      const costMs = gateway.clock.monoMs() - startMs;
       await gateway.clock.sleep(Math.max(limits.catalogMinMs, Math.min(4 * costMs, 2000)), woken);
       if (!woken.aborted) await this.#change(woken);
       return 0;
@@ -226,7 +227,7 @@ export class CatalogTail {
       !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
     // The replica is read before Consul, so that all of its entries are older than Consul's response and can be judged by it.
     const stored = await storedCatalog(gateway.view, term, isCopied, signal);
-    const startMs = gateway.monoMs();
+    const startMs = gateway.clock.monoMs();
     const first = await readCatalog(reader, this.#instances, isCopied, signal);
     const uncopied = [
       ...first.oddNodes.map(
@@ -307,7 +308,7 @@ export class CatalogTail {
   async #commit(timeline: number, { records, copied }: CatalogRecords): Promise<void> {
     const { gateway } = this.#deps;
     if (records.length > 0) {
-      this.pendingSinceMs ??= gateway.monoMs();
+      this.pendingSinceMs ??= gateway.clock.monoMs();
       await this.#commits.add({
         timeline,
         records,
@@ -319,7 +320,7 @@ export class CatalogTail {
         },
         complete: () => () => undefined,
       });
-      this.#deps.noteLag(gateway.monoMs() - this.pendingSinceMs);
+      this.#deps.noteLag(gateway.clock.monoMs() - this.pendingSinceMs);
     }
     this.pendingSinceMs = undefined;
   }
@@ -338,7 +339,7 @@ export class CatalogTail {
       where: 'the catalog',
       deletes: names.length,
       live,
-      sinceMs: gateway.clock.now(),
+      sinceMs: gateway.clock.fleetMs(),
       examples: names.slice(0, 5),
       keys: names,
     };

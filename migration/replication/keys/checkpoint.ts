@@ -32,8 +32,8 @@ export async function writeCheckpoint(
   // Not every prefix can be part of a URL.
   const rule = createHash('sha256').update(rulePrefix).digest('hex').slice(0, 16);
   const key = gatewayKey.checkpoint(gateway.nodeName, `${rule}-${slot}`);
-  const value = `${gateway.clock.now()} ${gateway.random()}`;
-  const [atMs, circumstances] = [gateway.monoMs(), circumstancesOf(deps)];
+  const value = `${gateway.clock.fleetMs()} ${gateway.random()}`;
+  const [atMs, circumstances] = [gateway.clock.monoMs(), circumstancesOf(deps)];
   const index = (await reader.put(key, value)) ? await indexOf(deps, key, value) : undefined;
   return index === undefined ? undefined : { slot, key, value, index, atMs, circumstances };
 }
@@ -42,7 +42,7 @@ export async function writeCheckpoint(
 export async function stillStands(deps: TailDeps, checkpoint: Checkpoint): Promise<boolean> {
   return (
     (await indexOf(deps, checkpoint.key, checkpoint.value)) === checkpoint.index &&
-    deps.gateway.monoMs() - checkpoint.atMs < ageMsMax &&
+    deps.gateway.clock.monoMs() - checkpoint.atMs < ageMsMax &&
     circumstancesOf(deps) === checkpoint.circumstances &&
     deps.paused() === undefined
   );

@@ -85,7 +85,7 @@ export class Comparer {
 
   /** Reads everything, and then repeatedly what has changed meanwhile, until little is left for the write pause. */
   async #prepare(prefix: string, signal: AbortSignal): Promise<void> {
-    const { monoMs } = this.#rule.deps.gateway;
+    const { monoMs } = this.#rule.deps.gateway.clock;
     this.#proved = undefined;
     for (let lastMs = Infinity; ;) {
       const startMs = monoMs();
@@ -105,7 +105,7 @@ export class Comparer {
       table.isWhole || deps.paused() !== undefined
         ? undefined
         : await this.#tried(writeCheckpoint(deps, rule.prefix, last?.checkpoint), signal);
-    const pass = { prefix, signal, startMs: deps.gateway.monoMs() };
+    const pass = { prefix, signal, startMs: deps.gateway.clock.monoMs() };
     for (let splits = -1; splits !== this.#rule.splits;) {
       ({ splits } = this.#rule);
       if (last === undefined || !(await this.#readChanged(pass, last))) await this.#readAll(pass);
@@ -115,7 +115,7 @@ export class Comparer {
 
   async #readAll(pass: Pass): Promise<void> {
     const { table, deps } = this.#rule;
-    const askedMs = deps.gateway.monoMs();
+    const askedMs = deps.gateway.clock.monoMs();
     this.#discovery.now();
     const areNamesKnown = (): boolean =>
       table.all.length > 0 && (table.isWhole || this.#discovery.askedAtMs >= askedMs);

@@ -10,7 +10,7 @@ import type { LeafPlanner } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
 import { describe, orAborted, retryMsAfter } from '../errors.ts';
 import { namesHere } from '../../ports/names-here.ts';
-import { Task } from '../../ports/task.ts';
+import { Task } from '../../../src/kernel/task.ts';
 
 /** The tail of the rule that is searched. */
 export interface DiscoveryHost {
@@ -59,7 +59,7 @@ export class Discovery {
   constructor(host: DiscoveryHost) {
     this.#host = host;
     const { gateway } = host.deps;
-    this.#task = new Task(gateway, {
+    this.#task = new Task(gateway.clock, {
       round: (_, woken) => this.#round(woken),
       retryMs: (failures) => retryMsAfter(failures, gateway),
     });
@@ -85,7 +85,7 @@ export class Discovery {
     if (table.isWhole) return deps.limits.waitMs;
     await orAborted(deps.paused(), signal);
     try {
-      const startMs = deps.gateway.monoMs();
+      const startMs = deps.gateway.clock.monoMs();
       const looked = await this.#look(this.#index, woken);
       this.#index = woken.aborted ? 0 : looked.index;
       this.askedAtMs = startMs;

@@ -96,7 +96,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     this.coldMs = deps.limits.coldPollMs;
     this.table = new LeafTable(rule.prefix, (prefix) => deps.phases.under(prefix).length > 1);
     this.planner = new LeafPlanner(deps, (key) => this.owns(key), this.signal);
-    this.breaker = new DeleteBreaker(() => this.table.all, deps.gateway.monoMs);
+    this.breaker = new DeleteBreaker(() => this.table.all, deps.gateway.clock.monoMs);
     this.#discovery = new Discovery(this);
     this.#comparer = new Comparer(this, this.#discovery);
     const cursor = this.#storedCursor();
@@ -140,7 +140,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     if (!key.startsWith(this.rule.prefix)) return;
     const leaf = this.table.find(key);
     if (leaf !== undefined) {
-      leaf.touchedAtMs = this.deps.gateway.monoMs();
+      leaf.touchedAtMs = this.deps.gateway.clock.monoMs();
       leaf.cache?.touched(key, this.deps.requests.last);
     } else if (this.table.all.length > 0 && this.owns(key)) this.#discovery.stray(key);
   }
@@ -180,7 +180,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     );
     const records = await recordsOf(upserts, deletes);
     const isMoved = leaf.index !== index || leaf.names !== names || !leaf.compared;
-    const sinceMs = this.deps.gateway.monoMs() - this.#cursorAtMs;
+    const sinceMs = this.deps.gateway.clock.monoMs() - this.#cursorAtMs;
     const next = { index, items, bytes, names, compared: true, encoded: undefined };
     const complete = (): (() => void) => {
       const { index: wasIndex, items: wasItems, bytes: wasBytes, names: wasNames, compared } = leaf;
@@ -202,7 +202,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
         complete,
         count: (part, undo) => this.#count(part, copied, undo ? -1 : 1),
       });
-      this.#cursorAtMs = this.deps.gateway.monoMs();
+      this.#cursorAtMs = this.deps.gateway.clock.monoMs();
     } else {
       complete();
     }
@@ -297,7 +297,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   }
 
   isBusy(leaf: LeafState): boolean {
-    return this.deps.gateway.monoMs() - leaf.changedAtMs < busyMs;
+    return this.deps.gateway.clock.monoMs() - leaf.changedAtMs < busyMs;
   }
 
   isComparing(leaf: LeafState): boolean {
@@ -305,7 +305,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   }
 
   keepsList(leaf: LeafState): boolean {
-    const isWritten = this.deps.gateway.monoMs() - leaf.touchedAtMs < busyMs;
+    const isWritten = this.deps.gateway.clock.monoMs() - leaf.touchedAtMs < busyMs;
     return this.isBusy(leaf) || (isWritten && this.isComparing(leaf) && this.leaves.length <= keptListsMax);
   }
 
@@ -361,7 +361,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
   async #verify(): Promise<void> {
     const { gateway, reader } = this.deps;
     if (this.#toVerify === undefined) {
-      const atMs = gateway.monoMs();
+      const atMs = gateway.clock.monoMs();
       const read = await reader.get(this.#absentKey, { signal: this.signal });
       if (read.kind === 'read' && read.meta.index !== null) this.#toVerify = { index: read.meta.index, atMs };
       return;
@@ -390,7 +390,7 @@ export class KeyTail implements LeafHost, DiscoveryHost {
     const leaves = this.table.all;
     const most = this.deps.hotMax();
     const isRoomy = leaves.length <= most;
-    const now = this.deps.gateway.monoMs();
+    const now = this.deps.gateway.clock.monoMs();
     if (!isRoomy && now - this.#assignedAtMs < 4 * this.deps.limits.tickMs) return;
     this.#assignedAtMs = now;
     // A leaf keeps its query against one that changes only a little more.

@@ -129,7 +129,7 @@ async function leaveBehind({ deps, coldMs }: LeafHost, leaf: LeafState, signal: 
   if (!leaf.isUnnameable) {
     gateway.log.warn({ keys: leaf.name }, 'left at Consul: it refuses requests that name these keys');
   }
-  const nowMs = gateway.monoMs();
+  const nowMs = gateway.clock.monoMs();
   Object.assign(leaf, {
     isUnnameable: true,
     skipped: [{ key: leaf.name, why: 'unnameable' }],
@@ -188,20 +188,20 @@ async function compareInSlot(
 
 /** The pace is measured from one request to the next. A minimal pause always remains for other work. */
 function untilNextMs({ paceMs, deps }: LeafHost, leaf: LeafState): number {
-  const sinceMs = deps.gateway.monoMs() - leaf.askedAtMs;
+  const sinceMs = deps.gateway.clock.monoMs() - leaf.askedAtMs;
   return Math.max(deps.limits.hotMinMs * Math.max(leaf.echoes, 1), paceMs / 4, paceMs - sinceMs);
 }
 
 /** A list of names costs a fraction of a list of values, and has the same index. */
 async function mayHaveChanged(host: LeafHost, leaf: LeafState, signal: AbortSignal): Promise<boolean> {
   const { gateway, reader, limits } = host.deps;
-  const sinceMs = gateway.monoMs() - leaf.comparedAtMs;
+  const sinceMs = gateway.clock.monoMs() - leaf.comparedAtMs;
   const isOld = sinceMs > Math.max(2 * limits.waitMs, looksPerComparison * host.coldMs);
   if (!reader.canWait(leaf.prefix) || isOld) return true;
   const answer = await reader.keys(leaf.prefix, undefined, { signal });
   if (answer.kind === 'too-large' || answer.meta.index !== leaf.index || answer.meta.filtered) return true;
   if (digestNames(answer.names.filter((name) => host.owns(name))) !== leaf.names) return true;
-  leaf.heardAtMs = gateway.monoMs();
+  leaf.heardAtMs = gateway.clock.monoMs();
   return false;
 }
 
@@ -220,11 +220,11 @@ async function compare(
   cache.settledFor(timeline, deps.termsVersion());
   cache.current();
   const askedAt = requests.next();
-  const askedMs = gateway.monoMs();
+  const askedMs = gateway.clock.monoMs();
   const isDecoded = leaf.lastList !== undefined;
   leaf.askedAtMs = askedMs;
   const answer = await read(deps, leaf, waiting, signal);
-  const arrivedMs = gateway.monoMs();
+  const arrivedMs = gateway.clock.monoMs();
   if (waiting === undefined) host.answered(arrivedMs - askedMs);
   if (answer === undefined) {
     host.planner.learn(1, deps.limits.leafBytesAim);
@@ -258,7 +258,7 @@ async function compare(
       return { askedAt: at, reads: await deps.reader.getAll(keys, { signal }) };
     },
   });
-  const comparedMs = gateway.monoMs();
+  const comparedMs = gateway.clock.monoMs();
   if (found.kind === 'difference' && decoded !== undefined && !isShared) decoded.names = found.names;
   if (found.kind === 'outdated' || timeline !== deps.timeline()) throw new Outdated('an older timeline');
   if (found.kind === 'fork') {
@@ -284,7 +284,7 @@ async function compare(
   // The initial copy of a leaf says nothing about how often it changes.
   const isNews = isChange && leaf.compared;
   await host.commit(leaf, timeline, allowed, fellBack ? 0 : (meta.index ?? 0));
-  const doneMs = gateway.monoMs();
+  const doneMs = gateway.clock.monoMs();
   if (isChange && leaf.pendingSinceMs !== undefined && waiting !== undefined)
     deps.noteLag(doneMs - leaf.pendingSinceMs);
   leaf.pendingSinceMs = undefined;
@@ -363,7 +363,7 @@ function weighed(host: LeafHost, leaf: LeafState, found: LeafDifference): LeafDi
     live: found.live,
     examples: deletes.slice(0, 5).map(({ key }) => key),
     keys: deletes.map(({ key }) => key),
-    sinceMs: gateway.clock.now(),
+    sinceMs: gateway.clock.fleetMs(),
   };
   const text = `${deletes.length} of ${found.live} keys under ${leaf.name} are gone at Consul`;
   gateway.log.warn(

@@ -8,7 +8,7 @@ import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
 import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
 import type { PartsStatus } from '../../status.ts';
-import { Task } from '../../ports/task.ts';
+import { Task } from '../../../src/kernel/task.ts';
 
 export interface BypassControl {
   /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
@@ -80,7 +80,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   /** Found, and not stored yet. */
   let found: readonly BypassWrite[] = [];
   let total = 0;
-  const startedMs = gateway.monoMs();
+  const startedMs = gateway.clock.monoMs();
   /** When each gateway was last seen alive. A gateway that is restarting cannot be asked, and may have made the write. */
   const lastAliveMs = new Map<string, number>();
 
@@ -104,7 +104,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         deleted: latest?.deleted ?? false,
         open: isOpen(key),
         mayBeOwn: latest?.index !== index && own?.mayBeOwn(key, index) === true,
-        runningMs: gateway.monoMs() - startedMs,
+        runningMs: gateway.clock.monoMs() - startedMs,
       };
     }),
   );
@@ -138,7 +138,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
 
   const explain = async (writes: readonly UnexplainedWrite[]): Promise<void> => {
     // A reply may take longer than `graceMs`, and tells of the time when it was made.
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     const replies = await ask(writes);
     for (const [at, write] of writes.entries()) {
       const told = replies.map((reply) => reply?.[at]);
@@ -168,7 +168,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   };
 
   const report = ({ key, index, deleted, sinceMs }: UnexplainedWrite): void => {
-    const atMs = Math.round(gateway.clock.now() - (gateway.monoMs() - sinceMs));
+    const atMs = Math.round(gateway.clock.fleetMs() - (gateway.clock.monoMs() - sinceMs));
     found = [...found, { key, index, deleted, atMs }];
     total += 1;
     countFound();
@@ -182,7 +182,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   };
 
   const lookAt = (write: OpenWrite, isAdopted = false): void => {
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     const name = nameOf(write);
     copied.add(name);
     // The oldest one: sets keep the order in which they were filled.
@@ -213,7 +213,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   };
 
   const round = async (signal: AbortSignal): Promise<number> => {
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
     for (const [nodeId, lastMs] of lastAliveMs)
       if (nowMs - lastMs >= 2 * patienceMs) lastAliveMs.delete(nodeId);
@@ -227,7 +227,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     await store();
     return graceMs / 4;
   };
-  const task = new Task(gateway, {
+  const task = new Task(gateway.clock, {
     round,
     retryMs: graceMs,
     onProblem: (problem) =>

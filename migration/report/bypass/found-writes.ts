@@ -61,7 +61,7 @@ export class FoundWrites {
   /** The writes that were still unexplained when this gateway last stopped, or at a gateway that is now down. */
   open(): readonly OpenWrite[] {
     const alive = new Set(otherLiveGateways(this.#gateway).map(({ nodeId }) => nodeId));
-    const sinceMs = this.#gateway.clock.now() - this.#recentMs;
+    const sinceMs = this.#gateway.clock.fleetMs() - this.#recentMs;
     return this.#all()
       .filter(({ nodeId, revision }) => !alive.has(nodeId) && revision >= sinceMs)
       .flatMap((each) => each.open);
@@ -81,13 +81,13 @@ export class FoundWrites {
     const before = { found: stored?.found ?? [], open: stored?.open ?? [] };
     if (JSON.stringify(now) === JSON.stringify(before)) return;
     // The revision is a time, so it also tells how old the open writes are.
-    const revision = Math.max(clock.now(), (stored?.revision ?? 0) + 1);
+    const revision = Math.max(clock.fleetMs(), (stored?.revision ?? 0) + 1);
     await this.#take([{ nodeId, revision, ...now }]);
     void this.#shared.exchange();
   }
 
   #recent(found: readonly BypassWrite[]): readonly BypassWrite[] {
-    const sinceMs = this.#gateway.clock.now() - this.#recentMs;
+    const sinceMs = this.#gateway.clock.fleetMs() - this.#recentMs;
     return found.filter(({ atMs }) => atMs >= sinceMs);
   }
 

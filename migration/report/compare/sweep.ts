@@ -1,6 +1,5 @@
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import type { Clock } from '../../ports/clock.ts';
 import { ConnectionError, isUnnameable } from '../../consul/http/connection.ts';
 import type { ConsulReader } from '../../consul/read/consul-reader.ts';
 import { inOrder } from '../../consul/read/in-order.ts';
@@ -14,6 +13,7 @@ import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from '
 import { SideReader, type Entries } from './side-reader.ts';
 import { Tally } from './tally.ts';
 import { walkLeaves } from '../../consul/read/walk-leaves.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 export type SweepOptions = {
   readonly source: ConsulReader;
@@ -167,7 +167,7 @@ export class Sweep {
       const look = await this.#lookAtKey(key);
       if (isUnfindable(key, look)) {
         this.#seen.source.kv += 1;
-        const recheck = startRecheck(this.#options.clock.now(), []);
+        const recheck = startRecheck(Math.floor(this.#options.clock.monoMs()), []);
         const difference: Difference = { kind: 'missing', source: undefined, target: undefined, recheck };
         this.#tally.settled('persistent', 'kv', key, difference, 0);
       } else if (judgeLook(look).kind === 'equal') this.#tally.matched('kv', key);
@@ -239,7 +239,7 @@ export class Sweep {
 
   #differs(id: string, entry: MirrorKind, key: string, place: Place, look: Look): void {
     const { clock, recheckDelaysMs, openMax = 50_000 } = this.#options;
-    const difference = differenceOf(look, clock.now(), recheckDelaysMs);
+    const difference = differenceOf(look, Math.floor(clock.monoMs()), recheckDelaysMs);
     if (recheckDelaysMs.length === 0) {
       const outcome = judgeLook(look).kind === 'moving' ? 'indeterminate' : 'persistent';
       this.#tally.settled(outcome, entry, key, difference, 0);
@@ -254,7 +254,7 @@ export class Sweep {
     const { clock, signal } = this.#options;
     while (this.#open.size > 0) {
       this.#stopIfAborted();
-      const now = clock.now();
+      const now = Math.floor(clock.monoMs());
       const due = [...this.#open.values()].filter(({ difference }) => difference.recheck.dueMs <= now);
       if (due.length === 0) {
         const next = Math.min(...[...this.#open.values()].map(({ difference }) => difference.recheck.dueMs));
@@ -308,11 +308,11 @@ export class Sweep {
     const { id, entry, key, difference } = open;
     if (entry === 'kv' && isUnfindable(key, look)) {
       this.#open.delete(id);
-      const openMs = clock.now() - difference.recheck.openSinceMs;
+      const openMs = Math.floor(clock.monoMs()) - difference.recheck.openSinceMs;
       this.#tally.settled('persistent', entry, key, difference, openMs);
       return;
     }
-    const step = lookAgain(difference, look, clock.now(), recheckDelaysMs);
+    const step = lookAgain(difference, look, Math.floor(clock.monoMs()), recheckDelaysMs);
     if (step.outcome === 'again') {
       open.difference = step.difference;
       return;

@@ -90,7 +90,7 @@ export class BalancedProbe {
   async #round(rule: ScopeKey, reader: string, swapper: string): Promise<void> {
     const { gateway } = this.#context;
     const { shadow } = this.#parts;
-    const value = `${gateway.clock.now()} ${gateway.random()}`;
+    const value = `${gateway.clock.fleetMs()} ${gateway.random()}`;
     await this.#ask(gateway.nodeName, { method: 'PUT', value });
     const read = await this.#ask(reader, { method: 'GET' });
     const [entry] = read.status === 404 ? [] : entries.parse(JSON.parse(read.body));

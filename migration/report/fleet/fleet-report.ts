@@ -29,11 +29,12 @@ import { ChangedSinceSweep, ofThisHistory } from './changed-since-sweep.ts';
 import { openFleetUsage, type FleetUsage } from './fleet-usage.ts';
 import { LagSamples } from './lag-samples.ts';
 import { schemaProblem, type probeOrder, type restartOrder } from '../../operators/orders.ts';
-import { Task } from '../../ports/task.ts';
 import { Probes } from './probes.ts';
 import { mayRead, withDescriptions } from './report-clients.ts';
 import { isInForce, WindowRestarts } from './report-windows.ts';
 import { highest, openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
+import { Task } from '../../../src/kernel/task.ts';
+import { inTime } from '../../../src/kernel/clock.ts';
 
 export interface FleetReportParts extends Omit<
   ReportFactParts,
@@ -124,13 +125,14 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     // The call does not distinguish the catalog from the rule of all keys, so the later of their two restarts counts.
     windowStartMs: (prefix) =>
       Math.max(restarts.startMs({ of: 'kv', prefix }), restarts.startMs({ of: 'catalog', prefix })),
-    runningEvidenceMs: () => (gateway.monoMs() < (command?.untilMs ?? 0) ? command?.evidenceMs : undefined),
+    runningEvidenceMs: () =>
+      gateway.clock.monoMs() < (command?.untilMs ?? 0) ? command?.evidenceMs : undefined,
     refusedBefore: (startMs) => refused.get(startMs) ?? {},
   });
   const changed = new ChangedSinceSweep({
     view: gateway.view,
     zones: parts.zones,
-    monoMs: gateway.monoMs,
+    monoMs: gateway.clock.monoMs,
     ruleOf: (key) => phases.ofKey(key),
   });
 
@@ -138,10 +140,14 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   let self: { readonly nodeName: string; readonly version: string } | undefined;
   let selfDueMs = 0;
   const sourceSelf = async (): Promise<typeof self> => {
-    if (parts.reader === undefined || gateway.monoMs() < selfDueMs || isFinished(context)) return self;
-    selfDueMs = gateway.monoMs() + selfEveryMs;
+    if (parts.reader === undefined || gateway.clock.monoMs() < selfDueMs || isFinished(context)) return self;
+    selfDueMs = gateway.clock.monoMs() + selfEveryMs;
     const asked = parts.reader.self().then((answer) => (self = answer));
-    await Promise.race([asked.catch(() => undefined), gateway.clock.sleep(selfMsMax)]);
+    await inTime(
+      gateway.clock,
+      selfMsMax,
+      asked.catch(() => undefined),
+    );
     return self;
   };
 
@@ -152,7 +158,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
 
   /** The window that an operator chose, or else the one that gates judge. */
   const windowOf = (scope: Scope | undefined, { since, from, to }: ReportQuery): EvidenceWindow => {
-    const nowMs = gateway.clock.now();
+    const nowMs = gateway.clock.fleetMs();
     if ((since ?? from ?? to) !== undefined) {
       const fromMs = Math.max(0, Math.floor(from ?? nowMs - (since ?? nowMs)));
       return { fromMs, toMs: to !== undefined && to < nowMs ? to : null, restarts: [] };
@@ -188,7 +194,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     const rules = rulesOf(undefined);
     const changedSinceSweep = await changed.count(evidence, rulesOf(scope));
     const source = await sourceSelf();
-    const atMs = gateway.clock.now();
+    const atMs = gateway.clock.fleetMs();
     const mayReveal: NonNullable<RunFacts['mayReveal']> = (of, name) =>
       caller !== undefined && query.reveal === true && mayRead(caller, of, name);
     const bypassed = parts.bypass
@@ -267,14 +273,14 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     return buildReport(evidence, facts, limits);
   };
 
-  const lagSampling = new Task(gateway, {
+  const lagSampling = new Task(gateway.clock, {
     retryMs: lagEveryMs,
     round: () => {
       // The lag of the initial copy, or of a fault in `dual`, is no evidence of what clients would get.
       for (const rule of copier.isHere ? comparedOf(undefined) : []) {
         const lagMs = parts.tail?.progress(rule.of, rule.prefix)?.lagMs;
         if (lagMs !== undefined && Number.isFinite(lagMs))
-          lags.add(rule, { atMs: gateway.clock.now(), lagMs });
+          lags.add(rule, { atMs: gateway.clock.fleetMs(), lagMs });
       }
       return Promise.resolve(lagEveryMs);
     },
@@ -308,7 +314,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     answer: async (what, parameters, caller) => {
       const query = reportQuery.safeParse(parameters);
       if (!query.success) return { status: 400, body: schemaProblem(query.error) };
-      if ((query.data.from ?? 0) > gateway.clock.now())
+      if ((query.data.from ?? 0) > gateway.clock.fleetMs())
         return { status: 400, body: 'from is in the future; times without a zone are UTC' };
       return scoped(query.data, async (scope) => {
         const made = await report(scope, query.data, { caller });
@@ -346,7 +352,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
         prefix: isCutover || of === 'catalog' ? prefix : (phases.ofKey(prefix)?.prefix ?? prefix),
       };
       const isOfStep = evidenceMs !== 'running';
-      if (isOfStep) command = { evidenceMs, untilMs: gateway.monoMs() + commandRunsMs };
+      if (isOfStep) command = { evidenceMs, untilMs: gateway.clock.monoMs() + commandRunsMs };
       const isActive = isCutover && typeof evidenceMs === 'number';
       if (isActive) await probe(scope, evidenceMs);
       const made = await report(scope, isActive ? { evidence: evidenceMs, settle: stepSettleMs } : {}, {
@@ -364,7 +370,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       return lagSampling.stop();
     },
     status: () => {
-      const now = { atMs: gateway.clock.now(), lagMs: Infinity };
+      const now = { atMs: gateway.clock.fleetMs(), lagMs: Infinity };
       return { lagP99Ms: highest(phases.rules.map((rule) => lags.lagOf(rule, 0, now)?.p99Ms)) };
     },
   };

@@ -19,7 +19,7 @@ export type FleetUsage = (caller: Caller, form: 'full' | 'short' | 'redacted') =
 
 export function openFleetUsage(context: PartContext, counts: UsageCounts): FleetUsage {
   const { gateway } = context;
-  const sinceMs = gateway.clock.now();
+  const sinceMs = gateway.clock.fleetMs();
   serve(gateway, calls.usage, () => ({ sinceMs, ...counts.usage() }));
 
   return async (caller, form) => {

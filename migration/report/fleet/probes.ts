@@ -56,14 +56,14 @@ export class Probes {
       const { ended } = last;
       if (
         ended === undefined ||
-        (ended.isClean && clock.now() - ended.atMs < Math.min(evidenceMs, freshMsMax))
+        (ended.isClean && clock.monoMs() - ended.atMs < Math.min(evidenceMs, freshMsMax))
       )
         return last.problems;
     }
     const round: Round = {
-      startedMs: clock.now(),
+      startedMs: clock.fleetMs(),
       problems: this.#askAll(rule).then((found) => {
-        round.ended = { atMs: clock.now(), ...found };
+        round.ended = { atMs: clock.monoMs(), ...found };
         return found.problems;
       }),
     };
@@ -131,7 +131,15 @@ export class Probes {
     const readFailure =
       undecided === 0 ? '' : `${plural(undecided, 'request')} of clients could not be repeated and decided`;
     const failure = [writeFailure, balancedFailure, readFailure].filter(Boolean).join('; ');
-    this.#shadow.probed({ of, prefix, finishedMs: gateway.clock.now(), repeated, differed, writes, failure });
+    this.#shadow.probed({
+      of,
+      prefix,
+      finishedMs: gateway.clock.fleetMs(),
+      repeated,
+      differed,
+      writes,
+      failure,
+    });
     const isSweepClean =
       swept === undefined || (swept.failure === '' && swept.persistent + swept.unchecked === 0);
     return { isClean: writeFailure === '' && differed === 0 && isSweepClean };
@@ -161,14 +169,14 @@ export class Probes {
     const reading = await consul.readKey(key);
     if (reading.kind !== 'absent')
       throw new Error(reading.kind === 'trouble' ? reading.why : `somebody else writes ${key}`);
-    const startMs = gateway.monoMs();
+    const startMs = gateway.clock.monoMs();
     const problem = await relay(gateway, phases, [kvAbsence(key, reading.index)], rules);
     if (problem !== undefined) throw new Error(problem);
     const body = { heads: [gateway.ownHead()], waitMs: arriveMsMax };
     await Promise.all(
       liveGateways(gateway).map(({ nodeName }) => ask(gateway, nodeName, calls.untilSeen, body)),
     );
-    return gateway.monoMs() - startMs;
+    return gateway.clock.monoMs() - startMs;
   }
 }
 

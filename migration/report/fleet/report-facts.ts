@@ -61,7 +61,9 @@ export function openReportFacts(
       .filter((rule) => (rule.of === 'kv' ? rule.prefix.startsWith(asked) : asked === ''))
       .flatMap((rule) => {
         const lagMs = isCompared(rule.phase) ? parts.tail?.progress(rule.of, rule.prefix)?.lagMs : undefined;
-        return parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.now(), lagMs: lagMs ?? Infinity }) ?? [];
+        return (
+          parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.fleetMs(), lagMs: lagMs ?? Infinity }) ?? []
+        );
       });
   const own = (prefix: string): GatewayFacts => {
     const last = parts.rehearsals.last();

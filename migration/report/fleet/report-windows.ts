@@ -36,7 +36,7 @@ export class WindowRestarts {
   /** `rule`: null for all rules. Returns the names of live gateways that could not be told. */
   restart(rule: RuleRef | null, reason: string): Promise<readonly string[]> {
     // The clock of the gateway that made the last restart may be ahead.
-    const atMs = Math.max(this.#gateway.clock.now(), (this.#newest.last()?.atMs ?? 0) + 1);
+    const atMs = Math.max(this.#gateway.clock.fleetMs(), (this.#newest.last()?.atMs ?? 0) + 1);
     const all = [...this.all(), { rule, atMs, reason, by: this.#gateway.nodeName }];
     // Restarts that a later restart has replaced are only history, so they are dropped first.
     if (all.length > windowRestartsMax)

@@ -1,6 +1,5 @@
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import type { Clock } from '../../ports/clock.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import { ageTimesMs, type CellKey, type ClientRef, type SampleOutcome } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
@@ -15,6 +14,7 @@ import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import { sampleSide } from './sample-side.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 /** A response that a client got, to be compared with the other side's. Times are monotonic milliseconds. */
 export interface ClientAnswer {
@@ -44,7 +44,6 @@ export interface ComparisonsOptions {
   /** Whether the rules still have answers to this question compared. */
   readonly isCompared: (question: Question) => boolean;
   readonly clock: Clock;
-  readonly monoMs: () => number;
   readonly random: () => number;
   readonly recheckDelaysMs: readonly number[];
   /** Share of comparisons for which Consul is also compared with itself. */
@@ -95,19 +94,19 @@ export class Comparisons {
 
   /** Never waits, never throws. `onDone`: called when the response is not needed any more. */
   offer(client: ClientAnswer, onDone: () => void): void {
-    const { queue, evidence, clock, monoMs } = this.#options;
-    this.#offeredMs = monoMs();
+    const { queue, evidence, clock } = this.#options;
+    this.#offeredMs = clock.monoMs();
     const isTaken = queue.offer(() => this.#guarded(() => this.#compare(client)).then(onDone));
     if (isTaken) return;
-    evidence.dropped(client.at, clock.now());
+    evidence.dropped(client.at, clock.fleetMs());
     onDone();
   }
 
   /** Called a few times a second. */
   tick(): void {
-    const { queue, monoMs, bothSides } = this.#options;
+    const { queue, clock, bothSides } = this.#options;
     // If the request waited behind other work, the index would arrive too late to date any write.
-    if (monoMs() - this.#offeredMs > activeMs || queue.waiting > 0) return;
+    if (clock.monoMs() - this.#offeredMs > activeMs || queue.waiting > 0) return;
     queue.offer(() => this.#guarded(() => bothSides.noteSourceIndex()));
   }
 
@@ -220,18 +219,18 @@ export class Comparisons {
   }
 
   async #again(open: Open): Promise<void> {
-    const { evidence, monoMs, recheckDelaysMs, isCompared, bothSides } = this.#options;
+    const { evidence, clock, recheckDelaysMs, isCompared, bothSides } = this.#options;
     const { question, at, readMs } = open.client;
     const { openSinceMs } = open.difference.recheck;
     if (!isCompared(question)) {
-      this.#settle(open, 'indeterminate', monoMs() - openSinceMs);
+      this.#settle(open, 'indeterminate', clock.monoMs() - openSinceMs);
       return;
     }
     const look = await bothSides.look(question, at);
     if (look === undefined) {
       open.failures += 1;
-      if (open.failures > failuresMax) this.#settle(open, 'indeterminate', monoMs() - openSinceMs);
-      else void this.#later(monoMs() + retryMs, () => this.#again(open));
+      if (open.failures > failuresMax) this.#settle(open, 'indeterminate', clock.monoMs() - openSinceMs);
+      else void this.#later(clock.monoMs() + retryMs, () => this.#again(open));
       return;
     }
     const { verdict, atMs } = look;
@@ -291,10 +290,10 @@ export class Comparisons {
 
   /** Does the work in the queue when it is due, and tries again each second while the queue is full. */
   async #later(dueMs: number, work: () => Promise<void>): Promise<void> {
-    const { clock, queue, monoMs } = this.#options;
-    await clock.sleep(Math.max(0, dueMs - monoMs()), queue.signal);
+    const { clock, queue } = this.#options;
+    await clock.sleep(Math.max(0, dueMs - clock.monoMs()), queue.signal);
     if (queue.signal.aborted) return;
-    if (!queue.offer(() => this.#guarded(work))) await this.#later(monoMs() + 1_000, work);
+    if (!queue.offer(() => this.#guarded(work))) await this.#later(clock.monoMs() + 1_000, work);
   }
 
   /** How long a difference that has cleared was open: until the version arrived here, or else until the look. */
@@ -307,9 +306,9 @@ export class Comparisons {
   /** When Consul's version of a key arrived at this gateway. Undefined: it has not, or nobody remembers. */
   #arrivedMs({ key }: Question, version: number | undefined): number | undefined {
     if (key === undefined || version === undefined) return undefined;
-    const { gatewayVersions, monoMs } = this.#options;
+    const { gatewayVersions, clock } = this.#options;
     const { sinceMs } = gatewayVersions.since(key, version);
-    return sinceMs === null ? undefined : monoMs() - sinceMs;
+    return sinceMs === null ? undefined : clock.monoMs() - sinceMs;
   }
 
   #countAges(at: CellKey, openMs: number, readMs: number): void {
@@ -320,7 +319,7 @@ export class Comparisons {
     const { bothSides, evidence, clock } = this.#options;
     const staleness = bothSides.staleness(question, shown, shownMs);
     if (staleness === undefined) return;
-    evidence.stale(at, staleness.lowMs, staleness.highMs, clock.now());
+    evidence.stale(at, staleness.lowMs, staleness.highMs, clock.fleetMs());
     evidence.behind(at, staleness.versionsBehind);
   }
 
@@ -343,7 +342,7 @@ export class Comparisons {
     const shownId = sampledId(question, difference);
     evidence.sample({
       ...at,
-      atMs: clock.now(),
+      atMs: clock.fleetMs(),
       outcome,
       kind: difference.kind === 'access' ? 'status' : difference.kind,
       ...(difference.kind === 'access' ? { isAccess: true } : {}),

@@ -1,5 +1,4 @@
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
-import type { Clock } from '../../ports/clock.ts';
 import type { SweepResult } from '../compare/sweep.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import type { DifferenceRef } from '../evidence/lasting-differences.ts';
@@ -8,6 +7,7 @@ import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { isEntryId, type Differences, type AnswerComparison } from './answers/compare-answers.ts';
 import { keyQuestion, type Question } from './answers/question.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 export interface DifferenceWatchOptions {
   readonly evidence: Evidence;
@@ -25,7 +25,7 @@ interface Watched {
   readonly question: Question;
   /** The entry of the response that differs. Undefined: the response differs as a whole. */
   readonly entryId: string | undefined;
-  /** Wall clock. */
+  /** By `monoMs`, as is `untilMs`. */
   dueMs: number;
   readonly untilMs: number;
 }
@@ -80,9 +80,9 @@ export class DifferenceWatch {
   tick(): void {
     const { queue, clock } = this.#options;
     const [next] = this.#watched;
-    if (next === undefined || next[1].dueMs > clock.now() || queue.waiting > 0) return;
+    if (next === undefined || next[1].dueMs > clock.monoMs() || queue.waiting > 0) return;
     const [id, watched] = next;
-    watched.dueMs = clock.now() + everyMs;
+    watched.dueMs = clock.monoMs() + everyMs;
     this.#watched.delete(id);
     this.#watched.set(id, watched);
     queue.offer(() => this.#look(id, watched).catch(() => undefined));
@@ -90,9 +90,9 @@ export class DifferenceWatch {
 
   async #look(id: string, { difference, question, entryId, untilMs }: Watched): Promise<void> {
     const { evidence, clock, look, isCompared } = this.#options;
-    const atMs = clock.now();
+    const atMs = clock.fleetMs();
     const state =
-      atMs > untilMs || !isCompared(question) ? 'unknown' : stateOf(await look(question), entryId);
+      clock.monoMs() > untilMs || !isCompared(question) ? 'unknown' : stateOf(await look(question), entryId);
     if (state === undefined) return;
     evidence.lookedAgain(difference, state, atMs);
     if (state !== 'ongoing') this.#watched.delete(id);
@@ -122,10 +122,10 @@ export class DifferenceWatch {
   #watch(difference: DifferenceRef, question: Question | undefined, entryId: string | undefined): void {
     const { evidence, clock, ownToken } = this.#options;
     const id = `${difference.of} ${difference.kind} ${difference.name}`;
-    const nowMs = clock.now();
+    const nowMs = clock.monoMs();
     if (this.#watched.has(id)) return;
     if (question === undefined || this.#watched.size >= watchedMax) {
-      evidence.lookedAgain(difference, 'unknown', nowMs);
+      evidence.lookedAgain(difference, 'unknown', clock.fleetMs());
       return;
     }
     const untilMs = question.token === ownToken ? Infinity : nowMs + tokenKeptMs;

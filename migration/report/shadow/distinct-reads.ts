@@ -61,7 +61,7 @@ export class DistinctReads {
 
   saw(request: ApiRequest, kind: ReadKind, rule: PhaseRule): void {
     if (!isCompared(rule.phase)) return;
-    const seenMs = this.#gateway.clock.now();
+    const seenMs = this.#gateway.clock.fleetMs();
     const client = clientId(rule, clientOf(request));
     const known = this.#clients.get(client);
     if (known === undefined)
@@ -81,7 +81,7 @@ export class DistinctReads {
 
   /** `client`: left out for a probe, which says nothing of what a client's token may see. */
   compared(rule: RuleRef, { id }: Question, client?: ClientRef): void {
-    const nowMs = this.#gateway.clock.now();
+    const nowMs = this.#gateway.clock.fleetMs();
     for (const seen of [this.#reads.peek(id), client && this.#clients.peek(clientId(rule, client))]) {
       if (seen !== undefined) seen.comparedMs = nowMs;
     }

@@ -29,7 +29,7 @@ export class FleetSecret {
     this.#gateway = gateway;
     this.#redactor = redactor;
     this.#onChanged = onChanged;
-    this.#own = { secret: Buffer.from(redactor.secret).toString('hex'), madeMs: gateway.clock.now() };
+    this.#own = { secret: Buffer.from(redactor.secret).toString('hex'), madeMs: gateway.clock.fleetMs() };
     // Only gateways can call this, and they have the keys themselves. So the secret hides nothing from them.
     this.#shared = new SharedValue<DatedSecret>(gateway, {
       call: calls.evidenceSecret,

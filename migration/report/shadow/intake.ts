@@ -120,7 +120,7 @@ export class Intake {
   /** Adds what was counted since the last call to the evidence. */
   flush(): void {
     const { evidence, gateway } = this.#options;
-    this.#counts.flush(evidence, gateway.clock.now());
+    this.#counts.flush(evidence, gateway.clock.fleetMs());
   }
 
   /** Resolves when no response waits to be taken apart. */
@@ -158,20 +158,20 @@ export class Intake {
     distinct.saw(request, kind, rule);
     if (!isSampledKey(kind.subject)) return;
     if (status >= 500) {
-      evidence.failed(at, answeredBy, gateway.clock.now());
+      evidence.failed(at, answeredBy, gateway.clock.fleetMs());
       return;
     }
     // A refusal by ACLs is compared as such. One for a wrong parameter says nothing.
     if (status !== 200 && status !== 404 && status !== 403) return;
     if (!this.isOpen) return;
     this.#countSampled();
-    const endMs = read.endedMs ?? gateway.monoMs();
+    const endMs = read.endedMs ?? gateway.clock.monoMs();
     const startMs = endMs - tookMs;
     if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
     if (!isCompared(at.phase) || comparisons === undefined) return;
     const bytes = unpackedBytes(read);
     if (this.#hasRoom(bytes)) {
-      const readMs = evidence.stamp(gateway.clock.now());
+      const readMs = evidence.stamp(gateway.clock.fleetMs());
       this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs });
       return;
     }
@@ -270,7 +270,7 @@ export class Intake {
         ? undefined
         : await scheduler.run('comparing a shadow read', this.#normalize(read, question, plain));
     if (answer === undefined) {
-      evidence.failed(at, answeredBy, gateway.clock.now());
+      evidence.failed(at, answeredBy, gateway.clock.fleetMs());
       return undefined;
     }
     evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject), readMs);

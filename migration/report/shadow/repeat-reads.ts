@@ -1,12 +1,11 @@
-import type { Clock } from '../../ports/clock.ts';
 import type { Differences, AnswerComparison } from './answers/compare-answers.ts';
 import { lookAgain, openDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
 import { shadowLimits } from './limits.ts';
+import type { Clock } from '../../../src/kernel/clock.ts';
 
 export interface RepeatOptions {
   readonly clock: Clock;
-  readonly monoMs: () => number;
   readonly signal: AbortSignal;
   readonly recheckDelaysMs: readonly number[];
   /** Compares both sides without counting it. Undefined: a side did not respond. */
@@ -28,8 +27,8 @@ const repeatMsMax = 60_000;
 
 /** Makes each read on both sides, one after the other. What differs is re-checked as a client's read would be. */
 export async function repeatReads(questions: readonly Question[], options: RepeatOptions): Promise<Repeated> {
-  const { monoMs, signal, look, onCompared } = options;
-  const endMs = monoMs() + repeatMsMax;
+  const { clock, signal, look, onCompared } = options;
+  const endMs = clock.monoMs() + repeatMsMax;
   const rechecks: Promise<void>[] = [];
   let [repeated, differed] = [0, 0];
   const decided = (question: Question): void => {
@@ -37,7 +36,7 @@ export async function repeatReads(questions: readonly Question[], options: Repea
     onCompared(question);
   };
   for (const question of questions) {
-    if (signal.aborted || monoMs() > endMs || rechecks.length >= shadowLimits.followedMax) break;
+    if (signal.aborted || clock.monoMs() > endMs || rechecks.length >= shadowLimits.followedMax) break;
     const verdict = await look(question);
     if (verdict?.kind === 'matched' || verdict?.kind === 'ignored') decided(question);
     if (verdict?.kind !== 'differs') continue;
@@ -55,15 +54,15 @@ export async function repeatReads(questions: readonly Question[], options: Repea
 async function recheck(
   question: Question,
   first: Extract<AnswerComparison, { kind: 'differs' }>,
-  { clock, monoMs, signal, recheckDelaysMs, look, onLasting }: RepeatOptions,
+  { clock, signal, recheckDelaysMs, look, onLasting }: RepeatOptions,
 ): Promise<'transient' | 'persistent' | 'indeterminate'> {
-  const atMs = clock.now();
-  let open = openDifference(first, monoMs(), recheckDelaysMs);
+  const atMs = clock.fleetMs();
+  let open = openDifference(first, clock.monoMs(), recheckDelaysMs);
   for (;;) {
-    await clock.sleep(Math.max(0, open.recheck.dueMs - monoMs()), signal);
+    await clock.sleep(Math.max(0, open.recheck.dueMs - clock.monoMs()), signal);
     const verdict = signal.aborted ? undefined : await look(question);
     if (verdict === undefined) return 'indeterminate';
-    const { outcome, difference } = lookAgain(open, verdict, monoMs(), recheckDelaysMs);
+    const { outcome, difference } = lookAgain(open, verdict, clock.monoMs(), recheckDelaysMs);
     if (outcome === 'persistent') onLasting(question, difference.entries, atMs);
     if (outcome !== 'again') return outcome;
     open = difference;

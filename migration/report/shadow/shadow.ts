@@ -53,7 +53,7 @@ import { SourceVersions } from './versions/source-versions.ts';
 import { VisibilityProbe } from './versions/visibility-probe.ts';
 import { askAll, failuresOf, repliesOf, serve } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
-import { Task } from '../../ports/task.ts';
+import { Task } from '../../../src/kernel/task.ts';
 
 export interface ShadowOptions {
   readonly routes: readonly Route[];
@@ -112,7 +112,7 @@ const secretEveryMs = 2_000;
  */
 export function openShadow(context: PartContext, options: ShadowOptions): Shadow {
   const { gateway, phases, settings } = context;
-  const { clock, monoMs } = gateway;
+  const { clock } = gateway;
   const ownToken = context.consul?.token ?? '';
   const recheckDelaysMs = options.recheckDelaysMs ?? shadowLimits.recheckDelaysMs;
   const linearizablePercent = options.linearizablePercent ?? shadowLimits.linearizablePercent;
@@ -145,13 +145,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     redaction: redaction(),
     sampling: sampling(),
   };
-  const evidence = new Evidence(identity, clock.now());
+  const evidence = new Evidence(identity, clock.fleetMs());
 
   const queue = new BackgroundQueue({
     concurrencyMax: shadowLimits.concurrencyMax,
     perSecondMax: settings.shadowRequestsPerSecondMax,
     queueMax: shadowLimits.queueMax,
-    monoMs,
+    monoMs: clock.monoMs,
     sleep: (ms, signal) => clock.sleep(ms, signal),
   });
   const consul = context.consul?.with({
@@ -162,11 +162,11 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
   const gatewayVersions = new GatewayVersions({
     view: gateway.view,
-    monoMs,
+    monoMs: clock.monoMs,
     isRecorded: (key) => isSampledKey(key) && phases.ofKey(key) !== undefined,
     timeline: () => phases.source?.timeline,
   });
-  const sourceVersions = new SourceVersions(monoMs());
+  const sourceVersions = new SourceVersions(clock.monoMs());
   const gatewayReader = openGatewayReader({
     gateway,
     routes: options.routes,
@@ -196,7 +196,6 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       queue,
       gatewayVersions,
       clock,
-      monoMs,
       consul,
       gatewayReader,
       sourceVersions,
@@ -205,13 +204,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     });
   const bothSides = openBothSides(evidence);
   // What the gateway asks on its own behalf is counted where no report reads it.
-  const uncounted = openBothSides(new Evidence(identity, clock.now()));
+  const uncounted = openBothSides(new Evidence(identity, clock.fleetMs()));
   const look = async (question: Question): Promise<AnswerComparison | undefined> =>
     (await uncounted?.look(question, { of: question.of, prefix: '', phase: 'shadow', endpoint: '' }))
       ?.verdict;
   const isStillCompared = (question: Question): boolean =>
     isCompared(ruleOfRead(phases, question)?.phase ?? 'final');
-  const openRate = (): AdaptiveRate => new AdaptiveRate(monoMs, options.load ?? eventLoopLoad());
+  const openRate = (): AdaptiveRate => new AdaptiveRate(clock.monoMs, options.load ?? eventLoopLoad());
   const distinct = new DistinctReads(gateway, openRate(), () =>
     evidence.note(
       'Clients made more distinct requests than a gateway remembers: probes and coverage are of the latest.',
@@ -233,7 +232,6 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       queue,
       gatewayVersions,
       clock,
-      monoMs,
       redactor,
       recheckDelaysMs,
       noisePercent,
@@ -270,12 +268,12 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   let restartsMs: readonly number[] = [];
   const advance = (): void => {
     intake.flush();
-    evidence.advance(clock.now(), restartsMs);
+    evidence.advance(clock.fleetMs(), restartsMs);
   };
   const ownEvidence = (window = allTime): EvidencePart => {
     intake.flush();
     evidence.setSampling(sampling());
-    return evidence.part(clock.now(), window);
+    return evidence.part(clock.fleetMs(), window);
   };
   /** Reads that come during the wait are left out, since their differences would be unsettled in turn. */
   const settledEvidence = async (window: EvidenceWindow, settleMs: number): Promise<EvidencePart> => {
@@ -283,9 +281,9 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     let toMs: number | null = null;
     if (settleMs > 0 && comparisons !== undefined && comparisons.open > 0) {
       intake.flush();
-      toMs = evidence.split(clock.now());
-      const dueMs = monoMs() + settleMs;
-      while (comparisons.hasOpenBefore(toMs) && monoMs() < dueMs && !queue.signal.aborted) {
+      toMs = evidence.split(clock.fleetMs());
+      const dueMs = clock.monoMs() + settleMs;
+      while (comparisons.hasOpenBefore(toMs) && clock.monoMs() < dueMs && !queue.signal.aborted) {
         await clock.sleep(tickMs, queue.signal);
       }
     }
@@ -296,7 +294,11 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   );
 
   const save = (): Promise<void> => {
-    const saved = { secret: fleetSecret.own, part: ownEvidence(), periods: evidence.periods(clock.now()) };
+    const saved = {
+      secret: fleetSecret.own,
+      part: ownEvidence(),
+      periods: evidence.periods(clock.fleetMs()),
+    };
     return saveEvidence(options.store, saved, gateway.log);
   };
 
@@ -314,33 +316,33 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   let notedMs = -Infinity;
   const run = async (): Promise<void> => {
     await restore();
-    let savedMs = monoMs();
+    let savedMs = clock.monoMs();
     let exchangedMs = -Infinity;
     const round = async (): Promise<number> => {
       await clock.sleep(tickMs, queue.signal);
       visibility.tick();
       intake.guarded(() => {
         advance();
-        guarantees.tick(monoMs());
+        guarantees.tick(clock.monoMs());
         if (phases.rules.some(({ phase }) => isCompared(phase))) comparisons?.tick();
         watch.tick();
       });
-      if (monoMs() - exchangedMs >= secretEveryMs) {
-        exchangedMs = monoMs();
+      if (clock.monoMs() - exchangedMs >= secretEveryMs) {
+        exchangedMs = clock.monoMs();
         void fleetSecret.exchange();
       }
-      if (monoMs() - notedMs >= shadowLimits.noteListeningEveryMs) {
-        notedMs = monoMs();
+      if (clock.monoMs() - notedMs >= shadowLimits.noteListeningEveryMs) {
+        notedMs = clock.monoMs();
         for (const { of, prefix, phase } of phases.rules)
-          if (isCompared(phase)) evidence.listening({ of, prefix, phase }, clock.now());
+          if (isCompared(phase)) evidence.listening({ of, prefix, phase }, clock.fleetMs());
       }
-      if (monoMs() - savedMs < shadowLimits.persistEveryMs) return 0;
+      if (clock.monoMs() - savedMs < shadowLimits.persistEveryMs) return 0;
       await save();
-      savedMs = monoMs();
+      savedMs = clock.monoMs();
       return 0;
     };
     const onProblem = (why: string): void => gateway.log.error({ why }, 'the upkeep of shadow reads failed');
-    await new Task(gateway, { round, retryMs: tickMs, onProblem }).runUntil(queue.signal);
+    await new Task(gateway.clock, { round, retryMs: tickMs, onProblem }).runUntil(queue.signal);
   };
 
   let comparableVersions = '';
@@ -364,7 +366,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       if (alive !== unreachable.has(nodeName)) continue;
       if (alive) unreachable.delete(nodeName);
       else unreachable.add(nodeName);
-      evidence.mark({ atMs: clock.now(), what: alive ? 'gateway-up' : 'gateway-down', detail: nodeName });
+      evidence.mark({ atMs: clock.fleetMs(), what: alive ? 'gateway-up' : 'gateway-down', detail: nodeName });
     }
   };
 
@@ -377,7 +379,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     asked: gatewayReader.asked,
     failed: (rule) => intake.guarded(() => evidence.failedClient(rule)),
     mark: (what, detail) =>
-      intake.guarded(() => evidence.mark({ atMs: clock.now(), what, detail: detail.slice(0, 512) })),
+      intake.guarded(() => evidence.mark({ atMs: clock.fleetMs(), what, detail: detail.slice(0, 512) })),
     start: () => {
       onRules();
       stops.push(
@@ -425,7 +427,6 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       const questions = distinct.questionsOf(rule).map((question) => ({ ...question, token: ownToken }));
       return repeatReads(questions, {
         clock,
-        monoMs,
         signal: queue.signal,
         recheckDelaysMs,
         look,
@@ -437,7 +438,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     probedAcross: (...outcome) => evidence.probedAcross(...outcome),
     verify: async (of, prefix, onDone) => {
       if (consul === undefined) {
-        const nowMs = clock.now();
+        const nowMs = clock.fleetMs();
         return {
           of,
           prefix,
@@ -449,7 +450,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           failure: 'this gateway has no migration.source',
         };
       }
-      const startedMs = clock.now();
+      const startedMs = clock.fleetMs();
       const result = await verify(
         {
           gateway,

@@ -38,13 +38,13 @@ export async function verify(
     ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
   };
   const source = withoutGatewaysOwn(options.consul.reader, own);
-  const startedMs = gateway.clock.now();
+  const startedMs = gateway.clock.fleetMs();
   let throughIndex = 0;
   const evidenceOf = (result: SweepResult | undefined, failure: string): SweepEvidence => ({
     of,
     prefix,
     startedMs,
-    finishedMs: gateway.clock.now(),
+    finishedMs: gateway.clock.fleetMs(),
     throughIndex,
     failure,
     ...countsOf(result),

@@ -27,7 +27,8 @@ import { HostExport } from './host-export.ts';
 import { QueryExport } from './query-export.ts';
 import { someAtOnce } from './some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
-import { Task, until } from '../../ports/task.ts';
+import { Task } from '../../../src/kernel/task.ts';
+import { until } from '../../../src/kernel/clock.ts';
 
 /** Changes that come close together are sent together. Guess. */
 const settleMs = 200;
@@ -110,7 +111,7 @@ class CatalogExport implements CatalogExportPart {
   constructor(context: ConsulContext, options: ExportOptions) {
     this.#context = context;
     this.#options = options;
-    this.#task = new Task(context.gateway, { round: () => this.#roundIfDue(), retryMs });
+    this.#task = new Task(context.gateway.clock, { round: () => this.#roundIfDue(), retryMs });
     this.#entries = new SourceEntries(context.gateway, context.consul);
     this.#queries = new QueryExport(context, this.#entries);
     this.#hosts = new HostExport(context.gateway.view, this.#entries);
@@ -120,7 +121,7 @@ class CatalogExport implements CatalogExportPart {
   start(): void {
     const { gateway, phases, copier } = this.#context;
     const behind = (): void => {
-      this.#behindMs ??= gateway.monoMs();
+      this.#behindMs ??= gateway.clock.monoMs();
       this.#soon();
     };
     const changed = (): void => {
@@ -161,7 +162,7 @@ class CatalogExport implements CatalogExportPart {
   state(): ExportState | undefined {
     const { copier, gateway } = this.#context;
     if (!copier.isHere) return undefined;
-    const lagMs = this.#behindMs === undefined ? 0 : gateway.monoMs() - this.#behindMs;
+    const lagMs = this.#behindMs === undefined ? 0 : gateway.clock.monoMs() - this.#behindMs;
     const pending = (this.#behindMs === undefined ? 0 : 1) + this.#entries.refusals.size;
     return { pending, lagMs, problem: this.#problem ?? this.#entries.refusals.problem };
   }
@@ -184,7 +185,7 @@ class CatalogExport implements CatalogExportPart {
     this.#onlyHosts = false;
     this.#awaited.add(awaited);
     this.#soon(0);
-    await until(gateway, () => this.#complete >= awaited.round || !isExporting(), waitMs);
+    await until(gateway.clock, () => this.#complete >= awaited.round || !isExporting(), waitMs);
     this.#awaited.delete(awaited);
     return this.#complete >= awaited.round;
   }
@@ -192,7 +193,7 @@ class CatalogExport implements CatalogExportPart {
   #soon(ms = settleMs): void {
     this.#again = true;
     // Later changes do not postpone a round that is already scheduled.
-    const dueMs = this.#context.gateway.monoMs() + ms;
+    const dueMs = this.#context.gateway.clock.monoMs() + ms;
     if (this.#dueMs <= dueMs) return;
     this.#dueMs = dueMs;
     this.#task.wake();
@@ -200,12 +201,12 @@ class CatalogExport implements CatalogExportPart {
 
   async #roundIfDue(): Promise<number> {
     const { gateway } = this.#context;
-    if (gateway.monoMs() >= this.#dueMs) {
+    if (gateway.clock.monoMs() >= this.#dueMs) {
       this.#again = false;
       await this.#round();
-      this.#dueMs = gateway.monoMs() + this.#pauseMs();
+      this.#dueMs = gateway.clock.monoMs() + this.#pauseMs();
     }
-    return Math.max(1, this.#dueMs - gateway.monoMs());
+    return Math.max(1, this.#dueMs - gateway.clock.monoMs());
   }
 
   /** The time from the end of a round to the next one. */
@@ -276,7 +277,7 @@ class CatalogExport implements CatalogExportPart {
   /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
   async #reconcile(phase: Phase | undefined): Promise<void> {
     const { gateway, identity, consul } = this.#context;
-    const isDue = gateway.monoMs() - this.#verifiedMs >= verifyMs;
+    const isDue = gateway.clock.monoMs() - this.#verifiedMs >= verifyMs;
     if (this.#onlyHosts && !isDue && this.#entries.refusals.size === 0) return this.#hosts.round();
     const cluster = await identity.check(consul.reader);
     if (cluster.kind === 'other') throw new Error(cluster.why);
@@ -293,7 +294,7 @@ class CatalogExport implements CatalogExportPart {
     if (isDue) {
       this.#entries.verify();
       this.#queries.verify();
-      this.#verifiedMs = gateway.monoMs();
+      this.#verifiedMs = gateway.clock.monoMs();
       await this.#hosts.verify(isThere);
     }
     await this.#hosts.round();
@@ -323,7 +324,7 @@ class CatalogExport implements CatalogExportPart {
    */
   async #removeGone(names: readonly string[]): Promise<void> {
     const { gateway } = this.#context;
-    const nowMs = gateway.monoMs();
+    const nowMs = gateway.clock.monoMs();
     this.#missedSinceMs = new Map(names.map((name) => [name, this.#missedSinceMs.get(name) ?? nowMs]));
     for (const [name, sinceMs] of this.#missedSinceMs) {
       const row = gateway.view.get(Kind.node, catalogKey(name.slice(gatewayNodePrefix.length)));

@@ -26,7 +26,7 @@ export class SourceEntries {
   constructor(gateway: GatewayPort, consul: Consul) {
     this.#gateway = gateway;
     this.#consul = consul;
-    this.refusals = new Refusals(gateway.monoMs);
+    this.refusals = new Refusals(gateway.clock.monoMs);
   }
 
   get size(): number {

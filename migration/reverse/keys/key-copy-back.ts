@@ -27,7 +27,7 @@ import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
 import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
 import type { Consul } from '../../consul/consul.ts';
-import { until } from '../../ports/task.ts';
+import { until } from '../../../src/kernel/clock.ts';
 
 /**
  * Replicates keys to Consul from a cutover until `final`, so that a rollback is possible. Each gateway does this for the zones
@@ -214,7 +214,7 @@ export function openKeyCopyBack(
   };
 
   const drained = (prefix: string, waitMs: number): Promise<boolean> =>
-    until(gateway, () => running.get(prefix)?.drained === true, waitMs);
+    until(gateway.clock, () => running.get(prefix)?.drained === true, waitMs);
 
   return {
     start: () => {
@@ -252,9 +252,9 @@ export function openKeyCopyBack(
     untilKept: async (what, waitMs) => {
       await changing;
       if ('prefix' in what)
-        return until(gateway, () => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
+        return until(gateway.clock, () => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
       const prefix = phases.ofKey(what.key)?.prefix ?? '';
-      return until(gateway, () => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
+      return until(gateway.clock, () => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
     },
     tombstonesNeededFrom: () => {
       const zones = new Zones(readGrants(gateway.view));

@@ -85,7 +85,7 @@ export class KeyDecisions {
       'a key was written directly at Consul: reverse replication leaves it alone',
     );
     onContested(why);
-    return keepContested({ key, why, index: there?.modifyIndex ?? 0, atMs: gateway.clock.now() });
+    return keepContested({ key, why, index: there?.modifyIndex ?? 0, atMs: gateway.clock.fleetMs() });
   }
 
   /** Null: Consul has no such key. */

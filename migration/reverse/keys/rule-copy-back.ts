@@ -33,7 +33,7 @@ import {
 } from './source-writes.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { Task } from '../../ports/task.ts';
+import { Task } from '../../../src/kernel/task.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -99,7 +99,10 @@ export class RuleCopyBack {
 
   constructor(options: RuleCopyBackOptions) {
     this.#options = options;
-    this.#task = new Task(options.gateway, { round: () => this.#tryRound(), retryMs: backoff.ceilingMs });
+    this.#task = new Task(options.gateway.clock, {
+      round: () => this.#tryRound(),
+      retryMs: backoff.ceilingMs,
+    });
     this.#continuity = new SourceContinuity({
       ...options,
       onRestored: (why) => {
@@ -113,7 +116,7 @@ export class RuleCopyBack {
       signal: this.#abort.signal,
       isByLock: (key, there) => this.locks.explains(key, there),
     });
-    this.#queue = new KeyQueue(options.gateway.monoMs, options.keysMax);
+    this.#queue = new KeyQueue(options.gateway.clock.monoMs, options.keysMax);
     this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
   }
 
@@ -156,7 +159,7 @@ export class RuleCopyBack {
   get lagMs(): number {
     if (!this.#swept) return Infinity;
     const since = this.#queue.oldestMs;
-    return since === Infinity ? 0 : this.#options.gateway.monoMs() - since;
+    return since === Infinity ? 0 : this.#options.gateway.clock.monoMs() - since;
   }
 
   get state(): Omit<KeyCopyBackState, 'quarantined'> {
@@ -211,7 +214,7 @@ export class RuleCopyBack {
       locks: this.locks,
     });
     this.#uncopied = result.uncopied;
-    this.#sweptMs = this.#options.gateway.monoMs();
+    this.#sweptMs = this.#options.gateway.clock.monoMs();
     // What did not fit into the queue is found by the next sweep.
     this.#swept = !this.#overflowed;
     this.#lost = this.#overflowed;
@@ -254,7 +257,8 @@ export class RuleCopyBack {
     const termCheck = await this.#continuity.termCheck();
     await this.#resolveBatch();
     await this.#moveLocks(termCheck);
-    const isDue = !this.locks.isRollingBack && this.#options.gateway.monoMs() - this.#sweptMs >= sweepEveryMs;
+    const isDue =
+      !this.locks.isRollingBack && this.#options.gateway.clock.monoMs() - this.#sweptMs >= sweepEveryMs;
     // A sweep may take minutes, and the keeper must not wait for it.
     const hasTime = this.#queue.isHalfEmpty && this.locks.isSettled;
     if (hasTime && (!this.#swept || (isDue && (await this.#othersWrote())))) await this.sweep();
@@ -311,7 +315,7 @@ export class RuleCopyBack {
     const { consul, rule, gateway } = this.#options;
     const answer = await consul.reader.keys(rule.prefix, '/');
     const index = answer.kind === 'keys' ? answer.meta.index : null;
-    this.#sweptMs = gateway.monoMs();
+    this.#sweptMs = gateway.clock.monoMs();
     const known = Math.max(this.#seenIndex, this.#ownIndex);
     this.#seenIndex = index ?? -1;
     return index === null || index !== known;
@@ -319,7 +323,7 @@ export class RuleCopyBack {
 
   #idle(): Promise<void> {
     const { gateway } = this.#options;
-    const waitMs = Math.min(sweepEveryMs, this.locks.nextMs - gateway.monoMs());
+    const waitMs = Math.min(sweepEveryMs, this.locks.nextMs - gateway.clock.monoMs());
     const idle = new AbortController();
     this.#wake = () => idle.abort();
     const stop = (): void => idle.abort();
@@ -421,7 +425,7 @@ export class RuleCopyBack {
       const write = { ...first, content: first.content };
       return this.#finish(writes, await writeLarge(consul, termCheck, write));
     }
-    const id = `${gateway.nodeId}:${term}:${Math.floor(gateway.clock.now())}:${this.#nextBatch++}`;
+    const id = `${gateway.nodeId}:${term}:${Math.floor(gateway.clock.fleetMs())}:${this.#nextBatch++}`;
     await store.write(keepBatch(prefix, { id, keys: writes.map(({ key }) => key) }));
     const progress = {
       key: gatewayKey.progress(gateway.nodeName, prefix),

@@ -1,4 +1,5 @@
 import type { Instant } from '../../kernel/instant.ts';
+import { makeClock, type Clock } from '../../kernel/clock.ts';
 
 let lastMs = 0;
 let lastUs = 0;
@@ -16,3 +17,13 @@ export function wallClockUs(): number {
 export function instant(): Instant {
   return { wallUs: wallClockUs(), monoMs: performance.now() };
 }
+
+/** The clock of a process that is no member of a fleet. Its timers keep the process alive. */
+export const systemClock: Clock = makeClock({
+  monoMs: () => performance.now(),
+  fleetMs: () => Date.now(),
+  after: (ms, run) => {
+    const timer = setTimeout(run, ms);
+    return () => clearTimeout(timer);
+  },
+});

@@ -110,7 +110,7 @@ export class AclCluster {
     });
     const askVerdicts = openFleetVerdicts(
       context,
-      new VerdictCheck(access, origin, gateway.monoMs, () => hasTokenlessClients),
+      new VerdictCheck(access, origin, gateway.clock.monoMs, () => hasTokenlessClients),
     );
     return {
       context,

@@ -9,6 +9,7 @@ import type { Phases } from '../../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { MigrationSource, Phase, PhaseRule } from '../../../src/state/migration/phases.ts';
 import { consulOver, FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 /** A source that denies: it knows no token, and answers with ACLs on. */
 const denying = {
@@ -36,7 +37,10 @@ async function resolved(
   const call = (nodeName: string): Promise<unknown> =>
     nodeName === 'able' ? Promise.resolve(null) : Promise.reject(new Error('no route'));
   const access = new SourceAccess({
-    gateway: { datacenter: 'dc1', monoMs: () => 0, clock: { now: () => 0, sleep: () => Promise.resolve() } },
+    gateway: {
+      datacenter: 'dc1',
+      clock: { ...systemClock, monoMs: () => 0, fleetMs: () => 0, sleep: () => Promise.resolve() },
+    },
     phases: { known, rules, source: { id: 'dc1:test', timeline: 0, ...acl } } as unknown as Phases,
     origin:
       proxy === undefined

@@ -2,6 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { callLong, CalleeEnded, serveLong } from '../../../migration/calls/long-call.ts';
 import type { GatewayPort } from '../../../migration/ports/gateway-port.ts';
 import { LiveGateway } from '../../support/live-gateway.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 type Caller = Parameters<typeof callLong>[0];
 
@@ -15,7 +16,7 @@ function callerOf(options: {
   return {
     nodeId: 'g1-id',
     random: () => 0,
-    clock: { now: () => 0, sleep: () => new Promise((resolve) => setImmediate(resolve)) },
+    clock: { ...systemClock, fleetMs: () => 0, sleep: () => new Promise((resolve) => setImmediate(resolve)) },
     gateways: () => [{ nodeId: 'g2-id', nodeName: 'g2', region: '', alive: options.alive(looks) }],
     call: (_: string, topic: string): Promise<unknown> => {
       if (topic === 'work') return options.work;
@@ -42,7 +43,7 @@ describe('a call that may take minutes', () => {
     const served = new Map<string, (body: unknown, from: string) => Promise<unknown>>();
     const port: Pick<GatewayPort, 'serve' | 'clock' | 'random'> = {
       serve: (topic, handler) => void served.set(topic, handler),
-      clock: { now: () => 7, sleep: () => Promise.resolve() },
+      clock: { ...systemClock, fleetMs: () => 7, sleep: () => Promise.resolve() },
       random: () => 0,
     };
     let end = (): void => {};

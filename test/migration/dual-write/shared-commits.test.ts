@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { SharedCommits } from '../../../migration/dual-write/shared-commits.ts';
-import { systemClock } from '../../../migration/ports/clock.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 // In the phase dual writes are stored together after a while. Here that while never ends by itself.
 

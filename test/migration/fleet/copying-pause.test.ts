@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { CopyingPause } from '../../../migration/fleet/copying-pause.ts';
 import type { GatewayPort } from '../../../migration/ports/gateway-port.ts';
-import { systemClock } from '../../../migration/ports/clock.ts';
 import { LiveGateway } from '../../support/live-gateway.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 /** A gateway, with the state that outlives its process. */
 interface Member {
@@ -26,7 +26,7 @@ describe('a pause of copying', () => {
       nodeName: name,
       log: { info: () => {}, warn: () => {}, error: () => {}, debug: () => {} },
       view: state.view,
-      clock: { ...systemClock, now: () => nowMs },
+      clock: { ...systemClock, fleetMs: () => nowMs },
       propose: (command) => state.propose(command),
       serve: (topic, handler) => void handlers.set(`${name} ${topic}`, handler),
       call: async (to, topic, body) => {

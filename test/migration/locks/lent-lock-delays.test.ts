@@ -16,7 +16,7 @@ test('a lock-delay goes on when its key is lent to the source, and then ends', a
   const { gateway } = migrating;
   // The machine behind this gateway has a wall clock of its own.
   const clock = jest
-    .spyOn(gateway.clock, 'now')
+    .spyOn(gateway.clock, 'fleetMs')
     .mockImplementation(() => must(readZones(gateway.view).at(-1)).atMs ?? 0);
   try {
     await put('/v1/catalog/register', { Node: 'n', Address: '127.0.0.1' });

@@ -1,5 +1,4 @@
 import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
-import { systemClock } from '../../../migration/ports/clock.ts';
 import { ReplicaPhases, ruleAt } from '../../../migration/fleet/replica-phases.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, PartContext, ConsulContext } from '../../../migration/ports/parts.ts';
@@ -15,6 +14,7 @@ import { decodeKv } from '../../../src/state/values.ts';
 import { StateFixture } from '../../support/state.ts';
 import { openConsul } from '../../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../../migration/consul/cluster/consul-identity.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 export const fastLimits: Partial<TailLimits> = {
   hotMinMs: 1,
@@ -173,8 +173,11 @@ export class TailFixture {
       },
       gateways: () => this.members,
       backlog: () => this.unacknowledged,
-      clock: systemClock,
-      monoMs: () => performance.now() + this.skippedMs,
+      clock: {
+        ...systemClock,
+        sleep: (ms, signal) => systemClock.sleep(ms, signal),
+        monoMs: () => performance.now() + this.skippedMs,
+      },
       random: Math.random,
       log,
       metrics: {

@@ -62,7 +62,7 @@ class Site {
   /** As the gateway responds with it and a command reads it. */
   async report(window: Partial<EvidenceWindow> = {}, reveal = true): Promise<Report> {
     const evidence = await this.time.until(this.a.shadow.gatherEvidence({ ...allTime, ...window }));
-    const atMs = this.time.clock.now();
+    const atMs = this.time.clock.fleetMs();
     const known = facts(
       { id: `run-${atMs}`, atMs, gateways: [], mayReveal: () => reveal },
       { ...healthy, prefixes: ['app/'] },
@@ -180,7 +180,7 @@ test.each(faults)(
     const site = await new Site().start();
     const clean = await site.report();
     expect(clean.decision?.answer).toBe('yes');
-    const fromMs = site.time.clock.now();
+    const fromMs = site.time.clock.fleetMs();
     plant(site);
     await site.time.advance(10_000);
     await site.readAll();
@@ -207,14 +207,14 @@ describe('a lasting difference', () => {
     const { a, b, source, time } = site;
     a.shadow.mark('pause', 'maintenance');
     const entry = source.put(key, 'new');
-    const beganAt = new Date(time.clock.now()).toISOString();
+    const beganAt = new Date(time.clock.fleetMs()).toISOString();
     await a.reads('/v1/kv/app/?recurse');
     await time.advance(settleMs);
     expect(nextCommands(await site.report())[0]?.command).toBe('grapevine migrate resume');
 
     a.shadow.mark('resume', '');
     for (const rig of [a, b]) rig.copy(entry);
-    const fixedMs = time.clock.now();
+    const fixedMs = time.clock.fleetMs();
     await time.advance(10_000);
     const healed = await site.report();
     const [difference] = healed.differences ?? [];
@@ -229,7 +229,7 @@ describe('a lasting difference', () => {
     expect(healed.decision?.answer).toBe('no');
     expect(nextCommands(healed).map(({ command }) => command)).toEqual([expect.stringContaining('-restart')]);
 
-    const atMs = time.clock.now();
+    const atMs = time.clock.fleetMs();
     for (const rig of [a, b]) rig.shadow.splitAt([atMs]);
     await site.readAll();
     const fresh = await site.report({
@@ -249,7 +249,7 @@ describe('a lasting difference', () => {
     const site = await new Site().start();
     site.source.put(key, 'new');
     await site.readAll();
-    const atMs = site.time.clock.now();
+    const atMs = site.time.clock.fleetMs();
     for (const rig of [site.a, site.b]) rig.shadow.splitAt([atMs]);
     await site.time.advance(10_000);
     const report = await site.report({

@@ -15,6 +15,7 @@ import type { Disk } from './disk.ts';
 import type { EventQueue } from './event-queue.ts';
 import { bodyBytesMax, messageBytes } from './message-size.ts';
 import type { Host, Network } from './network.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 
 /** The content of a datagram or a frame. */
 interface Parcel {
@@ -139,6 +140,7 @@ export class SimGateway implements Host {
       encrypted: true,
       coordinates: false,
       transport: () => ({}),
+      ownClock: systemClock,
       now,
     });
     this.#process = { machine, loop, port, services };

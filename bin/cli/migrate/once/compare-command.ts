@@ -55,7 +55,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
       if (self.aclsEnabled && token === '')
         host.complain(`Hint: ${filteredHint({ isSent: false, givenBy })}.`);
     }
-    const startedAtMs = host.clock.now();
+    const startedAtMs = host.clock.fleetMs();
     const { prefixes, kv, catalog } = settings.value;
     const sweep = new Sweep({
       source,
@@ -77,7 +77,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
     const report = sweepReport({
       id: randomUUID(),
       startedAtMs,
-      finishedAtMs: host.clock.now(),
+      finishedAtMs: host.clock.fleetMs(),
       toolVersion: host.version,
       source: { address: source.address, self: sourceSelf },
       target: { address: target.address, self: targetSelf },

@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
 import { errorText } from '../../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
-import type { Clock } from '../../../../migration/ports/clock.ts';
 import { normalisePrefixes } from '../../../../migration/consul/rules/leaves.ts';
 import {
   parseAddress,
@@ -18,6 +17,7 @@ import {
 } from '../../../../migration/terminal/tls-environment.ts';
 import { tokenHint } from '../../../../compat/cli/terminal/hints.ts';
 import type { SourceFlags } from '../source-flags.ts';
+import type { Clock } from '../../../../src/kernel/clock.ts';
 
 /** The flags that `migrate copy` and `migrate compare` share, as typed. */
 export type CommonFlags = SourceFlags & {

@@ -1,7 +1,6 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
 import type { NodeNames } from '../../../consul/rules/gateway-names.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
-import type { Clock } from '../../../ports/clock.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
 import type { BackgroundQueue } from '../load/background-queue.ts';
@@ -15,6 +14,7 @@ import type { Consul, ConsulQuestion } from '../../../consul/consul.ts';
 import { unpackedBytesMax } from '../limits.ts';
 import { tooLarge } from '../../../../compat/proxy/bodies.ts';
 import { metaOf } from '../../../consul/read/consul-requests.ts';
+import type { Clock } from '../../../../src/kernel/clock.ts';
 
 export interface BothSidesOptions {
   readonly evidence: Evidence;
@@ -25,7 +25,6 @@ export interface BothSidesOptions {
   readonly sourceVersions: SourceVersions;
   readonly gatewayNodes: () => NodeNames;
   readonly clock: Clock;
-  readonly monoMs: () => number;
   /** What a token allows by now. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
 }
@@ -52,15 +51,15 @@ export class BothSides {
   }
 
   async readSource(question: Question, at: CellKey): Promise<NormalizedAnswer | undefined> {
-    const { queue, consul, evidence, clock, monoMs, sourceVersions } = this.#options;
-    let startMs = monoMs();
+    const { queue, consul, evidence, clock, sourceVersions } = this.#options;
+    let startMs = clock.monoMs();
     const { path, token } = question;
-    const answer = await readSource(consul, { path, token, onSend: () => (startMs = monoMs()) });
-    const endMs = monoMs();
+    const answer = await readSource(consul, { path, token, onSend: () => (startMs = clock.monoMs()) });
+    const endMs = clock.monoMs();
     if (answer === 'too-large') return this.#drop(at);
     const normalized = answer && (await this.#normalizedThere(question, answer));
     if (normalized === undefined) {
-      if (!queue.signal.aborted) evidence.failed(at, 'source', clock.now());
+      if (!queue.signal.aborted) evidence.failed(at, 'source', clock.fleetMs());
       return undefined;
     }
     evidence.latency(at, 'source', endMs - startMs);
@@ -74,19 +73,19 @@ export class BothSides {
   }
 
   async #readGateway(question: Question, at: CellKey, caller: Caller): Promise<NormalizedAnswer | undefined> {
-    const { evidence, clock, monoMs, gatewayReader } = this.#options;
-    const startMs = monoMs();
+    const { evidence, clock, gatewayReader } = this.#options;
+    const startMs = clock.monoMs();
     const answer = await gatewayReader.read(question.path, caller);
     if (answer === 'too-large') return this.#drop(at);
-    const tookMs = monoMs() - startMs;
+    const tookMs = clock.monoMs() - startMs;
     const normalized = answer && (await this.#normalizedHere(question, answer));
-    if (normalized === undefined) evidence.failed(at, 'here', clock.now());
+    if (normalized === undefined) evidence.failed(at, 'here', clock.fleetMs());
     else evidence.latency(at, 'here', tookMs);
     return normalized;
   }
 
   #drop(at: CellKey): undefined {
-    this.#options.evidence.dropped(at, this.#options.clock.now());
+    this.#options.evidence.dropped(at, this.#options.clock.fleetMs());
   }
 
   /** What this gateway has, whatever the client may see of it. */
@@ -152,7 +151,7 @@ export class BothSides {
     const caller = await this.#options.callerOf(question.token);
     // Nobody knows now what the client may see.
     if (caller.refusal?.status === 500) return undefined;
-    const atMs = this.#options.monoMs();
+    const atMs = this.#options.clock.monoMs();
     const here = first && (await this.#readGateway(question, at, caller));
     if (first === undefined || here === undefined) return undefined;
     const verdict = await compared(first, here, first);
@@ -186,8 +185,8 @@ export class BothSides {
 
   /** Notes the newest index of all keys at Consul, by which later writes are dated. */
   async noteSourceIndex(): Promise<void> {
-    const { consul, monoMs } = this.#options;
-    const startMs = monoMs();
+    const { consul, clock } = this.#options;
+    const startMs = clock.monoMs();
     const index = await consul.index();
     if (index.ok) this.#noteSourceIndex(index.value, startMs);
   }

@@ -1,6 +1,5 @@
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
 import { authorityOf, type PhaseRule } from '../../../../src/state/migration/phases.ts';
-import type { Clock } from '../../../ports/clock.ts';
 import type { AcknowledgedWrite } from '../../../ports/parts.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import { checkLinearizable, gammaOf } from '../../evidence/linearizability.ts';
@@ -15,6 +14,7 @@ import { sampleSide } from '../sample-side.ts';
 import type { GatewayVersions } from '../versions/gateway-versions.ts';
 import { KeyHistories, type KeyHistory } from './key-histories.ts';
 import { SessionGuarantees } from './session-guarantees.ts';
+import type { Clock } from '../../../../src/kernel/clock.ts';
 
 export interface ClientGuaranteesOptions {
   readonly evidence: Evidence;
@@ -132,12 +132,12 @@ export class ClientGuarantees {
       return;
     }
     const { evidence, clock, redactor } = this.#options;
-    evidence.guarantee(counts.at, which, true, clock.now());
+    evidence.guarantee(counts.at, which, true, clock.fleetMs());
     this.#sample(counts.at, kind.subject, sampleKinds[which], answer());
     if (which === 'indexRegressions') return;
     const { of, subject: name } = kind;
     const broken = { of, name, kind: sampleKinds[which] };
-    const nowMs = clock.now();
+    const nowMs = clock.fleetMs();
     evidence.differed({
       ...broken,
       prefix: counts.at.prefix,
@@ -173,7 +173,7 @@ export class ClientGuarantees {
     const { evidence, redactor, clock } = this.#options;
     evidence.sample({
       ...at,
-      atMs: clock.now(),
+      atMs: clock.fleetMs(),
       outcome: 'violation',
       kind,
       key: redactor.key(at.of, subject, firstSegment(subject)),

@@ -63,7 +63,7 @@ export class VisibilityProbe {
   }
 
   async #ask(): Promise<void> {
-    const nowMs = this.#gateway.monoMs();
+    const nowMs = this.#gateway.clock.monoMs();
     const due = [...this.#watched].filter(({ ackMs, round }) => nowMs - ackMs >= (askAfterMs[round] ?? 0));
     if (due.length === 0) return;
     const others = otherLiveGateways(this.#gateway);
@@ -89,7 +89,7 @@ export class VisibilityProbe {
 
   async #askOne({ nodeName, region }: GatewayMember, writes: readonly WatchedWrite[]): Promise<void> {
     if (writes.length === 0) return;
-    const { monoMs } = this.#gateway;
+    const { monoMs } = this.#gateway.clock;
     const body = { keys: writes.map(({ key, version }) => ({ key, version })) };
     const askedMs = monoMs();
     const reply = await ask(this.#gateway, nodeName, calls.peek, body).catch(() => undefined);

@@ -1,7 +1,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { systemClock } from '../../../../migration/ports/clock.ts';
 import { until } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
+import { systemClock } from '../../../../src/io/host/clock.ts';
 
 const all = new Mirrored();
 afterEach(() => all.stop());

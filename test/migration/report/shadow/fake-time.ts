@@ -1,5 +1,5 @@
-import type { Clock } from '../../../../migration/ports/clock.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
+import { type Clock, makeClock } from '../../../../src/kernel/clock.ts';
 
 interface Sleeper {
   readonly dueMs: number;
@@ -11,22 +11,15 @@ export class FakeTime {
   /** Monotonic milliseconds. */
   nowMs = 5_000;
   readonly monoMs = (): number => this.nowMs;
-  readonly clock: Clock = {
-    now: () => 1_800_000_000_000 + Math.floor(this.nowMs),
-    sleep: (ms, signal) =>
-      new Promise((resolve) => {
-        if (signal?.aborted === true) return resolve();
-        const finish = (): void => {
-          this.#sleepers.delete(sleeper);
-          signal?.removeEventListener('abort', finish);
-          resolve();
-        };
-        const sleeper = { dueMs: this.nowMs + ms, wake: finish };
-        this.#sleepers.add(sleeper);
-        signal?.addEventListener('abort', finish, { once: true });
-        return undefined;
-      }),
-  };
+  readonly clock: Clock = makeClock({
+    monoMs: this.monoMs,
+    fleetMs: () => 1_800_000_000_000 + Math.floor(this.nowMs),
+    after: (ms, wake) => {
+      const sleeper = { dueMs: this.nowMs + ms, wake };
+      this.#sleepers.add(sleeper);
+      return () => void this.#sleepers.delete(sleeper);
+    },
+  });
   readonly #sleepers = new Set<Sleeper>();
 
   /** Moves time on, and wakes whatever is due by then, in order. */

@@ -128,7 +128,7 @@ describe('the evidence of a fleet', () => {
     const whole = await a.time.until(a.shadow.gatherEvidence());
     expect(whole.parts.map(({ gateway }) => gateway.name)).toEqual(['gw-a']);
     expect(whole.absent).toEqual(['gw-b']);
-    const report = buildReport(whole, facts({ atMs: a.time.clock.now() }));
+    const report = buildReport(whole, facts({ atMs: a.time.clock.fleetMs() }));
     expect(report.gate?.find(({ name }) => name === 'complete')?.state).toBe('unknown');
     await a.stop();
     await b.stop();
@@ -188,7 +188,7 @@ describe('a gateway that is started again', () => {
     expect(
       buildReport({ schema: 'evidence/1', parts: [shadow.ownEvidence()], absent: [] }, facts()).differences,
     ).toHaveLength(1);
-    const atMs = time.clock.now() + 5;
+    const atMs = time.clock.fleetMs() + 5;
     shadow.splitAt([atMs]);
     const restarts = [{ rule: null, atMs, reason: 'fixed', by: 'gateway' }];
     expect(shadow.ownEvidence({ fromMs: atMs, toMs: null, restarts }).cells).toEqual([]);
@@ -204,7 +204,7 @@ describe('a gateway that is started again', () => {
       const rig = await new Rig().start();
       write(rig);
       rig.read('/v1/kv/k');
-      const atMs = rig.time.clock.now() + 1;
+      const atMs = rig.time.clock.fleetMs() + 1;
       rig.shadow.splitAt([atMs]);
       await rig.idle();
       await rig.time.advance(40_000);

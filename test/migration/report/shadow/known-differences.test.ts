@@ -38,7 +38,7 @@ function reportOf(rig: Rig): Report {
     sinceMs,
     reason,
   }));
-  return buildReport(rig.snapshot, facts({ atMs: rig.time.clock.now(), rules }));
+  return buildReport(rig.snapshot, facts({ atMs: rig.time.clock.fleetMs(), rules }));
 }
 
 /** A rule for each kind of difference, so that each has an interval of its own. */

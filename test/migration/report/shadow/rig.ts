@@ -51,7 +51,6 @@ export class NamedGateway implements GatewayPort {
   readonly metrics = this.base.metrics;
   readonly time: FakeTime;
   readonly clock: GatewayPort['clock'];
-  readonly monoMs: () => number;
   readonly random: () => number;
   readonly #fleet: FakeFleet;
 
@@ -59,7 +58,6 @@ export class NamedGateway implements GatewayPort {
     this.#fleet = fleet;
     this.time = time;
     this.clock = time.clock;
-    this.monoMs = time.monoMs;
     this.random = seededChance(7);
     this.nodeId = `id-${name}`;
     this.nodeName = name;

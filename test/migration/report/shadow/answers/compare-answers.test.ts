@@ -147,7 +147,7 @@ describe('what a token may not see', () => {
     rig.read(path, { body, status: here && !isList ? 403 : 200, request: rig.request(path, 'weak') });
     await rig.idle();
     await rig.time.advance(1_000);
-    const report = buildReport(rig.snapshot, facts({ atMs: rig.time.clock.now() }));
+    const report = buildReport(rig.snapshot, facts({ atMs: rig.time.clock.fleetMs() }));
     await rig.stop();
     return report;
   }

@@ -1,5 +1,5 @@
-import { errorText } from '../../src/kernel/error-text.ts';
-import type { GatewayPort } from './gateway-port.ts';
+import { errorText } from './error-text.ts';
+import type { Clock } from './clock.ts';
 
 export interface TaskOptions {
   /**
@@ -13,17 +13,17 @@ export interface TaskOptions {
   readonly onProblem?: (problem: string) => void;
 }
 
-/** Background work in rounds, one at a time, on the gateway's clock. A wake-up during a round causes another round. */
+/** Background work in rounds, one at a time. A wake-up during a round causes another round. */
 export class Task {
   /** Why the last round failed. Undefined: it succeeded. */
   problem: string | undefined;
-  readonly #clock: GatewayPort['clock'];
+  readonly #clock: Clock;
   readonly #options: TaskOptions;
   #stopping = new AbortController();
   #woken = new AbortController();
   #running: Promise<void> | undefined;
 
-  constructor({ clock }: Pick<GatewayPort, 'clock'>, options: TaskOptions) {
+  constructor(clock: Clock, options: TaskOptions) {
     this.#clock = clock;
     this.#options = options;
   }
@@ -77,20 +77,4 @@ function untilAborted(signal: AbortSignal): Promise<void> {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });
   });
-}
-
-const pollMs = 10;
-
-/** Resolves to true once the condition holds, or to false after `waitMs`. */
-export async function until(
-  { clock, monoMs }: Pick<GatewayPort, 'clock' | 'monoMs'>,
-  condition: () => boolean,
-  waitMs: number,
-): Promise<boolean> {
-  const dueMs = monoMs() + waitMs;
-  while (!condition()) {
-    if (monoMs() >= dueMs) return false;
-    await clock.sleep(pollMs);
-  }
-  return true;
 }

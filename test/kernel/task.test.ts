@@ -1,11 +1,11 @@
 import { expect, test } from '@jest/globals';
-import { Task } from '../../../migration/ports/task.ts';
-import { FakeTime } from '../report/shadow/fake-time.ts';
+import { FakeTime } from '../migration/report/shadow/fake-time.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 test('a wake-up during a round causes another round at once', async () => {
   const time = new FakeTime();
   let rounds = 0;
-  const task: Task = new Task(time, {
+  const task: Task = new Task(time.clock, {
     retryMs: 1000,
     round: async () => {
       rounds += 1;
@@ -23,7 +23,7 @@ test('a failed round is repeated, and its problem is reported once and cleared b
   const time = new FakeTime();
   const problems: string[] = [];
   let isDown = true;
-  const task = new Task(time, {
+  const task = new Task(time.clock, {
     retryMs: 1000,
     onProblem: (problem) => problems.push(problem),
     round: () => (isDown ? Promise.reject(new Error('down')) : Promise.resolve(1000)),
@@ -41,7 +41,7 @@ test('a task that sleeps without a limit runs again when it is woken, and ends w
   const time = new FakeTime();
   const stop = new AbortController();
   const signals: AbortSignal[] = [];
-  const task = new Task(time, {
+  const task = new Task(time.clock, {
     retryMs: 1000,
     round: async (_, woken) => {
       signals.push(woken);
@@ -61,7 +61,7 @@ test('the backoff starts anew after a round that succeeded', async () => {
   const time = new FakeTime();
   const counts: number[] = [];
   let rounds = 0;
-  const task = new Task(time, {
+  const task = new Task(time.clock, {
     retryMs: (failures) => (counts.push(failures) < 3 ? 10 : Infinity),
     round: () => (++rounds === 3 ? Promise.resolve(10) : Promise.reject(new Error('down'))),
   });
