@@ -98,7 +98,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
       if (events.list().every(({ id }) => id !== event.id))
         events.receive({ ...event, payload: Buffer.from(event.payload, 'base64') });
     },
-    onMoved: (from, hasFailed) => proxy.moved(from, hasFailed),
+    onMoved: (move) => proxy.moved(move),
     ports: systemPorts,
     log,
   });

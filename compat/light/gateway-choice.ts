@@ -62,8 +62,10 @@ export class GatewayChoice {
     );
   }
 
-  /** A gateway that is clearly nearer than the present one, or as near and with clearly fewer hosts. */
-  async better(present: string): Promise<string | undefined> {
+  /** A gateway that is clearly nearer than the present one, or as near and with clearly fewer hosts. `isComplete`: all were sound. */
+  async better(
+    present: string,
+  ): Promise<{ readonly gateway: string | undefined; readonly isComplete: boolean }> {
     const startMs = this.#ports.nowMs();
     const ask = async (url: string) => {
       const answer = await this.#ready(url);
@@ -75,7 +77,7 @@ export class GatewayChoice {
     const asked = this.#list.all.filter((url) => url === present || !this.#list.isOutdated(url));
     const all = (await Promise.all(asked.map(ask))).flat();
     const own = all.find(({ url }) => url === present);
-    if (own === undefined) return undefined;
+    if (own === undefined) return { gateway: undefined, isComplete: false };
     const nearer = all.filter(({ ms }) => ms < own.ms - nearerMs).toSorted((a, b) => a.ms - b.ms);
     const emptier = all
       .filter(
@@ -83,7 +85,7 @@ export class GatewayChoice {
           ms < own.ms + nearerMs / 2 && hosts < Math.min(own.hosts - 1, own.hosts * emptierShare),
       )
       .toSorted((a, b) => a.hosts - b.hosts);
-    return (nearer[0] ?? emptier[0])?.url;
+    return { gateway: (nearer[0] ?? emptier[0])?.url, isComplete: all.length === asked.length };
   }
 
   /** Collects the other answers in `answers`, in the order of their arrival. */

@@ -2,6 +2,7 @@ import { backoffMs } from '../../src/kernel/backoff.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import {
+  answerMsMax,
   heartbeatMs,
   type Answer,
   type AttachRequest,
@@ -12,14 +13,23 @@ import {
 } from './protocol.ts';
 import { GatewayChoice, type Choice, type Ready, type Trouble } from './gateway-choice.ts';
 import type { GatewayList } from './gateway-list.ts';
+import { Patience } from './patience.ts';
 
-/** The requests of the protocol. Each resolves within `answerMsMax`. */
+/** The requests of the protocol. Each resolves within `msMax`, or else `answerMsMax`. */
 export interface GatewayCalls {
-  readiness(gateway: string): Promise<Ready | Trouble>;
-  attach(gateway: string, request: AttachRequest): Promise<Answer | Trouble>;
-  heartbeat(gateway: string, request: HeartbeatRequest): Promise<Answer | Trouble>;
+  readiness(gateway: string, msMax: number): Promise<Ready | Trouble>;
+  attach(gateway: string, request: AttachRequest, msMax: number): Promise<Answer | Trouble>;
+  heartbeat(gateway: string, request: HeartbeatRequest, msMax: number): Promise<Answer | Trouble>;
   /** Resolves with whether the node was removed. */
   leave(gateway: string, id: string): Promise<boolean>;
+}
+
+/** Requests go to another gateway. Undefined stands for a time in which none responds. */
+export interface Move {
+  readonly from: string | undefined;
+  readonly to: string | undefined;
+  /** Undefined: nothing was wrong with the gateway. */
+  readonly fault: 'silent' | 'hindered' | undefined;
 }
 
 export interface GatewayLinkOptions {
@@ -36,8 +46,7 @@ export interface GatewayLinkOptions {
   readonly generation: { get(): number; set(generation: number): void };
   /** An event may come again after a move. */
   readonly onEvent: (event: SentEvent) => void;
-  /** Called when requests no longer go to the gateway `from`. */
-  readonly onMoved?: (from: string, hasFailed: boolean) => void;
+  readonly onMoved?: (move: Move) => void;
   readonly ports: RunnerPorts;
   readonly log: Logger;
 }
@@ -53,6 +62,8 @@ type Waiter = (publication: Publication) => void;
 const retries = { firstMs: 100, ceilingMs: 3000 };
 /** An agent looks for a nearer or emptier gateway after one to two times this. A move wakes the watchers of its services. */
 const rechooseMs = 60_000;
+/** The same once all gateways were sound and none was better. Each look costs every gateway a TLS handshake. */
+const settledMs = 600_000;
 /** The pauses between searches for a refuge while no gateway is sound. */
 const searches = { firstMs: 400, ceilingMs: 8000 };
 
@@ -68,6 +79,8 @@ const stopped: Publication = { kind: 'failed', problem: 'the agent is stopping' 
 export class GatewayLink {
   readonly #options: GatewayLinkOptions;
   readonly #choice: GatewayChoice;
+  readonly #patience = new Patience();
+  #rechooseAtMs = Infinity;
   #gateway: string | undefined;
   /** The gateway to move to. `isEscape`: the present one cannot serve. */
   #next: { readonly gateway: string | undefined; readonly isEscape: boolean } | undefined;
@@ -90,7 +103,7 @@ export class GatewayLink {
     this.#options = options;
     this.#choice = new GatewayChoice(
       options.gateways,
-      (gateway) => options.calls.readiness(gateway),
+      (gateway) => options.calls.readiness(gateway, this.#patience.ms),
       options.ports,
     );
     this.#eventsUpToMs = options.ports.nowMs();
@@ -188,15 +201,18 @@ export class GatewayLink {
     const { ports, log } = this.#options;
     let failed: string | undefined;
     for (let failures = 0; !this.#isStopping;) {
+      const beganMs = ports.nowMs();
       const attempt = this.#attempt(failed);
       this.#choosing = failures === 0 ? attempt : undefined;
       const { gateway, problem } = await attempt;
       this.#choosing = undefined;
+      this.#patience.waited(beganMs, ports.nowMs());
       if (this.#isStopping) return;
       if (problem === undefined) {
         [failures, this.#problem] = [0, undefined];
         log.info({ gateway }, 'Attached to a gateway');
         failed = (await this.#stay(gateway)) ? undefined : gateway;
+        if (failed !== undefined) this.#patience.left(ports.nowMs());
         continue;
       }
       if (problem !== this.#problem) log.error({ error: problem }, 'This node is not published');
@@ -225,7 +241,8 @@ export class GatewayLink {
       : await this.#choice.nearest(this.#gateway, failed);
     const from = this.#gateway;
     this.#gateway = choice.gateway;
-    if (from !== undefined && from !== choice.gateway) this.#options.onMoved?.(from, from === failed);
+    const fault = next?.isEscape ? 'hindered' : from === failed ? 'silent' : undefined;
+    if (from !== choice.gateway) this.#options.onMoved?.({ from, to: choice.gateway, fault });
     return choice;
   }
 
@@ -236,15 +253,27 @@ export class GatewayLink {
       this.#gateway === gateway && this.#attached?.hindrance !== undefined && !this.#isStopping;
     this.#isSearching = true;
     log.warn({ gateway, error: why }, 'The gateway cannot serve this host: looking for another');
+    const pause = (ms: number): Promise<void> => new Promise((resolve) => ports.setTimer(ms, resolve));
+    if (this.#patience.ms > answerMsMax) await pause(this.#patience.ms - answerMsMax);
     for (let tries = 0; isHindered() && this.#next === undefined; tries++) {
       const refuge = await this.#choice.refuge(gateway);
       if (refuge !== undefined && isHindered()) this.#moveTo(refuge, true);
-      else
-        await new Promise<void>((resolve) =>
-          ports.setTimer(backoffMs(tries, searches, ports.random()), resolve),
-        );
+      else await pause(backoffMs(tries, searches, ports.random()));
     }
     this.#isSearching = false;
+  }
+
+  #rechooseAfter(ms: number): void {
+    const { ports } = this.#options;
+    this.#rechooseAtMs = ports.nowMs() + ms * (1 + ports.random());
+  }
+
+  async #lookForBetter(present: string): Promise<void> {
+    this.#rechooseAfter(rechooseMs);
+    const { gateway, isComplete } = await this.#choice.better(present);
+    if (this.#gateway !== present || !this.isAttached) return;
+    if (gateway !== undefined) this.#moveTo(gateway, false);
+    else if (isComplete) this.#rechooseAfter(settledMs);
   }
 
   #moveTo(gateway: string, isEscape: boolean): void {
@@ -261,7 +290,7 @@ export class GatewayLink {
       kept.set(generation);
       const atMs = this.#beginRequest();
       const missedMs = Math.ceil(atMs - this.#eventsUpToMs);
-      answer = await calls.attach(gateway, {
+      const request: AttachRequest = {
         datacenter,
         generation,
         token: token(),
@@ -270,7 +299,8 @@ export class GatewayLink {
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
         readsDigests: true,
         violatesTls: this.#options.violatesTls,
-      });
+      };
+      answer = await calls.attach(gateway, request, this.#patience.ms);
       if (answer.kind === 'attached') this.#accept(gateway, answer, true, ports.nowMs() - heartbeatMs);
     }
     if (answer.kind === 'attached') return undefined;
@@ -280,26 +310,22 @@ export class GatewayLink {
   /** Sends heartbeats and changes until the attachment ends. Returns false if that is the gateway's fault. */
   async #stay(gateway: string): Promise<boolean> {
     const { calls, state, token, ports, log } = this.#options;
-    let rechooseAtMs = ports.nowMs() + rechooseMs * (1 + ports.random());
+    this.#rechooseAfter(rechooseMs);
     for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
       const { id, isPending } = this.#attached;
       if (!this.#isChanged && this.#waiting.length === 0 && this.#next === undefined)
         await this.#sleep(sentMs + heartbeatMs - ports.nowMs());
       if (this.#isStopping) return true;
       if (this.#next !== undefined) break;
-      if (ports.nowMs() >= rechooseAtMs) {
-        rechooseAtMs = ports.nowMs() + rechooseMs * (1 + ports.random());
-        void this.#choice.better(gateway).then((better) => {
-          if (better !== undefined && this.#gateway === gateway && this.isAttached)
-            this.#moveTo(better, false);
-        });
-      }
+      if (ports.nowMs() >= this.#rechooseAtMs) void this.#lookForBetter(gateway);
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
       const answer = await calls.heartbeat(
         gateway,
         hasState ? { id, token: token(), state: state() } : { id },
+        this.#patience.ms,
       );
+      this.#patience.waited(sentMs, ports.nowMs());
       if (answer.kind === 'attached') {
         this.#accept(gateway, answer, hasState, sentMs - heartbeatMs);
         continue;
@@ -327,7 +353,10 @@ export class GatewayLink {
     const { tokenProblem } = this;
     this.#attached = answer;
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
-    if (answer.peers !== undefined) gateways.learn(gateway, answer.peers);
+    if (answer.peers !== undefined) {
+      gateways.learn(gateway, answer.peers);
+      this.#rechooseAfter(rechooseMs);
+    }
     if (answer.hindrance !== undefined && !this.#isSearching) void this.#escape(gateway, answer.hindrance);
     if (answer.tokenProblem !== undefined && answer.tokenProblem !== tokenProblem)
       log.warn(

@@ -21,7 +21,7 @@ export const agentsPath = '/v1/grapevine/agents/';
 export const nodeHeader = 'x-grapevine-node';
 
 export const heartbeatMs = 2000;
-/** After this time without a response an agent attaches elsewhere. */
+/** After this time without a response an agent attaches elsewhere. See also `Patience`. */
 export const answerMsMax = 3000;
 /** After this time without a heartbeat a node is critical. */
 export const silenceMsMax = 10_000;

@@ -6,6 +6,7 @@ import { passedHeaders } from '../proxy/replies.ts';
 import type { UpstreamRequest } from '../proxy/upstream-request.ts';
 import { Frame, Frames, parseHead, windowBytes, type ResponseHead } from './frames.ts';
 import { versionBytesMax, type ReceivedVersions, type Version } from './versions.ts';
+import { Silence } from './silence.ts';
 
 /** A response of a gateway. A body that is a stream must be read to its end, or destroyed. */
 export interface GatewayReply extends ProxiedReply {
@@ -49,6 +50,7 @@ export class MultiplexClient {
   readonly #open = new Map<number, Open>();
   #socket: Socket | undefined;
   #frames: Frames | undefined;
+  #silence: Silence | undefined;
   #lastId = 0;
   #isRetired = false;
 
@@ -61,16 +63,22 @@ export class MultiplexClient {
     return !this.#isRetired && this.#socket?.destroyed !== true;
   }
 
-  connected(socket: Socket): void {
+  connected(socket: Socket, takesPings: boolean): void {
     this.#socket = socket;
     this.#frames = new Frames(socket, {
       later: setImmediate,
       backlogBytesMax: Infinity,
       receive: this.#receive,
     });
+    if (takesPings) this.#silence = new Silence(socket, () => this.#frames?.send(Frame.ping, 0));
     socket.on('close', () => this.failed('the connection was closed'));
     for (const [id, open] of this.#open) this.#transmit(id, open);
     this.#closeIfDone();
+  }
+
+  /** To be called whenever the gateway responds on another connection. */
+  heardElsewhere(): void {
+    this.#silence?.heardElsewhere();
   }
 
   failed(why: string): void {
@@ -136,7 +144,7 @@ export class MultiplexClient {
   readonly #receive = (type: number, id: number, head: string, body: Buffer): void => {
     if (type === Frame.closing) return this.retire();
     const open = this.#open.get(id);
-    if (open === undefined) return;
+    if (open === undefined || type === Frame.pong) return;
     if (type === Frame.cancel) return this.#fail(id, 'the response broke off');
     if (type === Frame.end) return void this.#end(id)?.stream?.push(null);
     if (type === Frame.data) {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { PlainRequest } from '../http/plain-request.ts';
-import { connectTarget, Frame, Frames, lanes, parseHead, type RequestHead } from './frames.ts';
+import { connectTarget, Frame, Frames, lanes, parseHead, pingsHeader, type RequestHead } from './frames.ts';
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 
@@ -10,6 +10,7 @@ const openBytesMax = 64 * 1024 * 1024;
 /** Estimated memory for an open request besides its frame. */
 const requestBytes = 4096;
 const backlogBytesMax = 8 * 1024 * 1024;
+const unaskedPongMs = 4000;
 
 /** A gateway's side of multiplexed connections. Their requests get the same checks as those of any other connection. */
 export class MultiplexServer {
@@ -56,16 +57,24 @@ export class MultiplexServer {
         if (type === Frame.request) begin(id, head, body);
         else if (type === Frame.cancel) open.get(id)?.abandon();
         else if (type === Frame.more && /^[1-9]\d{0,8}$/.test(head)) open.get(id)?.widen(Number(head));
+        else if (type === Frame.ping) pong();
         else socket.destroy();
       },
     });
+    let pongMs = performance.now();
+    const pong = (): void => {
+      pongMs = performance.now();
+      frames.send(Frame.pong, 0);
+    };
+    // On a slow link a ping waits behind uploads, so their bytes count as pings too.
+    socket.on('data', () => performance.now() - pongMs > unaskedPongMs && pong());
     const channel: ResponseChannel = { frames, versions: this.#versions };
     this.#connections.add(frames);
     socket.on('close', () => {
       this.#connections.delete(frames);
       for (const response of open.values()) response.abandon();
     });
-    socket.write('HTTP/1.1 200 OK\r\n\r\n');
+    socket.write(`HTTP/1.1 200 OK\r\n${pingsHeader}: 1\r\n\r\n`);
   }
 
   /** Asks the agents to close their connections as soon as their requests have ended. */

@@ -3,7 +3,7 @@ import https from 'node:https';
 import { lookup } from 'node:dns/promises';
 import { isIP, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { checkServerIdentity } from 'node:tls';
+import { checkServerIdentity, createSecureContext } from 'node:tls';
 import { Readable } from 'node:stream';
 import type { AgentConfig } from '../../config/agent-config.ts';
 import { readTlsFiles } from '../../config/tls-files.ts';
@@ -11,7 +11,7 @@ import type { Ready, Trouble } from '../gateway-choice.ts';
 import type { GatewayCalls } from '../gateway-link.ts';
 import { agentsPath, answerMsMax, type Answer, type Readiness } from '../protocol.ts';
 import { bodyOf, MultiplexClient, type Call, type Sent, type WholeRequest } from '../../multiplex/client.ts';
-import { connectTarget, requestBytesMax, type Lane } from '../../multiplex/frames.ts';
+import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../../multiplex/frames.ts';
 import { ReceivedVersions } from '../../multiplex/versions.ts';
 import { passedHeaders } from '../../proxy/replies.ts';
 import type { UpstreamRequest } from '../../proxy/upstream-request.ts';
@@ -29,11 +29,7 @@ const keepAliveMs = 15_000;
  * share two multiplexed connections. Long uploads, and all requests to a gateway of version 0.3, take ordinary connections.
  */
 export class GatewayClient implements GatewayCalls {
-  #tls: https.RequestOptions = {};
-  readonly #pools = {
-    clients: newPools({ maxFreeSockets: 128, timeout: 30_000 }),
-    protocol: newPools({ maxFreeSockets: 1 }),
-  };
+  #pools = newPools({});
   readonly #versions = new ReceivedVersions();
   /** The gateways that have said that they multiplex, with the connections to them. */
   readonly #multiplexed = new Map<string, Partial<Record<Lane, MultiplexClient>>>();
@@ -59,12 +55,23 @@ export class GatewayClient implements GatewayCalls {
         : checkServerIdentity(host, certificate);
     const identity =
       tls.serverName === undefined ? { checkServerIdentity: checkIdentity } : { servername: tls.serverName };
-    this.#tls = { ...files, ...identity };
+    const outdated = this.#agents;
+    // The machine's authorities may change at any time, so a context with them is not kept.
+    const context = files.ca === undefined ? files : { secureContext: createSecureContext(files) };
+    this.#pools = newPools({ ...context, ...identity });
+    for (const agent of outdated) {
+      agent.maxFreeSockets = 0;
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    }
+  }
+
+  get #agents(): readonly http.Agent[] {
+    return Object.values(this.#pools).flatMap((pool) => Object.values(pool));
   }
 
   close(): void {
     for (const carrier of this.#carriers.keys()) carrier.destroy();
-    for (const pools of Object.values(this.#pools)) for (const pool of Object.values(pools)) pool.destroy();
+    for (const agent of this.#agents) agent.destroy();
   }
 
   /** Sends a request for a client. */
@@ -87,17 +94,17 @@ export class GatewayClient implements GatewayCalls {
 
   #connect(gateway: string, lane: Lane): MultiplexClient {
     const connection = new MultiplexClient(this.#versions);
-    const request = this.#request(gateway, { method: 'CONNECT', path: connectTarget(lane), agent: false });
+    const request = this.#request(gateway, 'once', { method: 'CONNECT', path: connectTarget(lane) });
     const late = setTimeout(() => request.destroy(new Error('no response in time')), answerMsMax).unref();
     request.on('error', (error: NodeJS.ErrnoException) =>
       connection.failed(error.message || String(error.code)),
     );
-    request.on('connect', ({ statusCode }, socket, early) => {
+    request.on('connect', ({ statusCode, headers }, socket, early) => {
       clearTimeout(late);
       if (statusCode === 200) {
         this.#carry(socket.setNoDelay(true).setKeepAlive(true, keepAliveMs), gateway);
         socket.unshift(early);
-        return connection.connected(socket);
+        return connection.connected(socket, pingsHeader in headers);
       }
       // A proxy stands before the gateway. The requests are repeated on ordinary connections.
       if (statusCode !== 429) this.#multiplexed.delete(gateway);
@@ -113,18 +120,17 @@ export class GatewayClient implements GatewayCalls {
     carrier.once('close', () => this.#carriers.delete(carrier));
   }
 
-  #request(gateway: string, options: http.RequestOptions): http.ClientRequest {
+  #request(gateway: string, use: Use, options: http.RequestOptions): http.ClientRequest {
     return isTls(gateway)
-      ? https.request(gateway, { ...this.#tls, ...options })
-      : http.request(gateway, options);
+      ? https.request(gateway, { ...options, agent: this.#pools[use].https })
+      : http.request(gateway, { ...options, agent: this.#pools[use].http });
   }
 
   /** Sends a request on an ordinary connection. */
-  #send(gateway: string, request: UpstreamRequest, use: 'clients' | 'protocol' | 'once'): Call {
+  #send(gateway: string, request: UpstreamRequest, use: Use): Call {
     const { method, path, headers, body } = request;
-    const agent = use !== 'once' && this.#pools[use][isTls(gateway) ? 'https' : 'http'];
     const length = body instanceof Uint8Array ? { 'content-length': body.length } : {};
-    const outgoing = this.#request(gateway, { method, path, agent, headers: { ...headers, ...length } });
+    const outgoing = this.#request(gateway, use, { method, path, headers: { ...headers, ...length } });
     if (use === 'clients') this.#carry(outgoing, gateway);
     let [isConnected, isCancelled] = [false, false];
     // No error is given: Node throws one that reaches a connection which is back in its pool.
@@ -158,8 +164,8 @@ export class GatewayClient implements GatewayCalls {
   }
 
   /** On a new connection: a gateway then keeps none for the hosts of other gateways. */
-  async readiness(gateway: string): Promise<Ready | Trouble> {
-    const answer = await this.#call(gateway, 'ready', undefined);
+  async readiness(gateway: string, msMax = answerMsMax): Promise<Ready | Trouble> {
+    const answer = await this.#call(gateway, 'ready', undefined, msMax);
     if (answer.kind === 'trouble') return answer;
     // A gateway of version 0.3 responds with `true`.
     if (answer.value === true) this.#multiplexed.delete(gateway);
@@ -167,18 +173,19 @@ export class GatewayClient implements GatewayCalls {
     return { ...(answer.value as Readiness), kind: 'ready' };
   }
 
-  readonly attach: GatewayCalls['attach'] = (gateway, request) => this.#ask(gateway, 'attach', request);
+  readonly attach: GatewayCalls['attach'] = (gateway, request, msMax) =>
+    this.#ask(gateway, 'attach', request, msMax);
 
-  readonly heartbeat: GatewayCalls['heartbeat'] = (gateway, request) =>
-    this.#ask(gateway, 'heartbeat', request);
+  readonly heartbeat: GatewayCalls['heartbeat'] = (gateway, request, msMax) =>
+    this.#ask(gateway, 'heartbeat', request, msMax);
 
   async leave(gateway: string, id: string): Promise<boolean> {
-    const answer = await this.#call(gateway, 'leave', { id });
+    const answer = await this.#call(gateway, 'leave', { id }, answerMsMax);
     return answer.kind === 'json' && answer.value === true;
   }
 
-  async #ask(gateway: string, name: string, request: object): Promise<Answer | Trouble> {
-    const answer = await this.#call(gateway, name, request);
+  async #ask(gateway: string, name: string, request: object, msMax: number): Promise<Answer | Trouble> {
+    const answer = await this.#call(gateway, name, request, msMax);
     if (answer.kind === 'trouble') return answer;
     return typeof (answer.value as Answer | null)?.kind === 'string' ? (answer.value as Answer) : notAGateway;
   }
@@ -187,6 +194,7 @@ export class GatewayClient implements GatewayCalls {
     gateway: string,
     name: string,
     request: object | undefined,
+    msMax: number,
   ): Promise<{ readonly kind: 'json'; readonly value: unknown } | Trouble> {
     const body = request && Buffer.from(JSON.stringify(request));
     const upstream = {
@@ -196,8 +204,9 @@ export class GatewayClient implements GatewayCalls {
       body,
       blocksMs: undefined,
     } as const;
-    const answer = await this.ask(gateway, upstream, answerMsMax, body ? 'protocol' : 'once');
+    const answer = await this.ask(gateway, upstream, msMax, body ? 'protocol' : 'once');
     if (!answer.ok) return { kind: 'trouble', problem: answer.error, responds: false };
+    for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.heardElsewhere();
     const { status, text } = answer.value;
     if (status !== 200) {
       const problem = status === 404 ? olderProblem : `${text.slice(0, 300)} (${status})`;
@@ -218,7 +227,9 @@ export class GatewayClient implements GatewayCalls {
     use: 'protocol' | 'once',
   ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
     const call = this.#send(gateway, request, use);
-    const timer = setTimeout(call.cancel, msMax);
+    // After a stall of this process, timers run before a response that has arrived is read.
+    let last: NodeJS.Immediate | undefined;
+    const timer = setTimeout(() => (last = setImmediate(call.cancel)), msMax);
     try {
       const sent = await call.sent;
       if (sent.kind === 'failed') return err(sent.why);
@@ -227,6 +238,7 @@ export class GatewayClient implements GatewayCalls {
       return err('the response broke off');
     } finally {
       clearTimeout(timer);
+      clearImmediate(last);
     }
   }
 }
@@ -270,8 +282,20 @@ const notAGateway: Trouble = {
   responds: false,
 };
 
-/** `timeout` closes free connections only: a blocking query may be silent for longer. */
-function newPools(limits: http.AgentOptions): Readonly<Record<'http' | 'https', http.Agent>> {
-  const options = { keepAlive: true, noDelay: true, ...limits };
-  return { http: new http.Agent(options), https: new https.Agent(options) };
+type Use = 'clients' | 'protocol' | 'once';
+
+/** The settings of TLS belong to the pools, because Node reuses no connection of a request that has its own `checkServerIdentity`. */
+function newPools(tls: https.AgentOptions): Readonly<Record<Use, Record<'http' | 'https', http.Agent>>> {
+  const pool = (options: http.AgentOptions) => ({
+    http: new http.Agent(options),
+    // A resumed session would skip the check of the certificate.
+    https: new https.Agent({ ...options, ...tls, maxCachedSessions: 0 }),
+  });
+  // `keepAlive` also turns on TCP's probes. `timeout` closes free connections only: a blocking query may be silent for longer.
+  const kept = { keepAlive: true, noDelay: true, timeout: 30_000 };
+  return {
+    clients: pool({ ...kept, maxFreeSockets: 128 }),
+    protocol: pool({ ...kept, maxFreeSockets: 1, keepAliveMsecs: keepAliveMs }),
+    once: pool({ noDelay: true }),
+  };
 }

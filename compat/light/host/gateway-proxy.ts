@@ -1,8 +1,9 @@
 import { buffer } from 'node:stream/consumers';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply, ProxiedRequest } from '../../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../../http/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../../multiplex/client.ts';
-import type { GatewayLink } from '../gateway-link.ts';
+import type { GatewayLink, Move } from '../gateway-link.ts';
 import { nodeHeader } from '../protocol.ts';
 import { failure, type ApiRequest } from '../../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../../proxy/replies.ts';
@@ -11,6 +12,7 @@ import { anonymousSecret } from '../../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
 import { settingsHeader, settingsText, type HostSettings } from '../host-settings.ts';
+import { connectionSilenceMsMax } from '../../multiplex/silence.ts';
 
 export interface GatewayProxyOptions {
   readonly client: GatewayClient;
@@ -33,8 +35,12 @@ export interface OwnAnswer {
 /** Consul's text, which clients look for. */
 export const noServers = 'No known Consul servers';
 
-/** How long a gateway that the agent has left may stay silent on a write or in a response: Consul's `rpc_hold_timeout`. */
-const lingerMs = 7000;
+/** For the agent's own requests: Consul's `rpc_hold_timeout`. */
+const ownMsMax = 7000;
+/** A gateway that the agent has left gets this long to show that its writes are worth waiting for. */
+const graceMs = 1000;
+/** How long a write that is under way waits while no gateway responds. */
+const outageMs = 30_000;
 /** By these a gateway refuses commands that a foreign page sends to the agent. */
 const ofBrowsers = ['origin', 'sec-fetch-site'];
 const attemptsMax = 4;
@@ -49,7 +55,9 @@ const lengthHeader: ReadonlySet<string> = new Set(['content-length']);
 class Journey {
   call: Call | undefined;
   isCancelled = false;
-  isRead = false;
+  gateway = '';
+  /** A read or a renewal, which may be sent twice. */
+  isIdempotent = false;
   /** `#lookForSlowRequests` has seen it before. */
   isOld = false;
 
@@ -59,7 +67,7 @@ class Journey {
   };
 }
 
-/** Forwards requests to the agent's gateway. Reads that are under way follow the agent when it moves. */
+/** Forwards requests to the agent's gateway. Reads and renewals that are under way follow the agent when it moves. */
 export class GatewayProxy {
   readonly #options: GatewayProxyOptions;
   readonly #cache = new CachedAnswers(() => performance.now());
@@ -73,14 +81,33 @@ export class GatewayProxy {
     this.#encodedNode = encodeURIComponent(options.nodeName);
   }
 
-  /**
-   * To be called when the link has left a gateway. Reads start again at the next one. Writes fail at once if the gateway
-   * `hasFailed`, so that their clients can go on. Otherwise they end where they are.
-   */
-  moved(from: string, hasFailed: boolean): void {
-    for (const journey of [...this.#waiting.short, ...this.#waiting.blocking])
-      if (journey.isRead || hasFailed) journey.call?.cancel();
-    this.#options.client.leaveConnections(from, lingerMs);
+  /** To be called when the link has changed its gateway. Reads and renewals start again. Writes end where they are, if they can. */
+  moved({ from, to, fault }: Move): void {
+    const left = [...this.#waiting.short, ...this.#waiting.blocking].filter(({ gateway }) => gateway !== to);
+    for (const journey of left) if (journey.isIdempotent) journey.call?.cancel();
+    if (from !== undefined)
+      this.#options.client.leaveConnections(from, to === undefined ? outageMs : connectionSilenceMsMax);
+    if (to === undefined || fault === undefined) return;
+    const writes = left.filter(({ isIdempotent }) => !isIdempotent);
+    for (const gateway of new Set(writes.map((write) => write.gateway))) {
+      void this.#recovers(gateway, fault).then((recovers) => {
+        if (recovers) return;
+        for (const write of writes)
+          if (write.gateway === gateway && this.#waiting.short.has(write)) write.call?.cancel();
+      });
+    }
+  }
+
+  /** Whether a gateway is rid of its fault within `graceMs`. */
+  async #recovers(gateway: string, fault: Move['fault']): Promise<boolean> {
+    for (const dueMs = performance.now() + graceMs; performance.now() < dueMs;) {
+      const leftMs = (): number => Math.max(1, dueMs - performance.now());
+      const answer = await this.#options.client.readiness(gateway, leftMs());
+      if (answer.kind === 'ready' ? fault === 'silent' || answer.isSound !== false : answer.responds)
+        return true;
+      await delay(Math.min(graceMs / 4, leftMs()));
+    }
+    return false;
   }
 
   pass(request: ApiRequest): ProxiedRequest {
@@ -118,7 +145,7 @@ export class GatewayProxy {
 
   /** A GET for the agent itself. Undefined: no gateway has responded. */
   async get(path: string, token: string, options: OwnOptions = {}): Promise<OwnAnswer | undefined> {
-    const { clientIp, signal = AbortSignal.timeout(lingerMs) } = options;
+    const { clientIp, signal = AbortSignal.timeout(ownMsMax) } = options;
     const headers = this.#withOwnHeaders(
       clientIp === undefined ? {} : { 'x-forwarded-for': clientIp },
       token,
@@ -168,11 +195,12 @@ export class GatewayProxy {
   ): Promise<GatewayReply | string> {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
-    journey.isRead = request.method === 'GET';
-    for (let attempt = 1; ; attempt++) {
+    journey.isIdempotent = request.method === 'GET' || request.path.startsWith('/v1/session/renew/');
+    for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
       if (gateway === undefined || journey.isCancelled) return noServers;
       request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
+      journey.gateway = gateway;
       journey.call = client.forward(gateway, request);
       waiting.add(journey);
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
@@ -180,12 +208,14 @@ export class GatewayProxy {
       waiting.delete(journey);
       if (sent.kind === 'response') return sent.reply;
       if (journey.isCancelled) return noServers;
+      // A blocking query may follow any number of moves.
+      if (link.gateway === gateway) failures += 1;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.
       if (link.gateway === gateway && link.isAttached) await link.beat();
       const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
-      if (!journey.isRead && !sent.unsent)
+      if (!journey.isIdempotent && !sent.unsent)
         return `rpc error making call: ${gateway}: ${sent.why}; the write may have been applied`;
-      if (!isRepeatable || attempt === attemptsMax)
+      if (!isRepeatable || failures === attemptsMax)
         return sent.unsent ? noServers : `rpc error making call: ${gateway}: ${sent.why}`;
     }
   }

@@ -206,14 +206,16 @@ export class SimHost {
       },
     };
     const calls: GatewayCalls = {
-      readiness: (to) =>
-        this.#ask(ports, to, ({ problem, readiness }) =>
+      readiness: (to, msMax) =>
+        this.#ask(ports, to, msMax, ({ problem, readiness }) =>
           problem ? { ...trouble(problem), responds: true } : { ...readiness, kind: 'ready' as const },
         ),
-      attach: (to, request) => this.#ask(ports, to, ({ attachments }) => attachments.attach(request)),
-      heartbeat: (to, request) => this.#ask(ports, to, ({ attachments }) => attachments.heartbeat(request)),
+      attach: (to, request, msMax) =>
+        this.#ask(ports, to, msMax, ({ attachments }) => attachments.attach(request)),
+      heartbeat: (to, request, msMax) =>
+        this.#ask(ports, to, msMax, ({ attachments }) => attachments.heartbeat(request)),
       leave: async (to, id) =>
-        (await this.#ask(ports, to, ({ attachments }) => attachments.leave(id))) === true,
+        (await this.#ask(ports, to, answerMsMax, ({ attachments }) => attachments.leave(id))) === true,
     };
     this.link = new GatewayLink({
       gateways: new GatewayList({ seeds: () => [...this.#gateways.keys()] }),
@@ -246,6 +248,7 @@ export class SimHost {
   #ask<T>(
     ports: RunnerPorts,
     name: string,
+    msMax: number,
     call: (agents: LightAgents) => T | Promise<T>,
   ): Promise<T | Trouble> {
     const world = this.#world;
@@ -253,7 +256,7 @@ export class SimHost {
     const to = must(this.#gateways.get(name));
     const delayMs = (): number => network.delayMs(this.region, to.region) + world.rng.exponential(0.5);
     return new Promise((resolve) => {
-      ports.setTimer(answerMsMax, () => resolve(trouble('no response in time')));
+      ports.setTimer(msMax, () => resolve(trouble('no response in time')));
       const respond = (answer: T | Trouble): void => {
         if (!this.cutFrom.has(to)) ports.setTimer(delayMs(), () => resolve(answer));
       };
