@@ -61,6 +61,8 @@ export class SwimCore {
   onBroadcast: () => void = () => {};
   /** The state or the facts of another member changed. */
   onChanged: () => void = () => {};
+  /** Another region accuses a member of this one, against which this region has nothing. */
+  onRumour: (member: Member, accusation: MemberUpdate) => void = () => {};
   /** A failed member is alive again. */
   onReturned: (member: Member) => void = () => {};
 
@@ -184,6 +186,8 @@ export class SwimCore {
       return;
     }
     if (merged === current) return this.#known(current, update, via);
+    if (current !== undefined && this.#isRumour(update, current, sender))
+      return this.#rumour(update, via, sender);
     if (current === undefined && !this.#mayEnter(merged, update.ageMs)) return;
     if (!this.#mayHaveName(merged, current)) return;
     // A member that the sender holds to be failed may only have lost touch with the sender: it is suspected first,
@@ -317,6 +321,27 @@ export class SwimCore {
     const incarnation = update.incarnation + 1;
     const factsIncarnation = foreign ? incarnation : self.factsIncarnation;
     this.#setSelf(memberOf(self.facts, 'alive', incarnation, factsIncarnation), foreign);
+  }
+
+  /** Whether an update is another region's accusation of a live member of this region. */
+  #isRumour(update: MemberUpdate, current: Member, sender: string): boolean {
+    const { region } = this.self.facts;
+    if (update.state !== 'suspect' && update.state !== 'failed') return false;
+    if (!isLive(current) || current.facts.region !== region || !overrides(update, current)) return false;
+    const accuser = this.roster.get(update.by ?? sender) ?? this.roster.get(sender);
+    return accuser?.facts.region !== region;
+  }
+
+  /**
+   * A region judges its own members, since their failure ends sessions. The accuser may only have lost the WAN. So a rumour
+   * can confirm a suspicion of this region, but it raises none: a cut could swallow the gossip that refutes it.
+   */
+  #rumour(update: MemberUpdate, via: Via, sender: string): void {
+    // The incarnation and the facts come from the member itself.
+    this.apply({ ...update, state: 'alive', by: null, ageMs: 0 }, via, sender);
+    const member = this.roster.get(update.id);
+    if (member?.state === 'alive') this.onRumour(member, { ...update, facts: null });
+    else this.#suspicions.confirm(update.id, update.by ?? sender, this.nowMs);
   }
 
   /** An update that changes nothing here: it may still confirm a suspicion, or show that others spread the same. */

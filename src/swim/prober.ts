@@ -1,7 +1,7 @@
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { SwimCore } from './core.ts';
 import { isLive, type Member } from './member.ts';
-import { gossipBytes, pingBytes, type SwimMessage } from './messages.ts';
+import { gossipBytes, pingBytes, type MemberUpdate, type SwimMessage } from './messages.ts';
 import type { Timer } from './timers.ts';
 import type { Lane } from '../wire/lane.ts';
 
@@ -57,6 +57,7 @@ export class Prober {
 
   constructor(core: SwimCore) {
     this.#core = core;
+    core.onRumour = (member, accusation) => this.#checkRumour(member, accusation);
   }
 
   start(): void {
@@ -85,6 +86,15 @@ export class Prober {
       this.#indirect(seq, probe),
     );
     this.#ping(seq, member, 'packet');
+  }
+
+  /** Tells a neighbour of the accusation, so that it can refute it, and finds out whether it is true. */
+  #checkRumour(member: Member, accusation: MemberUpdate): void {
+    const { id, endpoint } = member.facts;
+    for (const { member: probed, phase } of this.#probes.values())
+      if (probed.facts.id === id && (phase === 'direct' || phase === 'indirect')) return;
+    this.#core.send(endpoint, 'packet', { kind: 'gossip', sender: this.#core.selfId, updates: [accusation] });
+    this.probe(member);
   }
 
   /** How long a direct answer of this member may take. */
