@@ -38,7 +38,6 @@ import { beginInPool } from './requests/pool-requests.ts';
 import { peerOf } from './peer.ts';
 import { SessionExpiry } from './sessions/session-expiry.ts';
 import { SessionHandover } from './sessions/session-handover.ts';
-import { SafeStamp } from './replica/safe-stamp.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Ballot, Effect, Input, MachineOptions, MemberChange, Pool } from './machine-port.ts';
 import { membershipEffect } from './membership-effects.ts';
@@ -91,7 +90,6 @@ export class GatewayMachine {
   /** The last reading of this gateway's own wall clock. */
   #wallUs: number;
   #foreign = 0;
-  readonly #safeStamp: SafeStamp;
   readonly #startupCheck: StartupCheck;
   readonly #completeness: Completeness;
   readonly #lostSessions: LostSessions;
@@ -125,7 +123,6 @@ export class GatewayMachine {
     });
     this.#wallUs = options.now.wallUs;
     const now = (this.#now = this.#fleetTime(options.now));
-    this.#safeStamp = new SafeStamp(replica, now);
     this.swim = new Swim({
       self: { ...self, origin: replica.origin },
       cluster,
@@ -141,7 +138,6 @@ export class GatewayMachine {
       self: { id: self.id, region: self.region },
       random,
       nowMs: now.monoMs,
-      safeStamp: this.#safeStamp.stored,
       startStamp: replica.stampNow(now),
       isComplete: () => this.isComplete,
     });
@@ -390,7 +386,6 @@ export class GatewayMachine {
       if (!busy && touched.size === 0) break;
     }
     this.sessionExpiry.touch(this.#touched, now);
-    this.#safeStamp.storeIfDue(this.replication, now);
     this.replica.flush();
     this.#flushedSeq = this.replica.headSeq;
   }

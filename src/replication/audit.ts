@@ -3,14 +3,14 @@ import { hasSeq, type SeqRanges } from '../crdt/seq-ranges.ts';
 import { compareVersions } from '../crdt/version.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
+import { hasSeenCollected } from './collected.ts';
 import { hashBytes, hashNumber, hashText, mix } from './hash.ts';
 import { compareCursors, startCursor, type Cursor, type DottedRecord, type ReplicatedLog } from './log.ts';
 import type { OriginSeen } from './message-parts.ts';
-import { auditOriginsMax, rowsMax, unsigned } from './messages.ts';
+import { auditOriginsMax, originsMax, rangesMax, rowsMax, unsigned } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
 import { packetBytes } from './sizes.ts';
-import { secondUs } from './stability.ts';
 import type { ReplicationStats } from './stats.ts';
 import type { Topology } from './topology.ts';
 import { unpackPage } from './state-transfer.ts';
@@ -37,10 +37,8 @@ interface Round {
   readonly collectedBelow: number;
   /** The peer asked for this round with a hint. Such a round sends no hint itself. */
   readonly hinted: boolean;
-  /** Set once a divergence was found: what the peer had seen, which is the context for joining its page. */
-  repairContext: ReadonlyMap<OriginId, SeqRanges> | undefined;
-  /** See `Page.seenStamp`. */
-  readonly seenStamp?: number;
+  /** Set once a divergence was found: what the peer had seen of all logs. Empty if it has not told that. */
+  readonly repairContext: ReadonlyMap<OriginId, SeqRanges> | undefined;
 }
 
 export interface AuditOptions {
@@ -69,7 +67,7 @@ const answerTimeoutMs = 5000;
  * version but different bytes, neither is newer, and both sides must have seen both entries.
  *
  * Divergences are counted. Each side then joins the other's page of registers. That deletes nothing: a register that one side lacks
- * may have been lost there.
+ * may have been lost there. Nor does it bring a deleted register back: see `Page.hasSeenCollected`.
  */
 export class Audit {
   readonly #options: AuditOptions;
@@ -102,7 +100,7 @@ export class Audit {
   }
 
   /** Compares a peer's run with the same run here, and answers that they are equal or with the rows here. */
-  answer(message: AuditAskMessage, from: Endpoint, seenStampS: number): void {
+  answer(message: AuditAskMessage, from: Endpoint): void {
     const { log, outbox, topology } = this.#options;
     const rows = this.#run(message.from, message.to ?? undefined);
     // Too many tombstones lie between: the rows do not fit one message, and a part of them would look like a loss.
@@ -140,7 +138,9 @@ export class Audit {
       by: topology.self.id,
       origins,
       rows: told,
-      seenStampS,
+      allSeen: [...log.origins()]
+        .slice(0, originsMax)
+        .map(({ origin, seen }) => ({ origin, ranges: seen.slice(0, rangesMax) })),
     });
   }
 
@@ -162,11 +162,10 @@ export class Audit {
       return;
     }
     stats.divergences += diverged;
-    const context = new Map(message.origins.map(({ origin, seen }) => [origin, seen]));
+    const context = new Map(message.allSeen?.map(({ origin, ranges }) => [origin, ranges]));
     this.#round = {
       ...round,
       repairContext: context,
-      seenStamp: (message.seenStampS ?? 0) * secondUs,
       dueMs: nowMs + answerTimeoutMs,
     };
     const by = topology.self.id;
@@ -192,7 +191,7 @@ export class Audit {
       origins.row(origin);
     }
     stats.divergencesRepaired += log.join(
-      { ...page, collectedBelow: 0, seenStamp: round.seenStamp ?? 0 },
+      { ...page, collectedBelow: 0, hasSeenCollected: hasSeenCollected(log, round.repairContext) },
       round.repairContext,
       now,
     );

@@ -3,6 +3,7 @@ import { contiguousHead, countSeqs, headOf, missingRanges, type SeqRanges } from
 import type { Instant } from '../kernel/instant.ts';
 import { TimerQueue } from '../kernel/timer-queue.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
+import { includesCollected } from './collected.ts';
 import type { EntryApplier } from './entry-applier.ts';
 import type { ReplicatedLog } from './log.ts';
 import { bodyOf, isOverwritten, type EntryBody, type OriginRanges } from './message-parts.ts';
@@ -14,7 +15,7 @@ import type { Links } from './links.ts';
 import type { TreeBroadcast } from './tree-broadcast.ts';
 import type { MissingEntries, ReplicationStats } from './stats.ts';
 import { contextOf } from './superseded.ts';
-import { secondUs, type Stability } from './stability.ts';
+import type { Stability } from './stability.ts';
 import type { Topology } from './topology.ts';
 
 /** Entries of one origin that are missing here: between seqs that were seen, or up to a head that was heard of. */
@@ -175,9 +176,8 @@ export class GapRepair {
     const { log, outbox, broadcast, stats } = this.#options;
     const held = log.originLog(message.origin);
     if (held === undefined) return;
-    if (message.safeStampS * secondUs < log.collectedBelow) {
-      // The missing entries may have been deleted by tombstones that are gone here: the peer needs whole state, by a
-      // sync.
+    if (includesCollected(held, message.ranges)) {
+      // The peer needs whole state, which a sync brings.
       const { self } = this.#options.topology;
       const { digest } = this.#options.origins;
       outbox.sendNow(from, 'packet', { kind: 'sync-hint', by: self.id, digest, root: self.id });
@@ -262,7 +262,7 @@ export class GapRepair {
       origin,
       // The newest, where there are very many.
       ranges: missing.slice(-rangesPerWantMax),
-      safeStampS: this.#options.stability.safeS(now),
+      safeStampS: this.#options.stability.safeS(origin),
     });
   }
 

@@ -10,6 +10,8 @@ export interface OriginLog {
   readonly nodeId: string;
   /** Seqs whose entries were merged here, or are known to be superseded. */
   readonly seen: SeqRanges;
+  /** Tombstones of entries up to this seq may be gone here: see collected.ts. */
+  readonly collectedSeq: number;
 }
 
 /**
@@ -57,8 +59,8 @@ export interface Page {
    * there, not deleted, and stays elsewhere. Left out: nothing counts as deleted.
    */
   readonly collectedBelow?: number;
-  /** The reader had seen everything up to this stamp. A register of its page that is missing here was lost, if no later tombstone was collected. */
-  readonly seenStamp?: number;
+  /** The reader had seen all tombstones that are gone here. So a register of its page that is missing here was lost, not deleted. */
+  readonly hasSeenCollected?: boolean;
   /**
    * Conflicts of the reader about registers of this run. Their dots are seen, but they are not in its state. The
    * receiver judges them itself. Left out where there are none.
@@ -110,11 +112,9 @@ export interface ReplicatedLog {
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number;
   /** Counts everything in `context` as seen, once what it stands for is here. */
   adoptContext(context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): void;
-  /** Whole state was joined of a replica with this `collectedBelow`: what is gone there never came here. */
-  adoptCollectedBelow(stamp: number): void;
-  /**
-   * Tombstones with stamps below this may be gone here. A peer that has not seen everything up to it needs whole state.
-   */
+  /** Whole state was joined of a replica with this `collectedBelow` and these marks: what is gone there never came here. */
+  adoptCollected(below: number, marks: readonly Dot[]): void;
+  /** Tombstones with stamps below this may be gone here, as may the registers that they deleted. */
   readonly collectedBelow: number;
   /** Set while damaged rows are missing here: the entries that they came with. Whole state of a peer that has those repairs it. */
   readonly lostDots?: readonly Dot[] | undefined;
@@ -122,4 +122,11 @@ export interface ReplicatedLog {
   repaired?(): void;
   /** A clock reading above every stamp seen so far. Stamps of later writes are above it. */
   stampNow(now: Instant): number;
+}
+
+/** What is seen of each log now. */
+export function seenOfAll(log: ReplicatedLog): ReadonlyMap<OriginId, SeqRanges> {
+  const all = new Map<OriginId, SeqRanges>();
+  for (const { origin, seen } of log.origins()) all.set(origin, seen);
+  return all;
 }

@@ -16,7 +16,7 @@ import {
   type Schema,
 } from '../wire/schema.ts';
 import type { EntryBody, OriginName, OriginRanges, OriginSeen } from './message-parts.ts';
-import type { Cursor } from './log.ts';
+import type { Cursor, Dot } from './log.ts';
 import type {
   AuditAskMessage,
   AuditHintMessage,
@@ -77,7 +77,7 @@ export interface AckMessage {
 export interface WantMessage extends OriginRanges {
   readonly kind: 'want';
   readonly by: string;
-  /** `Stability.safeS` of the asker. A gateway that has collected tombstones beyond it must not answer with entries. */
+  /** `Stability.safeS` of the asker. A gateway before 0.5 sends no entries if it has collected tombstones beyond it. */
   readonly safeStampS: number;
   /** A request waits for the entries, so they are to come over the stream: packets may not reach the asker. Earlier releases ignore it. */
   readonly isAwaited?: boolean;
@@ -250,6 +250,7 @@ function splitContext<T extends WithContext>(schema: Schema<T & SplitContext>): 
 }
 
 const wallMs = uint();
+const marks = list(struct<Dot>({ origin: originId, seq }), originsMax);
 
 export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationMessage>({
   dots: [
@@ -307,14 +308,17 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
   'sync-busy': [38, struct<Omit<SyncBusyMessage, 'kind'>>({ id: uint32, retryMs: uint32 })],
   'sync-vector': [
     39,
-    struct<Omit<SyncVectorMessage, 'kind'>>({
-      id: uint32,
-      by: nodeId,
-      collectedBelow: uint(),
-      seenStampS: uint32,
-      buckets: list(uint(bucketCount - 1), bucketCount),
-      seen: list(originSeen, originsMax),
-    }),
+    extended<Omit<SyncVectorMessage, 'kind'>>(
+      {
+        id: uint32,
+        by: nodeId,
+        collectedBelow: uint(),
+        seenStampS: uint32,
+        buckets: list(uint(bucketCount - 1), bucketCount),
+        seen: list(originSeen, originsMax),
+      },
+      { marks },
+    ),
   ],
   'sync-pull': [
     40,
@@ -344,15 +348,18 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
   'state-pull': [43, struct<Omit<StatePullMessage, 'kind'>>({ id: uint32, by: nodeId, from: cursor })],
   'state-page': [
     44,
-    struct<Omit<StatePageMessage, 'kind'>>({
-      id: uint32,
-      from: cursor,
-      to: nullable(cursor),
-      collectedBelow: uint(),
-      origins: list(originName, 2 * rowsMax),
-      rows: list(stateRow, rowsMax),
-      aside: list(stateRow, rowsMax),
-    }),
+    extended<Omit<StatePageMessage, 'kind'>>(
+      {
+        id: uint32,
+        from: cursor,
+        to: nullable(cursor),
+        collectedBelow: uint(),
+        origins: list(originName, 2 * rowsMax),
+        rows: list(stateRow, rowsMax),
+        aside: list(stateRow, rowsMax),
+      },
+      { marks },
+    ),
   ],
   'audit-ask': [
     45,
@@ -388,7 +395,7 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
           rowsMax,
         ),
       },
-      { seenStampS: uint32 },
+      { seenStampS: uint32, allSeen: logsOfContext },
     ),
   ],
   'audit-same': [47, struct<Omit<AuditSameMessage, 'kind'>>({ id: uint32 })],

@@ -19,11 +19,6 @@ export interface ReplicationOptions {
   /** Monotonic clock now. */
   readonly nowMs: number;
   /**
-   * `Replication.safeStamp` of an earlier run on this database; 0 when unknown. Then, after an absence, whole state is
-   * transferred instead of the missing entries.
-   */
-  readonly safeStamp?: number;
-  /**
    * A clock reading above every stamp of earlier runs on this database. Left out: no entries lost since are looked for.
    */
   readonly startStamp?: number;

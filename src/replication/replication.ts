@@ -105,7 +105,7 @@ export class Replication {
     const regionFreshness = (this.#regionFreshness = new RegionFreshness(origins));
     regionFreshness.addOrigin(self.region, log.origin);
     regionFreshness.setOwn(log.origin);
-    const stability = (this.#stability = new Stability(log, regionFreshness, options.safeStamp ?? 0, nowMs));
+    const stability = (this.#stability = new Stability(log, origins, regionFreshness, nowMs));
     this.#heads = new Heads({ log, origins, topology, regionFreshness, stability, random, nowMs });
     this.#heartbeats = new Heartbeats(topology, random, nowMs);
     this.#syncServer = new SyncServer(log, origins, outbox, stability, isComplete);
@@ -324,7 +324,7 @@ export class Replication {
         if (!this.#sync.receiveStatePage(message, now)) this.#audit.repair(message, now);
         return;
       case 'audit-ask':
-        return this.#audit.answer(message, from, this.#stability.safeS(now));
+        return this.#audit.answer(message, from);
       case 'audit-rows':
         return this.#audit.compare(message, nowMs);
       case 'audit-same':
@@ -406,11 +406,6 @@ export class Replication {
    */
   stableStamp(now: Instant): number {
     return this.#stability.stableS(now) * secondUs;
-  }
-
-  /** To be stored now and then, and passed to the next run on this database: see `ReplicationOptions`. */
-  safeStamp(now: Instant): number {
-    return this.#stability.safeS(now) * secondUs;
   }
 
   /** Whether this gateway syncs with another region on behalf of its own after a partition. */

@@ -1,5 +1,8 @@
+import type { OriginId } from '../crdt/log-entry.ts';
+import { contiguousHead } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicatedLog } from './log.ts';
+import type { OriginTable } from './origin-table.ts';
 import type { OwnStamps, RegionFreshness } from './region-freshness.ts';
 
 export const secondUs = 1_000_000;
@@ -13,26 +16,27 @@ const minimumMs = 1000;
  */
 const silentMs = 20_000;
 
+/** Among how many entries `safeS` looks for one that still has a record. */
+const entriesMax = 64;
+
 /**
  * Up to which stamps everything that members wrote has been seen, by this gateway and by all (causal stability). In
  * whole seconds, rounded down. Tombstones below the latter are of no use any more.
  */
 export class Stability {
   readonly #log: ReplicatedLog;
+  readonly #origins: OriginTable;
   readonly #regionFreshness: RegionFreshness;
   readonly #claimsFromMs: number;
   #computedMs = Number.NEGATIVE_INFINITY;
   #seenS = 0;
   #stableS = 0;
-  #safeS: number;
 
-  /** `safeStamp`: see `ReplicationOptions`. */
-  constructor(log: ReplicatedLog, regionFreshness: RegionFreshness, safeStamp: number, nowMs: number) {
+  constructor(log: ReplicatedLog, origins: OriginTable, regionFreshness: RegionFreshness, nowMs: number) {
     this.#claimsFromMs = nowMs + silentMs;
     this.#log = log;
     this.#regionFreshness = regionFreshness;
-    // A tombstone is collected only once all members, this gateway included, have seen everything up to it.
-    this.#safeS = Math.floor(Math.max(safeStamp, log.collectedBelow) / secondUs);
+    this.#origins = origins;
   }
 
   own(now: Instant): OwnStamps {
@@ -41,23 +45,26 @@ export class Stability {
   }
 
   /**
-   * The highest value, in this run or earlier ones, up to which everything was here. No tombstone that a member
-   * collected below it is missing here, so such a member may send missing entries instead of whole state.
+   * The entries of this origin that are missing here were written after this second. It stands in for marks (collected.ts) with
+   * peers before 0.5, which tell only the stamp below which they have collected.
    */
-  safeS(now: Instant): number {
-    this.#compute(now);
-    return this.#safeS;
+  safeS(origin: OriginId): number {
+    const row = this.#origins.row(origin);
+    const provenS = this.#regionFreshness.provenStampS(row);
+    if (provenS > 0) return provenS;
+    const newest = this.#log.read(
+      origin,
+      { from: 1, to: contiguousHead(this.#origins.seen(row)) },
+      entriesMax,
+      1,
+    );
+    return Math.floor((newest.flatMap(({ records }) => records)[0]?.stamp ?? 0) / secondUs);
   }
 
   /** All members have seen everything up to this; 0 while that is not known of one of them. */
   stableS(now: Instant): number {
     this.#compute(now);
     return this.#stableS;
-  }
-
-  /** After a transfer of whole state: takes over what its sender had seen. */
-  adoptSafeS(stampS: number): void {
-    this.#safeS = Math.max(this.#safeS, stampS);
   }
 
   membersChanged(): void {
@@ -72,7 +79,6 @@ export class Stability {
     this.#computedMs = now.monoMs;
     const others = this.#regionFreshness.minimumOfAll(now.monoMs);
     this.#seenS = Math.min(Math.floor(this.#log.stampNow(now) / secondUs), others.stampS);
-    this.#safeS = Math.max(this.#safeS, this.#seenS);
     this.#stableS = Math.min(this.#seenS, others.seenStampS);
   }
 }

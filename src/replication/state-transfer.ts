@@ -1,8 +1,10 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import type { SeqRanges } from '../crdt/seq-ranges.ts';
+import { headOf, missingRanges, noSeqs, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
+import { hasSeenCollected } from './collected.ts';
 import {
   compareCursors,
+  seenOfAll,
   startCursor,
   type Cursor,
   type DottedRecord,
@@ -44,8 +46,8 @@ function unpackRows(
 export class StateTransfer {
   readonly #log: ReplicatedLog;
   readonly #context: ReadonlyMap<OriginId, SeqRanges>;
-  /** Up to this second of stamps the peer had seen everything that members wrote. */
-  readonly seenStampS: number;
+  /** The entries of the context that were missing here at the start. */
+  readonly #missing = new Map<OriginId, SeqRanges>();
   /** Where the next page begins. */
   next: Cursor = startCursor;
   /** How often the next page was asked for. */
@@ -57,11 +59,16 @@ export class StateTransfer {
   /** What has come and is not joined yet, in order. */
   readonly #pages: Page[] = [];
   #collectedBelow = 0;
+  #marks: StatePageMessage['marks'];
 
-  constructor(log: ReplicatedLog, context: ReadonlyMap<OriginId, SeqRanges>, seenStampS: number) {
+  constructor(log: ReplicatedLog, context: ReadonlyMap<OriginId, SeqRanges>) {
     this.#log = log;
     this.#context = context;
-    this.seenStampS = seenStampS;
+    const here = seenOfAll(log);
+    for (const [origin, seen] of context) {
+      const missing = missingRanges(seen, here.get(origin) ?? noSeqs);
+      if (missing.length > 0 && origin !== log.origin) this.#missing.set(origin, missing);
+    }
   }
 
   /** How many pages wait for `joinSlice`. */
@@ -74,7 +81,9 @@ export class StateTransfer {
     const page = unpackPage(message);
     if (this.hasAll || page === undefined || compareCursors(page.from, this.next) !== 0) return false;
     for (const { origin, nodeId } of message.origins) this.#log.introduce(origin, nodeId);
-    this.#pages.push(page);
+    const repairs = this.#log.lostDots !== undefined;
+    this.#pages.push({ ...page, hasSeenCollected: repairs && hasSeenCollected(this.#log, this.#context) });
+    this.#marks = message.marks;
     this.#collectedBelow = Math.max(this.#collectedBelow, message.collectedBelow);
     this.tries = 0;
     if (page.to === undefined) this.hasAll = true;
@@ -98,13 +107,36 @@ export class StateTransfer {
     this.#pages.unshift({ ...page, from: to, rows: page.rows.slice(rows.length) });
   }
 
+  /**
+   * Whether an old entry has come another way meanwhile. The page that proves its register to be deleted may have been joined
+   * before it, so the transfer must be repeated.
+   */
+  get isOvertaken(): boolean {
+    const log = this.#log;
+    return [...this.#missing].some(([origin, missing]) => {
+      const seq = missingRanges(missing, missingRanges(missing, log.originLog(origin)?.seen ?? noSeqs))[0]
+        ?.from;
+      const [oldest] = seq === undefined ? [] : log.read(origin, { from: seq, to: seq }, 1, 1);
+      return oldest?.records.some(
+        (record) => record.stamp < this.#collectedBelow && log.hasClockStamp(record),
+      );
+    });
+  }
+
   /** Counts as seen all that the peer had seen; answers the origins concerned. */
   finish(now: Instant): Iterable<OriginId> {
     // Not of this gateway's own log: entries above its head, which only the peer knows, were not written by this run.
     const foreign = new Map(this.#context);
     foreign.delete(this.#log.origin);
     this.#log.adoptContext(foreign, now);
-    this.#log.adoptCollectedBelow(this.#collectedBelow);
+    const told = new Map(this.#marks?.map(({ origin, seq }) => [origin, seq]));
+    // A peer that tells no marks may have collected a tombstone of any entry.
+    const untold = this.#marks === undefined && this.#collectedBelow > 0 ? Infinity : 0;
+    const marks = [...this.#missing].map(([origin, missing]) => ({
+      origin,
+      seq: Math.min(told.get(origin) ?? untold, headOf(missing)),
+    }));
+    this.#log.adoptCollected(this.#collectedBelow, marks);
     return foreign.keys();
   }
 }

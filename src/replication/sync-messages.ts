@@ -1,6 +1,6 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import type { SeqRange } from '../crdt/seq-ranges.ts';
-import type { Cursor, DottedRecord } from './log.ts';
+import type { Cursor, Dot, DottedRecord } from './log.ts';
 import type { EntryBody, OriginName, OriginRanges, OriginSeen } from './message-parts.ts';
 
 // Messages by which two gateways compare what they have seen, transfer whole state, and compare runs of registers.
@@ -56,13 +56,15 @@ export interface SyncVectorMessage {
   readonly kind: 'sync-vector';
   readonly id: number;
   readonly by: string;
-  /** See `ReplicatedLog`. */
+  /** See `ReplicatedLog`. It counts only where one side is of a release before 0.5. */
   readonly collectedBelow: number;
-  /** Up to this second of stamps the sender has seen everything that members wrote. */
+  /** Up to this second of stamps the sender has seen everything that members wrote. Only releases before 0.5 read it. */
   readonly seenStampS: number;
   /** Numbers of the buckets that differ. */
   readonly buckets: readonly number[];
   readonly seen: readonly OriginSeen[];
+  /** The marks of those origins: see collected.ts. Releases before 0.5 leave it out. */
+  readonly marks?: readonly Dot[];
 }
 
 /** Asks for entries; answered with `sync-page`. */
@@ -129,6 +131,8 @@ export interface StatePageMessage {
   readonly rows: readonly StateRow[];
   /** `Page.conflicts`. */
   readonly aside: readonly StateRow[];
+  /** In the last page: the marks of all origins. Releases before 0.5 leave it out. */
+  readonly marks?: readonly Dot[];
 }
 
 /** Opens an audit of a run of registers, with the number and digest of the asker's live rows. */
@@ -160,8 +164,10 @@ export interface AuditRow extends Cursor {
 /** Answers `audit-ask` where the runs differ: the sender's rows, and what it had seen when it read them. */
 export interface AuditRowsMessage {
   readonly kind: 'audit-rows';
-  /** As in `SyncVectorMessage`. Earlier releases leave it out. */
+  /** Only 0.4 sends and reads it. It proves nothing of a gateway that has run alone. */
   readonly seenStampS?: number;
+  /** What the sender had seen of all logs. Releases before 0.5 leave it out. */
+  readonly allSeen?: readonly OriginRanges[];
   readonly id: number;
   readonly by: string;
   readonly origins: readonly OriginSeen[];

@@ -2,8 +2,9 @@ import { headOf, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
+import { includesCollected, marksOf } from './collected.ts';
 import { hashText } from './hash.ts';
-import type { DottedRecord, Page, ReplicatedLog } from './log.ts';
+import type { DottedRecord, OriginLog, Page, ReplicatedLog } from './log.ts';
 import { bodyOf, isOverwritten, type EntryBody, type OriginName, type OriginSeen } from './message-parts.ts';
 import { entriesPerMessageMax, originsMax, rangesMax, rowsMax } from './messages.ts';
 import { bucketOf, type OriginTable } from './origin-table.ts';
@@ -43,6 +44,8 @@ export class SyncServer {
   readonly #isComplete: () => boolean;
   /** The peers that are served (node ids), and when each asked last. */
   readonly #served = new Map<string, { readonly atMs: number; readonly pages: StatePages }>();
+  /** Peers that were refused entries, until their next sync. One before 0.5 reads no marks, and is told that everything was collected. */
+  readonly #needWholeState = new Set<string>();
 
   constructor(
     log: ReplicatedLog,
@@ -75,6 +78,7 @@ export class SyncServer {
     if (!this.#admit(message.by, id, from, now.monoMs)) return;
     const wanted = new Set(buckets);
     const seen: OriginSeen[] = [];
+    const logs: OriginLog[] = [];
     let bytes = 80;
     for (const log of this.#log.origins()) {
       if (log.seen.length === 0 || !wanted.has(bucketOf(hashText(log.origin)))) continue;
@@ -82,7 +86,8 @@ export class SyncServer {
       // Where there are too many ranges, the peer learns the newest, and asks for the others next time.
       const told = log.seen.length > rangesMax ? log.seen.slice(-rangesMax) : log.seen;
       seen.push({ origin: log.origin, nodeId: log.nodeId, seen: told });
-      bytes += 40 + 11 * told.length;
+      logs.push(log);
+      bytes += (log.collectedSeq > 0 ? 68 : 40) + 11 * told.length;
     }
     this.#outbox.send(
       'resync',
@@ -95,10 +100,13 @@ export class SyncServer {
           kind: 'sync-vector',
           id,
           by: this.#log.nodeId,
-          collectedBelow: this.#log.collectedBelow,
-          seenStampS: this.#stability.safeS(now),
+          collectedBelow: this.#needWholeState.delete(message.by)
+            ? Number.MAX_SAFE_INTEGER
+            : this.#log.collectedBelow,
+          seenStampS: this.#stability.own(now).seenStampS,
           buckets,
           seen,
+          marks: marksOf(logs),
         },
       },
       bytes,
@@ -115,6 +123,10 @@ export class SyncServer {
     for (const { origin, ranges } of message.items) {
       const held = this.#log.originLog(origin);
       if (held === undefined) continue;
+      if (includesCollected(held, ranges)) {
+        this.#offerWholeState(message.by, from);
+        continue;
+      }
       const bodies: EntryBody[] = [];
       const superseded: SeqRange[] = [];
       const head = headOf(held.seen);
@@ -171,10 +183,17 @@ export class SyncServer {
   statePull(message: StatePullMessage, from: Endpoint, now: Instant): void {
     if (!this.#admit(message.by, message.id, from, now.monoMs)) return;
     for (const page of must(this.#served.get(message.by)).pages.after(message.id, message.from)) {
-      const { reply, bytes } = packPage(message.id, page, (origin) => this.#log.originLog(origin)?.nodeId);
+      const { reply, bytes } = packPage(message.id, page, this.#log);
       const effect = { kind: 'send', to: from, lane: 'stream', bulk: true, message: reply } as const;
       this.#outbox.send('resync', effect, bytes, now.monoMs);
     }
+  }
+
+  #offerWholeState(peerId: string, to: Endpoint): void {
+    if (this.#needWholeState.has(peerId)) return;
+    this.#needWholeState.add(peerId);
+    const by = this.#log.nodeId;
+    this.#outbox.sendNow(to, 'packet', { kind: 'sync-hint', by, digest: this.#origins.digest, root: by });
   }
 
   /** Whether a peer may be served now; tells it when to try again where not. */
@@ -213,7 +232,7 @@ function addNewestFirst(ranges: SeqRange[], seq: number): void {
 function packPage(
   id: number,
   page: Page,
-  nodeIdOf: (origin: OriginName['origin']) => string | undefined,
+  log: ReplicatedLog,
 ): { readonly reply: StatePageMessage; readonly bytes: number } {
   const places = new Map<string, number>();
   const origins: OriginName[] = [];
@@ -223,7 +242,7 @@ function packPage(
     if (at === undefined) {
       at = origins.length;
       places.set(origin, at);
-      origins.push({ origin, nodeId: nodeIdOf(origin) ?? '' });
+      origins.push({ origin, nodeId: log.originLog(origin)?.nodeId ?? '' });
       bytes += 40;
     }
     bytes += recordBytes(row) + 8;
@@ -232,6 +251,7 @@ function packPage(
   const rows = page.rows.map(pack);
   const aside = (page.conflicts ?? []).slice(0, rowsMax).map(pack);
   const { from, to, collectedBelow = 0 } = page;
+  const marks = to === undefined ? marksOf(log.origins()) : undefined;
   const reply = {
     kind: 'state-page',
     id,
@@ -241,6 +261,7 @@ function packPage(
     origins,
     rows,
     aside,
+    ...(marks !== undefined && marks.length <= originsMax && { marks }),
   } as const;
   return { reply, bytes };
 }

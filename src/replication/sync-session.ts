@@ -1,4 +1,5 @@
 import type { OriginId } from '../crdt/log-entry.ts';
+import type { SeqRanges } from '../crdt/seq-ranges.ts';
 import type { OriginRanges } from './message-parts.ts';
 import { PullPace } from './pull-pace.ts';
 import type { StateTransfer } from './state-transfer.ts';
@@ -8,6 +9,12 @@ export interface Pull {
   readonly items: readonly OriginRanges[];
   dueMs: number;
   tries: number;
+}
+
+/** What was seen here when a sync began. The peer's vector leaves out what equals it, and more may have come since. */
+export interface Opening {
+  readonly digests: Uint8Array;
+  readonly seen: ReadonlyMap<OriginId, SeqRanges>;
 }
 
 /**
@@ -21,6 +28,7 @@ export interface Session {
   readonly peerId: string;
   /** The member that brought the news into this region, where a hint named it. */
   readonly root: string | undefined;
+  readonly opening: Opening;
   stage: 'opening' | 'pulling' | 'transferring';
   /** While opening or transferring: when the request is repeated, or the session has failed. */
   dueMs: number;
@@ -38,11 +46,18 @@ export interface Session {
   peerLacks: boolean;
 }
 
-export function newSession(id: number, peerId: string, root: string | undefined, nowMs: number): Session {
+export function newSession(
+  id: number,
+  peerId: string,
+  root: string | undefined,
+  opening: Opening,
+  nowMs: number,
+): Session {
   return {
     id,
     peerId,
     root,
+    opening,
     stage: 'opening',
     dueMs: nowMs,
     tries: 0,

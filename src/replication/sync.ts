@@ -1,9 +1,9 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { countSeqs, hasSeq, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { countSeqs, hasSeq, headOf, missingRanges, upTo, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { Applied, EntryApplier } from './entry-applier.ts';
 import type { Links } from './links.ts';
-import type { Dot, ReplicatedLog } from './log.ts';
+import { seenOfAll, type Dot, type ReplicatedLog } from './log.ts';
 import type { OriginRanges } from './message-parts.ts';
 import type { DotsMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
@@ -188,9 +188,7 @@ export class Sync {
     const session = this.#session;
     if (session === undefined || session.id !== message.id || session.stage !== 'opening') return;
     this.#compared(message.seen);
-    const { log, origins, stability } = this.#options;
-    // The peer has collected tombstones that may be missing here, so single entries from it are not enough.
-    const isBehind = stability.safeS(now) * secondUs < message.collectedBelow;
+    const { log, origins } = this.#options;
     const isRepair = log.lostDots !== undefined;
     const hasDot = ({ origin, seq }: Dot): boolean =>
       message.seen.some((its) => its.origin === origin && hasSeq(its.seen, seq));
@@ -216,9 +214,9 @@ export class Sync {
     session.peerLacks ||= this.#vectorDiff.hasOriginsUnknownTo(message);
     const isNewcomer =
       !this.#options.isComplete() && countItems(missing) > Math.max(newcomerEntries, 4 * seenHere);
-    if (isRepair || (missing.length > 0 && (isBehind || isNewcomer))) {
+    if (isRepair || isNewcomer || this.#hasMissedCollected(missing, message)) {
       session.stage = 'transferring';
-      session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(message), message.seenStampS);
+      session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(message, session.opening));
       this.#options.stats.transfers += 1;
       this.#requestStatePage(session, now.monoMs);
     } else {
@@ -281,6 +279,18 @@ export class Sync {
     return true;
   }
 
+  /** Whether the peer may have collected a tombstone of one of these entries. */
+  #hasMissedCollected(
+    missing: readonly OriginRanges[],
+    { marks, collectedBelow }: SyncVectorMessage,
+  ): boolean {
+    const { stability } = this.#options;
+    if (marks === undefined)
+      return missing.some(({ origin }) => stability.safeS(origin) * secondUs < collectedBelow);
+    const seqs = new Map(marks.map(({ origin, seq }) => [origin, seq]));
+    return missing.some(({ origin, ranges }) => upTo(ranges, seqs.get(origin) ?? 0).length > 0);
+  }
+
   #compared(seen: SyncVectorMessage['seen']): void {
     this.#hasCompared = true;
     if (!this.#options.isComplete()) this.#target = seen;
@@ -296,6 +306,7 @@ export class Sync {
     if (!transfer.hasAll) {
       if (transfer.tries === 0 && transfer.backlog <= backlogMax) this.#requestStatePage(session, now.monoMs);
     } else if (transfer.backlog === 0) {
+      if (transfer.isOvertaken) return this.#fail(session, now.monoMs);
       for (const origin of transfer.finish(now)) {
         const row = this.#options.origins.row(origin);
         const seenUpTo = this.#options.origins.refresh(row);
@@ -303,7 +314,6 @@ export class Sync {
         this.#options.onApplied({ row, seenUpTo }, now);
       }
       this.#options.log.repaired?.();
-      this.#options.stability.adoptSafeS(transfer.seenStampS);
       this.#finish(session, now.monoMs);
     }
   }
@@ -385,7 +395,13 @@ export class Sync {
     if (planned === undefined) return;
     const { peerId, root } = planned;
     if (this.#options.topology.peer(peerId)?.live !== true) return;
-    const session = newSession(this.#newId(), peerId, root, nowMs);
+    const { log, origins } = this.#options;
+    const opening = {
+      // For a repair the peer has to tell all that it has seen.
+      digests: origins.packDigests().map((byte) => (log.lostDots === undefined ? byte : 0)),
+      seen: seenOfAll(log),
+    };
+    const session = newSession(this.#newId(), peerId, root, opening, nowMs);
     this.#session = session;
     this.#options.stats.syncs += 1;
     this.#sendOpen(session, nowMs);
@@ -393,16 +409,13 @@ export class Sync {
 
   /** Sends a packet, since mostly nothing differs and a stream would be opened in vain. */
   #sendOpen(session: Session, nowMs: number): void {
-    const { topology, outbox, origins, links } = this.#options;
+    const { topology, outbox, links } = this.#options;
     const peer = topology.peer(session.peerId);
     if (peer === undefined) return;
     session.tries += 1;
     session.dueMs = nowMs + openSlackMs + 1.5 * links.roundTripMs(peer);
-    // For a repair the peer has to tell all that it has seen.
-    const digests = origins
-      .packDigests()
-      .map((byte) => (this.#options.log.lostDots === undefined ? byte : 0));
     const { id } = session;
+    const { digests } = session.opening;
     outbox.sendNow(peer.endpoint, 'packet', { kind: 'sync-open', id, by: topology.self.id, digests });
   }
 

@@ -1,10 +1,12 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { missingRanges, noSeqs, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { missingRanges, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { EntryApplier } from './entry-applier.ts';
+import { hashText } from './hash.ts';
 import type { OriginRanges } from './message-parts.ts';
 import { rangesMax } from './messages.ts';
-import type { OriginTable } from './origin-table.ts';
+import { bucketOf, type OriginTable } from './origin-table.ts';
 import type { SyncVectorMessage } from './sync-messages.ts';
+import type { Opening } from './sync-session.ts';
 
 const itemsPerPull = 128;
 
@@ -71,13 +73,16 @@ export class VectorDiff {
   /**
    * Everything that the peer had seen: what its vector says and, for buckets with equal digests, what was seen here.
    */
-  seenByPeer(message: SyncVectorMessage): ReadonlyMap<OriginId, SeqRanges> {
+  seenByPeer(message: SyncVectorMessage, opening: Opening): ReadonlyMap<OriginId, SeqRanges> {
     const buckets = new Set(message.buckets);
     const context = new Map<OriginId, SeqRanges>(message.seen.map(({ origin, seen }) => [origin, seen]));
-    for (let row = 0; row < this.#origins.size; row++) {
-      const seen = buckets.has(this.#origins.bucketAt(row)) ? noSeqs : this.#origins.seen(row);
-      if (seen.length > 0) context.set(this.#origins.originAt(row), seen);
-    }
+    for (const [origin, seen] of opening.seen)
+      if (
+        seen.length > 0 &&
+        !buckets.has(bucketOf(hashText(origin))) &&
+        this.#origins.find(origin) !== undefined
+      )
+        context.set(origin, seen);
     return context;
   }
 }

@@ -1,5 +1,7 @@
+import { must } from '../kernel/assert.ts';
 import { isReplicated } from './kinds.ts';
 import { removeEndedLockDelays } from './kv/lock-delays.ts';
+import type { Row } from './store.ts';
 import type { WriteScope } from './write-scope.ts';
 
 /**
@@ -25,22 +27,20 @@ export interface Collected {
   readonly count: number;
 }
 
-/** `dropped` is called with the highest index among the removed tombstones of replicated kinds. */
+/** `dropped` is called with each removed tombstone of a replicated kind. */
 export function collectTombstones(
   scope: WriteScope,
   command: CollectTombstones,
-  dropped: (highestIndex: number) => void,
+  dropped: (tombstone: Row) => void,
 ): Collected {
   // The index stands in for the stamp: it is never below it, and the stamp of a tombstone copied from a source
   // Consul is a ModifyIndex, which says nothing about the time.
   const belowIndex = Math.min(command.belowIndex, command.stableStamp ?? Infinity);
   const old = scope.view.tombstones(belowIndex, command.limit);
-  let highest = 0;
   for (const { kind, key } of old) {
-    if (isReplicated(kind)) highest = Math.max(highest, scope.view.get(kind, key)?.modifyIndex ?? 0);
+    if (isReplicated(kind)) dropped(must(scope.view.get(kind, key)));
     scope.removeRow(kind, key);
   }
-  if (highest > 0) dropped(highest);
   removeEndedLockDelays(scope, command.limit);
   return { kind: 'collected', count: old.length };
 }

@@ -233,7 +233,7 @@ export interface Store extends ReadView {
   setMeta(name: string, value: string): void;
   /** Adds an origin or replaces what is known of it. */
   putOrigin(row: OriginRow): void;
-  /** Removes an origin that no row names, and its head: the ref may be given again. */
+  /** Removes an origin that no row names, its head and its mark: the ref may be given again. */
   removeOrigin(ref: number): void;
   /** Puts a record into the quarantine or among the conflicts. Returns its id. */
   putSetAside(table: SetAsideTable, record: Omit<SetAside, 'id'>): number;

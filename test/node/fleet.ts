@@ -3,6 +3,7 @@ import { hasSeq, missingRanges, type SeqRanges } from '../../src/crdt/seq-ranges
 import type { Instant } from '../../src/kernel/instant.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
+import { marksOf } from '../../src/replication/collected.ts';
 import { startCursor, type Cursor, type MergeResult } from '../../src/replication/log.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { isReplicated, Kind } from '../../src/state/kinds.ts';
@@ -104,7 +105,7 @@ export class Gateway {
     }
     this.transact((replica) => {
       replica.adoptContext(context, this.now);
-      replica.adoptCollectedBelow(from.replica.collectedBelow);
+      replica.adoptCollected(from.replica.collectedBelow, marksOf(from.replica.origins()));
     });
     return changed;
   }

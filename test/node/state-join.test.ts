@@ -1,5 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
+import { noteLostRows } from '../../src/node/startup/damage.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
 import { converge, Gateway } from './fleet.ts';
@@ -95,6 +97,55 @@ describe('joining whole state', () => {
     expect(a.text('k1')).toBe('1');
     expect(b.join(a)).toBe(1);
     expect(b.state()).toEqual(a.state());
+  });
+
+  test('repairs a damaged row from a peer that has missed a deletion, and takes nothing deleted from it', () => {
+    const a = new Gateway('a').found();
+    for (const key of ['damaged', 'deleted']) a.do(put(key, '1'));
+    const away = new Gateway('away');
+    away.join(a);
+    a.do({ kind: 'kv-delete', key: 'deleted' });
+    collect(a);
+    a.transact(() => {
+      noteLostRows(a.store, [must(a.store.get(Kind.kv, 'damaged'))], '');
+      a.store.remove(Kind.kv, 'damaged');
+    });
+    a.restarted();
+    a.join(away);
+    expect(allKeys(a)).toEqual(['damaged']);
+  });
+
+  test('replaces a deleted register by one that began anew with a lower version, and not the other way round', () => {
+    const a = new Gateway('a').found();
+    const write = (rules: string): unknown =>
+      a.do({
+        kind: 'acl-policy-put',
+        isNew: true,
+        policy: { id: 'p', name: 'p', description: '', rules, datacenters: [] },
+      });
+    const remove = (): unknown => a.do({ kind: 'acl-delete', table: 'policy', id: 'p' });
+    write('first');
+    remove();
+    write('revoked');
+    const away = new Gateway('away');
+    away.join(a);
+    remove();
+    collect(a);
+    write('present');
+    expect([a.join(away), away.join(a)]).toEqual([0, 2]);
+    expect(away.state()).toEqual(a.state());
+  });
+
+  test('keeps the mark of a log, and takes its head for the mark once an earlier release has collected', () => {
+    const a = new Gateway('a').found();
+    a.do(put('k', '1'));
+    a.do({ kind: 'kv-delete', key: 'k' });
+    const { origin, headSeq } = a.replica;
+    a.do(put('later', '1'));
+    collect(a);
+    expect(a.restarted().originLog(origin)?.collectedSeq).toBe(headSeq);
+    a.transact(() => a.store.setMeta('collected-below', String(a.replica.collectedBelow + 1)));
+    expect(a.restarted().originLog(origin)?.collectedSeq).toBe(headSeq + 1);
   });
 
   test('tells the index below which tombstones may be gone', () => {

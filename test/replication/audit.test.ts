@@ -30,6 +30,17 @@ describe('the audit', () => {
     expect(world.alike()).toBe(true);
   });
 
+  test('restores a lost register that is older than collected tombstones', () => {
+    const world = new World({ seed: 1, regions: [2], timing: { auditEveryMs: 2000 }, encode: true });
+    world.write(world.at(0), 'lost', value(1));
+    world.write(world.at(0), 'deleted', null);
+    world.run(3000);
+    for (const machine of world.machines) machine.log.collect(world.now(machine).wallUs);
+    world.at(1).log.lose('lost');
+    world.run(10_000);
+    expect(world.machines.map(({ log }) => log.state().size)).toEqual([1, 1]);
+  });
+
   test('counts no divergence for entries on their way or collected tombstones', () => {
     const world = new World({
       seed: 2,

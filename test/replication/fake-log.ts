@@ -15,6 +15,7 @@ import { nextStamp } from '../../src/kernel/stamp.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import type {
   Cursor,
+  Dot,
   DottedRecord,
   MergeResult,
   OriginLog,
@@ -26,6 +27,7 @@ interface Log {
   readonly origin: OriginId;
   readonly nodeId: string;
   seen: SeqRanges;
+  collectedSeq: number;
   /** By seq: names of the registers that are left of an entry. */
   readonly rows: Map<number, Set<string>>;
 }
@@ -74,7 +76,7 @@ export class FakeLog implements ReplicatedLog {
 
   introduce(origin: OriginId, nodeId: string): void {
     if (!this.#origins.has(origin)) {
-      this.#origins.set(origin, { origin, nodeId, seen: noSeqs, rows: new Map() });
+      this.#origins.set(origin, { origin, nodeId, seen: noSeqs, collectedSeq: 0, rows: new Map() });
     }
   }
 
@@ -155,7 +157,7 @@ export class FakeLog implements ReplicatedLog {
       const log = must(this.#origins.get(row.origin), 'a row of an origin that was not introduced');
       const held = this.#rows.get(nameOf(row));
       const collected = held === undefined && row.stamp < this.collectedBelow && hasSeq(log.seen, row.seq);
-      if (!collected) changed += Number(this.#keep(log, row.seq, row));
+      if (!collected || page.hasSeenCollected === true) changed += Number(this.#keep(log, row.seq, row));
     }
     for (const row of this.rows()) {
       if (compare(row, page.from) < 0 || (page.to !== undefined && compare(row, page.to) >= 0)) continue;
@@ -198,12 +200,17 @@ export class FakeLog implements ReplicatedLog {
   }
 
   collect(below: number): void {
-    for (const row of this.rows()) if (row.value === null && row.stamp < below) this.#drop(row);
-    this.collectedBelow = Math.max(this.collectedBelow, below);
+    const old = this.rows().filter((row) => row.value === null && row.stamp < below);
+    for (const row of old) this.#drop(row);
+    this.adoptCollected(below, old);
   }
 
-  adoptCollectedBelow(stamp: number): void {
-    this.collectedBelow = Math.max(this.collectedBelow, stamp);
+  adoptCollected(below: number, marks: readonly Dot[]): void {
+    this.collectedBelow = Math.max(this.collectedBelow, below);
+    for (const { origin, seq } of marks) {
+      const log = must(this.#origins.get(origin));
+      log.collectedSeq = Math.max(log.collectedSeq, seq);
+    }
   }
 
   /** Removes a register without logging it, as damage does. */

@@ -205,15 +205,13 @@ describe('a gateway that was away while tombstones were collected', () => {
     const world = new World({ seed: 5, regions: [2, 2] });
     world.run(30_000);
     const away = world.at(3);
-    world.write(world.at(0), 'early', value(1));
+    world.write(world.at(0), 'early', null);
     world.run(20_000);
-    const safeStamp = away.replication.safeStamp(world.now(away));
-    expect(safeStamp).toBeGreaterThan(0);
-    for (const machine of world.machines) machine.log.collect(safeStamp - 1_000_000);
+    for (const machine of world.machines) machine.log.collect(world.now(machine).wallUs);
     world.crash(away);
     world.write(world.at(0), 'late', value(2));
     world.run(5000);
-    world.restart(away, away.log, safeStamp);
+    world.restart(away);
     expect(world.runUntil(() => world.alike(), 5000)).toBeDefined();
     expect(away.replication.status(world.now(away)).stats.transfers).toBe(0);
   });

@@ -162,12 +162,12 @@ export class World {
     this.later(this.options.noticeMs ?? 3000, () => this.announce());
   }
 
-  restart(machine: Machine, log = machine.log, safeStamp = 0): void {
+  restart(machine: Machine, log = machine.log): void {
     machine.up = true;
     machine.paused = false;
     machine.life += 1;
     machine.log = log;
-    machine.replication = this.#replication(machine, safeStamp);
+    machine.replication = this.#replication(machine);
     machine.tickMs = Number.POSITIVE_INFINITY;
     this.#tell(machine);
     this.later(this.options.noticeMs ?? 3000, () => this.announce());
@@ -228,20 +228,19 @@ export class World {
       behind: [],
       life: 0,
     } as unknown as Machine;
-    machine.replication = this.#replication(machine, 0);
+    machine.replication = this.#replication(machine);
     this.machines.push(machine);
     this.#byEndpoint.set(endpointText(endpoint), machine);
     return machine;
   }
 
-  #replication(machine: Machine, safeStamp: number): Replication {
+  #replication(machine: Machine): Replication {
     return new Replication({
       log: machine.log,
       self: { id: machine.id, region: `r${machine.region}` },
       random: this.random,
       nowMs: this.now(machine).monoMs,
       timing: this.options.timing ?? {},
-      safeStamp,
       isComplete: () => {
         if (this.#incomplete.has(machine) && machine.replication.takeCaughtUp())
           this.#incomplete.delete(machine);

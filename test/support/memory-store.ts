@@ -319,6 +319,7 @@ export class MemoryStore implements Store {
     const [before, head] = [this.#origins.get(ref), this.headSeq(ref)];
     this.#origins.delete(ref);
     this.#heads.delete(ref);
+    if (this.#meta.has(`collected-seq:${ref}`)) this.setMeta(`collected-seq:${ref}`, '0');
     this.#undo.push(() => {
       if (before !== undefined) this.#origins.set(ref, before);
       this.#heads.set(ref, head);

@@ -78,7 +78,7 @@ export function decide(
       return applyMirror(scope, command);
     case 'collect-tombstones':
       core.origins.findEmpty(logsPerCollection);
-      return collectTombstones(scope, command, (index) => core.collected(index));
+      return collectTombstones(scope, command, (tombstone) => core.origins.collected(tombstone));
     case 'restore':
       return atOnce(applyRestore(scope, command));
     case 'zone-delegate':

@@ -130,7 +130,7 @@ export function readPage(core: ReplicaCore, from: Cursor, rowsMax: number, bytes
 const rowsAtOnce = 32;
 
 function end(core: ReplicaCore, from: Cursor, to: Cursor | undefined, rows: readonly DottedRecord[]): Page {
-  const page = { from, to, rows, collectedBelow: core.collectedBelow };
+  const page = { from, to, rows, collectedBelow: core.origins.collectedBelow };
   const conflicts = core.hasSetAside ? conflictsIn(core, from, to) : [];
   return conflicts.length === 0 ? page : { ...page, conflicts };
 }

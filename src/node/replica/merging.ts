@@ -108,6 +108,7 @@ export class Merging {
     const missing = missingFrom(core, page, context);
     const stamp = rows.reduce((highest, row) => Math.max(highest, row.stamp), 0);
     const scope = core.mergeScope(stamp, now);
+    for (const stored of missing) this.#drop(scope, stored);
     let joined = 0;
     const ungranted = new Set<number>();
     for (const row of rows) {
@@ -122,7 +123,6 @@ export class Merging {
       if (verdict.kind === 'unknown') ungranted.add(row.term);
     }
     for (const term of ungranted) noteUngranted(core, term);
-    for (const stored of missing) this.#drop(scope, stored);
     for (const row of conflicts) {
       const origin = must(core.origins.get(row.origin), 'a row of an origin that was not introduced');
       if (recordProblem(row) === undefined) this.#setAside.judgeConflict(origin, row.seq, row, now.wallUs);
@@ -279,9 +279,7 @@ export class Merging {
       this.#setAside.quarantine('forked', origin, seq, record, now.wallUs);
       return false;
     }
-    // A stored register that has become a conflict is replaced, even by a lower version.
-    if (outcome.kind === 'older' && !(stored !== undefined && this.#setAside.isInvalid(stored, record)))
-      return false;
+    if (outcome.kind === 'older' && !(stored !== undefined && this.#yields(stored, record))) return false;
     if (outcome.kind === 'conflict' && stored !== undefined) {
       const storedOrigin = core.origins.ofRow(stored);
       // The register was proved to be deleted (`WriteScope.deleteWithoutLog`), and this record of it comes late.
@@ -309,6 +307,14 @@ export class Merging {
     return true;
   }
 
+  /**
+   * Whether a lower version replaces a stored row. It does if the row has become a conflict, or stands for a tombstone that others
+   * have collected: for them the register begins anew.
+   */
+  #yields(stored: Row, record: ReplicatedRecord): boolean {
+    return (stored.origin === 0 && record.stamp > stored.stamp) || this.#setAside.isInvalid(stored, record);
+  }
+
   #changed(before: Row | undefined, after: Row): void {
     this.#followUps.merged(before, after);
     for (const { followUps } of this.#core.led) followUps.merged(before, after);
@@ -332,6 +338,7 @@ export class Merging {
   #drop(scope: WriteScope, stored: Row): void {
     this.#core.origins.keepHead(stored.origin);
     if (stored.value === null) {
+      this.#core.origins.collected(stored);
       scope.removeRow(stored.kind, stored.key);
       return;
     }

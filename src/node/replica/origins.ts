@@ -1,7 +1,7 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
 import { addRange, headOf, noSeqs, upTo, type SeqRange, type SeqRanges } from '../../crdt/seq-ranges.ts';
 import { assert, must } from '../../kernel/assert.ts';
-import type { Store } from '../../state/store.ts';
+import type { Row, Store } from '../../state/store.ts';
 import type { OriginLog } from '../../replication/log.ts';
 
 /** What this replica knows of one log. Mutable, since there may be thousands and every entry changes one. */
@@ -12,12 +12,17 @@ export interface Origin {
   /** Node id of its writer. */
   readonly nodeId: string;
   seen: SeqRanges;
+  /** See `OriginLog`. */
+  collectedSeq: number;
   isStored: boolean;
   /** No stored register comes from this log: later writes of other logs have replaced all of its writes. See `findEmpty`. */
   isEmpty: boolean;
   /** Changed since it was last stored. */
   isChanged: boolean;
 }
+
+/** `collectedBelow` in the database. Releases before 0.5 raise only the first, so the marks of logs hold while both are equal. */
+const [collectedName, markedName] = ['collected-below', 'marked-below'];
 
 /**
  * All logs, their writers, and what was seen of each. Changes are stored once per transaction (`flush`), together with
@@ -30,6 +35,10 @@ export class Origins {
   readonly #byId = new Map<OriginId, Origin>();
   readonly #byRef = new Map<number, Origin>();
   readonly #changed = new Set<Origin>();
+  /** Logs whose `collectedSeq` has risen since it was last stored. */
+  readonly #marked = new Set<Origin>();
+  #collectedBelow: number;
+  #markedBelow: number;
   #own: Origin;
   #headSeq: number;
   #refMax = 0;
@@ -43,6 +52,7 @@ export class Origins {
       this.#add({
         ...row,
         nodeId: row.id === own ? nodeId : row.nodeId,
+        collectedSeq: Number(store.getMeta(`collected-seq:${row.ref}`) ?? 0),
         isStored: true,
         isEmpty: false,
         isChanged: false,
@@ -50,6 +60,33 @@ export class Origins {
     }
     this.#own = this.#byId.get(own) ?? this.#addNew(own, nodeId);
     this.#headSeq = Math.max(store.headSeq(this.#own.ref), headOf(this.#own.seen));
+    this.#collectedBelow = Number(store.getMeta(collectedName) ?? 0);
+    this.#markedBelow = Number(store.getMeta(markedName) ?? 0);
+    if (this.#markedBelow === this.#collectedBelow) return;
+    for (const origin of this.all()) this.markCollected(origin, headOf(this.seenOf(origin)));
+  }
+
+  /** See `ReplicatedLog.collectedBelow`. */
+  get collectedBelow(): number {
+    return this.#collectedBelow;
+  }
+
+  raiseCollectedBelow(stamp: number): void {
+    this.#collectedBelow = Math.max(this.#collectedBelow, stamp);
+  }
+
+  markCollected(origin: Origin, seq: number): void {
+    if (seq <= origin.collectedSeq) return;
+    origin.collectedSeq = seq;
+    this.#marked.add(origin);
+    if (!origin.isStored) this.#change(origin);
+  }
+
+  /** To be called when a tombstone of a replicated kind is removed. */
+  collected(tombstone: Row): void {
+    const origin = this.ofRow(tombstone);
+    if (origin !== undefined) this.markCollected(origin, tombstone.seq);
+    this.raiseCollectedBelow(tombstone.modifyIndex + 1);
   }
 
   get own(): Origin {
@@ -91,13 +128,16 @@ export class Origins {
 
   log(id: OriginId): OriginLog | undefined {
     const origin = this.#byId.get(id);
-    return origin && { origin: id, nodeId: origin.nodeId, seen: this.seenOf(origin) };
+    return origin && this.#logOf(origin);
   }
 
   *logs(): Iterable<OriginLog> {
-    for (const origin of this.#byId.values()) {
-      yield { origin: origin.id, nodeId: origin.nodeId, seen: this.seenOf(origin) };
-    }
+    for (const origin of this.#byId.values()) yield this.#logOf(origin);
+  }
+
+  #logOf(origin: Origin): OriginLog {
+    const { id, nodeId, collectedSeq } = origin;
+    return { origin: id, nodeId, seen: this.seenOf(origin), collectedSeq };
   }
 
   all(): readonly Origin[] {
@@ -133,6 +173,7 @@ export class Origins {
     this.#byId.delete(id);
     this.#byRef.delete(origin.ref);
     this.#changed.delete(origin);
+    this.#marked.delete(origin);
     this.#store.removeOrigin(origin.ref);
   }
 
@@ -168,9 +209,18 @@ export class Origins {
 
   /** Stores what changed. To be called inside the transaction that wrote the rows. */
   flush(): void {
+    if (this.#marked.size > 0 || this.#markedBelow !== this.#collectedBelow) this.#writeMarks();
     if (this.#changed.size === 0) return;
     for (const origin of this.#changed) this.#write(origin);
     this.#changed.clear();
+  }
+
+  #writeMarks(): void {
+    for (const { ref, collectedSeq } of this.#marked)
+      this.#store.setMeta(`collected-seq:${ref}`, String(collectedSeq));
+    this.#marked.clear();
+    this.#markedBelow = this.#collectedBelow;
+    for (const name of [collectedName, markedName]) this.#store.setMeta(name, String(this.#collectedBelow));
   }
 
   #write(origin: Origin): void {
@@ -195,7 +245,7 @@ export class Origins {
 
   #addNew(id: OriginId, nodeId: string): Origin {
     const flags = { isStored: false, isEmpty: false, isChanged: false };
-    const origin = { ref: this.#refMax + 1, id, nodeId, seen: noSeqs, ...flags };
+    const origin = { ref: this.#refMax + 1, id, nodeId, seen: noSeqs, collectedSeq: 0, ...flags };
     this.#add(origin);
     return origin;
   }

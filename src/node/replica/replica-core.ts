@@ -62,7 +62,6 @@ export class ReplicaCore implements Writer {
   readonly #awaitingLogs = new Set<Zone>();
   #zonesPaused = false;
   #touched = new Set<string>();
-  #collectedBelow: number;
   /** Counts the scopes whose outcome a repeated merge would not restore: see `Replica.repeatably`. */
   unrepeatable = 0;
   /** See `ReplicatedLog.lostDots`. */
@@ -88,21 +87,8 @@ export class ReplicaCore implements Writer {
     this.#rights = rightsOf(this);
     this.#sortZones();
     this.markReady();
-    this.#collectedBelow = Number(options.store.getMeta('collected-below') ?? 0);
     const { store } = options;
     this.hasSetAside = store.setAsideCount('quarantine').now + store.setAsideCount('conflicts').now > 0;
-  }
-
-  /** See `ReplicatedLog.collectedBelow`. */
-  get collectedBelow(): number {
-    return this.#collectedBelow;
-  }
-
-  /** Tombstones up to this index were removed. */
-  collected(index: number): void {
-    if (index < this.#collectedBelow) return;
-    this.#collectedBelow = index + 1;
-    this.store.setMeta('collected-below', String(this.#collectedBelow));
   }
 
   get highest(): GatewayIndex {

@@ -13,10 +13,11 @@
 
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
 import type { SeqRange, SeqRanges } from '../../crdt/seq-ranges.ts';
+import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { versionSpacing, type GatewayIndex } from '../../kernel/stamp.ts';
 import type { Steps } from '../../kernel/steps.ts';
-import type { Cursor, MergeResult, OriginLog, Page, ReplicatedLog } from '../../replication/log.ts';
+import type { Cursor, Dot, MergeResult, OriginLog, Page, ReplicatedLog } from '../../replication/log.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
 import { putGroup, type GroupValue } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
@@ -365,8 +366,10 @@ export class Replica implements ReplicatedLog {
     this.#merging.adoptContext(context, now);
   }
 
-  adoptCollectedBelow(stamp: number): void {
-    this.#core.collected(stamp - 1);
+  adoptCollected(below: number, marks: readonly Dot[]): void {
+    const { origins } = this.#core;
+    origins.raiseCollectedBelow(below);
+    for (const { origin, seq } of marks) origins.markCollected(must(origins.get(origin)), seq);
   }
 
   get lostDots(): ReplicatedLog['lostDots'] {
@@ -380,7 +383,7 @@ export class Replica implements ReplicatedLog {
   }
 
   get collectedBelow(): number {
-    return this.#core.collectedBelow;
+    return this.#core.origins.collectedBelow;
   }
 
   stampNow(now: Instant): number {

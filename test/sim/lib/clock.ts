@@ -45,6 +45,12 @@ export class NodeClock {
     this.#offsetUs += byUs;
   }
 
+  /** Moves both clocks on, as if so much time had passed without an event. */
+  skip(ms: number): void {
+    this.#offsetUs += ms * 1000;
+    this.#monoZeroMs += ms;
+  }
+
   restart(monoZeroMs: number): void {
     this.#monoZeroMs = monoZeroMs;
   }

@@ -347,7 +347,7 @@ export class SqliteStore implements Store {
   removeOrigin(ref: number): void {
     this.#beginWrite();
     this.#statement('DELETE FROM origins WHERE ref = ?').run(ref);
-    this.#statement('DELETE FROM meta WHERE name = ?').run(`head-seq:${ref}`);
+    this.#statement('DELETE FROM meta WHERE name IN (?, ?)').run(`head-seq:${ref}`, `collected-seq:${ref}`);
   }
 
   putSetAside(table: SetAsideTable, record: Omit<SetAside, 'id'>): number {
