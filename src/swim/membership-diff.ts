@@ -75,8 +75,9 @@ export class MembershipDiff {
     this.#sendMembers(from, ids);
   }
 
-  onMembers(sender: string, updates: readonly MemberUpdate[]): void {
+  onMembers(from: Endpoint, sender: string, updates: readonly MemberUpdate[]): void {
     const core = this.#core;
+    const { incarnation } = core.self;
     const suspected: Member[] = [];
     for (const update of updates) {
       const before = core.roster.get(update.id)?.state;
@@ -87,6 +88,9 @@ export class MembershipDiff {
         suspected.push(after);
     }
     for (const member of suspected) this.#prober.probe(member);
+    // Gossip would not bring a refutation to a sender that was itself forced to leave here.
+    const isOut = (core.roster.get(sender)?.state ?? 'left') === 'left';
+    if (isOut && core.self.incarnation > incarnation) this.#sendMembers(from, [core.selfId]);
   }
 
   /** Ids of all that others may be told of, pruned members included. */

@@ -81,7 +81,7 @@ export class Swim {
       case 'want':
         return this.#diff.onWant(from, message.ids);
       case 'members':
-        return this.#diff.onMembers(message.sender, message.updates);
+        return this.#diff.onMembers(from, message.sender, message.updates);
     }
   }
 
