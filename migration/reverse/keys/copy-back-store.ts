@@ -61,6 +61,8 @@ export interface Change {
   readonly deletes: readonly Delete[];
   /** Set where a key becomes contested, or stops being so. */
   readonly mark?: Mark;
+  /** Set where the change records that Consul lacks this key. */
+  readonly absentKey?: string;
 }
 
 const kind = Kind.copiedBack;
@@ -103,7 +105,7 @@ export class CopyBackStore {
     return this.#read<number>(`p/${prefix}`) ?? 0;
   }
 
-  /** The index at Consul that our last write of a key got; 0: it removed the key. */
+  /** The index at Consul that our last write of a key got; 0: it removed the key. A key that is gone on both sides has none. */
   written(key: string): number | undefined {
     return this.#read<number>(`k/${key}`);
   }
@@ -136,8 +138,13 @@ export class CopyBackStore {
     return count;
   }
 
-  async write(...changes: readonly Change[]): Promise<void> {
-    for (const { mark } of changes) if (mark !== undefined) await this.#share(mark);
+  async write(...given: readonly Change[]): Promise<void> {
+    for (const { mark } of given) if (mark !== undefined) await this.#share(mark);
+    const changes = given.map(({ absentKey: key, ...change }): Change =>
+      key === undefined || this.#gateway.view.get(Kind.kv, key)?.value
+        ? change
+        : { puts: [], deletes: [{ kind, key: `k/${key}` }] },
+    );
     const puts = changes.flatMap((change) => change.puts);
     const deletes = changes.flatMap((change) => change.deletes);
     if (puts.length + deletes.length === 0) return;
@@ -182,7 +189,7 @@ export function keepProgress(prefix: string, index: number): Change {
 }
 
 export function keepWritten(key: string, index: number): Change {
-  return put(`k/${key}`, index);
+  return { ...put(`k/${key}`, index), ...(index === 0 && { absentKey: key }) };
 }
 
 export function keepBatch(prefix: string, { id, keys }: Batch): Change {

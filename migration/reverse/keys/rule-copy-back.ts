@@ -371,6 +371,7 @@ export class RuleCopyBack {
       // Only a sweep tells which keys the keeper holds.
       if (index === undefined || (content === null && !this.#swept)) unwritten.push(key);
       else if (content !== null || index > 0) writes.push({ key, content, index });
+      else changes.push(keepWritten(key, 0));
     }
     for (const [key, there] of await this.#readThere(unwritten)) {
       if (this.#unnameable.has(key)) continue;

@@ -147,6 +147,23 @@ describeRealConsul('after a cutover', () => {
     expect(part.state(prefix)).toMatchObject({ pending: 0, lagMs: 0, quarantined: 0, lost: false });
   });
 
+  test('a deleted key leaves no row, and can be written again, at the gateways or past them', async () => {
+    const step = async (change: (key: string) => Promise<unknown>): Promise<void> => {
+      for (const key of ['a', 'b']) await change(key);
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+    };
+    part.start();
+    await step((key) => put(key, 'first'));
+    await step(remove);
+    expect(
+      [...gateway.view.range(Kind.copiedBack, 'k/', 'k0')].filter(({ value }) => value !== null),
+    ).toEqual([]);
+    await putThere('b', 'theirs');
+    await step((key) => put(key, 'again'));
+    expect([await there('a'), await there('b')]).toEqual(['again', 'theirs']);
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}b` }]);
+  });
+
   test('a key that the gateways never had is contested, and is deleted only when an operator says so', async () => {
     await putThere('missed', 'before');
     await new TermKeys(consulOver(proxy)).check({ prefix, term: 2 });
