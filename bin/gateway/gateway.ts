@@ -52,7 +52,13 @@ import { openDns } from './open-dns.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { openPreparedQueries } from './prepared-queries.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
-import { migrationSettings, openMigration, type Migration } from './open-migration.ts';
+import {
+  migrationSettings,
+  openMigration,
+  sourceOnReload,
+  withCredentials,
+  type Migration,
+} from './open-migration.ts';
 import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { openSharing } from '../../compat/sharing/open-sharing.ts';
@@ -109,6 +115,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
   const log = logging.log.child({ name: 'agent' });
   const settingsOfMigration = options.migration ?? migrationSettings(config);
+  // Settings that are not from the configuration are not reloaded.
+  let source = options.migration === undefined ? settingsOfMigration.source : undefined;
   const { store, replica, nodeId, databaseProblem } = openState(config);
   const gateway = gatewayFacts(() => config, nodeId, options.version);
   const fail = (error: unknown): void => {
@@ -187,13 +195,17 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     const next = reloaded(before, loaded.value);
     const tls = await tlsOnReload(next);
     if (!tls.ok) return failed(tls.error);
+    const nextSource = await sourceOnReload(next, source);
+    if (!nextSource.ok) return failed(nextSource.error);
     config = next;
-    const outcome = await agent.local.reload(next);
+    const outcome = await agent.local.reload(next, () => {
+      tokens.reload(loaded.value);
+      source = nextSource.value;
+    });
     if (outcome.kind === 'refused') {
       config = before;
       return failed(outcome.message);
     }
-    tokens.reload(loaded.value);
     logging.level = next.log.level;
     dns?.reconfigure(next.dns);
     http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
@@ -248,7 +260,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
 
   const migration = openMigration({
-    settings: settingsOfMigration,
+    settings: withCredentials(settingsOfMigration, () => source),
     gateway,
     replica,
     fleet,

@@ -4,10 +4,12 @@ import type { AgentConfig, MigrationConfig } from '../../compat/config/agent-con
 import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
+import type { SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { parseAddress, type TlsSettings } from '../../migration/consul/http/address.ts';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MigrationParts, RunningMigration } from './run-migration.ts';
@@ -142,6 +144,49 @@ export function migrationSettings({ acl, migration: config }: AgentConfig): Migr
             tls: tlsOf(config),
           },
   };
+}
+
+/** The same settings with the token and the certificates that `present` has at each time. */
+export function withCredentials(
+  settings: MigrationSettings,
+  present: () => SourceSettings | undefined,
+): MigrationSettings {
+  const { source } = settings;
+  return {
+    ...settings,
+    source: source && {
+      ...source,
+      get token() {
+        return (present() ?? source).token;
+      },
+      get tls() {
+        return (present() ?? source).tls;
+      },
+    },
+  };
+}
+
+/** Reads the migration's credentials again. Files that are half written must not replace working ones. */
+export async function sourceOnReload(
+  config: AgentConfig,
+  running: SourceSettings | undefined,
+): Promise<Result<SourceSettings | undefined, string>> {
+  if (running === undefined) return ok(undefined);
+  const { createSecureContext } = await import('node:tls');
+  const { tokenFile, caFile } = config.migration;
+  try {
+    const { source = running } = migrationSettings(config);
+    if (tokenFile !== undefined && source.token === '' && running.token !== '')
+      return err(`migration.token_file: ${tokenFile} is empty`);
+    if (source.tls.ca?.includes('-----END') === false)
+      return err(`migration.ca_file: ${caFile} has no certificate`);
+    if (source.tls.cert === '' || source.tls.key === '') throw new Error('a file is empty');
+    createSecureContext(source.tls);
+    return ok(source);
+  } catch (error) {
+    if (error instanceof StartupError) return err(error.message);
+    return err(`migration.cert_file and migration.key_file cannot be used: ${errorText(error)}`);
+  }
 }
 
 function tlsOf(config: MigrationConfig): TlsSettings {

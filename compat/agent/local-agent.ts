@@ -161,7 +161,7 @@ export class LocalAgent implements LocalPort {
    * Applies a new configuration: definitions and the node's metadata. Refused as a whole if a definition is invalid.
    * As in Consul, the settings for script checks stay those of the start.
    */
-  async reload(config: DefinitionsConfig): Promise<AgentOutcome> {
+  async reload(config: DefinitionsConfig, onValid?: () => void): Promise<AgentOutcome> {
     const { enableScriptChecks, enableLocalScriptChecks } = this.#options.config.checks;
     const definitions = readDefinitions({
       ...config,
@@ -172,6 +172,8 @@ export class LocalAgent implements LocalPort {
     if (problem !== undefined) return { kind: 'refused', status: 500, message: problem };
     const tls = readCheckTls(config.checks.agentTls);
     if (!tls.ok) return { kind: 'refused', status: 500, message: tls.error };
+    // The services are published with the tokens that the caller applies here.
+    onValid?.();
     this.#runner.agentTls = tls.value;
     this.#node = ownNode(this.#options.gateway);
     this.#runner.discardOutput = config.checks.discardOutput;

@@ -42,6 +42,13 @@ export const reloadableKeys: readonly string[] = [
   'enable_agent_tls_for_checks',
   'grapevine.gateways',
   'grapevine.gateway_tls_server_name',
+  'migration.token',
+  'migration.token_file',
+  'migration.ca_file',
+  'migration.cert_file',
+  'migration.key_file',
+  'migration.tls_server_name',
+  'migration.tls_skip_verify',
 ];
 
 /** The changed keys that need a restart, with dots and sorted. Keys without effect are left out. */
@@ -76,8 +83,22 @@ function flat(value: object, prefix = ''): ReadonlyMap<string, string> {
 
 /** The running configuration with what a reload may change (`reloadableKeys`). `AgentTokens.reload` takes the tokens. */
 export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
+  // Without `migration.source` the migration goes on until a restart, and needs its credentials.
+  const { token, tokenFile, caFile, certFile, keyFile, tlsServerName, tlsSkipVerify } = (
+    read.migration.sources.length > 0 ? read : running
+  ).migration;
   return {
     ...running,
+    migration: {
+      ...running.migration,
+      token,
+      tokenFile,
+      caFile,
+      certFile,
+      keyFile,
+      tlsServerName,
+      tlsSkipVerify,
+    },
     nodeMeta: read.nodeMeta,
     services: read.services,
     watches: read.watches,

@@ -3,14 +3,23 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentConfig } from './agent-config.ts';
 
-/** The files and directories whose changes `auto_reload_config` follows: those of the configuration, and certificates. */
+/** The files and directories whose changes `auto_reload_config` follows: those of the configuration, and credentials. */
 export function watchedPaths({
   loadOptions,
   httpsTls,
+  gatewayTls,
+  migration,
   checks: { agentTls },
 }: AgentConfig): readonly string[] {
-  const certificates = [httpsTls.certFile, httpsTls.keyFile, agentTls?.certFile, agentTls?.keyFile];
-  return [...loadOptions.paths, ...certificates.flatMap((path) => path || [])];
+  const certificates = [httpsTls, agentTls, gatewayTls, migration].flatMap((tls) => [
+    tls?.certFile,
+    tls?.keyFile,
+    tls?.caFile,
+  ]);
+  return [
+    ...loadOptions.paths,
+    ...new Set([...certificates, migration.tokenFile].flatMap((path) => path || [])),
+  ];
 }
 
 /** A text that changes when one of these files does, or a file in one of these directories. Links are followed. */

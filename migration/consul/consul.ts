@@ -58,7 +58,7 @@ export interface KeyText {
 interface Shared {
   readonly gateway: Pick<GatewayPort, 'clock' | 'random'>;
   readonly link: SourceAsker;
-  readonly token: string;
+  readonly settings: Pick<SourceSettings, 'token'>;
   readonly budget: RequestBudget;
   readonly names: UrlNames;
 }
@@ -70,11 +70,11 @@ const shownMs = 2000;
 export function openConsul(
   gateway: Shared['gateway'],
   link: SourceAsker,
-  { token, requestsPerSecondMax }: Pick<SourceSettings, 'token' | 'requestsPerSecondMax'>,
+  settings: Pick<SourceSettings, 'token' | 'requestsPerSecondMax'>,
 ): Consul {
-  const budget = new RequestBudget(gateway, requestsPerSecondMax);
+  const budget = new RequestBudget(gateway, settings.requestsPerSecondMax);
   link.onClientLimited?.(() => budget.yieldToClients());
-  return new Consul({ gateway, link, token, budget, names: new UrlNames() }, {});
+  return new Consul({ gateway, link, settings, budget, names: new UrlNames() }, {});
 }
 
 export class Consul implements Requester {
@@ -100,7 +100,7 @@ export class Consul implements Requester {
 
   /** The migration token; '' for none. */
   get token(): string {
-    return this.#shared.token;
+    return this.#shared.settings.token;
   }
 
   /** The keys that this Consul was found to refuse in URLs. */

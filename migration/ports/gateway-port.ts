@@ -89,7 +89,7 @@ export interface PartMetrics {
 export interface SourceSettings {
   /** At least one; the first that answers is used. */
   readonly addresses: readonly string[];
-  /** The gateway's own; '': none. */
+  /** The gateway's own; '': none. A reload changes it and `tls`, so keep no copy of either. */
   readonly token: string;
   readonly tls: TlsSettings;
   readonly requestsPerSecondMax: number;

@@ -1,21 +1,23 @@
 import { Resolver } from 'node:dns/promises';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from '@jest/globals';
-import type { AgentProcess } from '../support/agent-process.ts';
+import { afterAll, afterEach, expect, test } from '@jest/globals';
+import { runCommand, type AgentProcess } from '../support/agent-process.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { FleetClient } from '../support/fleet-client.ts';
-import { startGateway } from '../support/gateway-process.ts';
+import { gatewayCommand, startGateway } from '../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
+import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
+import { eventually } from '../support/reference/fleet.ts';
 
 const authority = new TestAuthority();
 let block: PortBlock;
 let gateway: AgentProcess;
-afterAll(async () => {
+afterEach(async () => {
   await gateway?.stop();
   await block?.release();
-  authority.remove();
 });
+afterAll(() => authority.remove());
 
 test('a reload applies tokens, verify_incoming and dns_config', async () => {
   block = await takePortBlock();
@@ -57,3 +59,90 @@ test('a reload applies tokens, verify_incoming and dns_config', async () => {
     { ttl: 77 },
   ]);
 }, 120_000);
+
+test('a reload publishes a new service with the new token', async () => {
+  block = await takePortBlock();
+  const file = join(authority.directory, 'services.json');
+  const configure = (token: string, services: readonly object[]): void =>
+    writeFileSync(
+      file,
+      JSON.stringify({ acl: { tokens: { config_file_service_registration: token } }, services }),
+    );
+  configure('deleted', []);
+  gateway = await startGateway({
+    args: [`-config-file=${file}`],
+    config: {
+      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: 'root', default: 'root' } },
+    },
+  });
+  configure('root', [{ name: 'web' }]);
+  await fetch(`${gateway.url}/v1/agent/reload`, { method: 'PUT' });
+  expect(await (await fetch(`${gateway.url}/v1/catalog/services`)).json()).toHaveProperty('web');
+}, 120_000);
+
+describeRealConsul('a reload during a migration', () => {
+  test('takes the new token and certificates, and refuses half-written files', async () => {
+    block = await takePortBlock();
+    const { certFile, keyFile } = authority.issue('consul');
+    const consul = await startRealConsul({
+      config: {
+        acl: { enabled: true, default_policy: 'allow', tokens: { master: 'root' } },
+        ports: { https: block.port(0) },
+        verify_incoming_https: true,
+        ca_file: authority.caFile,
+        cert_file: certFile,
+        key_file: keyFile,
+      },
+    });
+    const next = new TestAuthority();
+    const admin = new FleetClient(consul.url, { token: 'root' });
+    try {
+      await eventually(async () => (await admin.get('/v1/acl/token/self')).status === 200);
+      const old = await admin.json<{ AccessorID: string; SecretID: string }>('/v1/acl/token', {
+        Policies: [{ Name: 'global-management' }],
+      });
+      const tokenFile = join(next.directory, 'token');
+      writeFileSync(tokenFile, old.SecretID);
+      const files = {
+        token_file: tokenFile,
+        ca_file: authority.caFile,
+        cert_file: certFile,
+        key_file: keyFile,
+      };
+      gateway = await startGateway({
+        config: { migration: { source: `https://127.0.0.1:${block.port(0)}`, ...files } },
+      });
+      const reload = async (): Promise<string> =>
+        (await fetch(`${gateway.url}/v1/agent/reload?token=root`, { method: 'PUT' })).text();
+      writeFileSync(tokenFile, '');
+      expect(await reload()).toContain(`${tokenFile} is empty`);
+      writeFileSync(tokenFile, 'root');
+      const renewed = next.issue('consul');
+      copyFileSync(next.caFile, authority.caFile);
+      copyFileSync(renewed.certFile, certFile);
+      expect(await reload()).toContain('migration.key_file cannot be used');
+      copyFileSync(renewed.keyFile, keyFile);
+      expect(await reload()).toBe('');
+      await admin.ask('DELETE', `/v1/acl/token/${old.AccessorID}`);
+      await consul.restart();
+
+      await eventually(async () => (await fetch(`${gateway.url}/v1/kv/absent?consistent`)).status === 404);
+      const [program, ...first] = gatewayCommand();
+      const run = await runCommand(program, [
+        ...first,
+        'migrate',
+        'run',
+        '-to=mirror',
+        '-token=root',
+        `-http-addr=${gateway.url}`,
+      ]);
+      expect(run).toMatchObject({ code: 0 });
+      // Only the copier writes this, with the migration's token.
+      await eventually(async () => (await fetch(`${consul.url}/v1/kv/_gw/canary/?keys`)).ok);
+    } finally {
+      admin.close();
+      next.remove();
+      await consul.stop();
+    }
+  }, 240_000);
+});

@@ -35,6 +35,7 @@ interface Target {
   /** For messages. */
   readonly shown: string;
   readonly agent: http.Agent;
+  readonly tls: SourceSettings['tls'];
 }
 
 export interface Response {
@@ -48,7 +49,7 @@ export class Transport {
   readonly health: AddressHealth;
   readonly #gateway: GatewayPort;
   readonly #settings: SourceSettings;
-  readonly #targets: readonly Target[];
+  readonly #targets: Target[];
   readonly #stopping: AbortSignal;
   readonly #onIndex: (header: string | string[] | undefined) => void;
   readonly #countUnreachable: (by?: number) => void;
@@ -132,7 +133,7 @@ export class Transport {
   }
 
   async #once(at: number, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
-    const target = this.#targets[at] as Target;
+    const target = this.#target(at);
     // An AbortSignal for each request would be slow. `destroy` is called without an error, because Node throws an error that
     // reaches a freed connection.
     let underWay: { destroy(): void } | undefined;
@@ -187,7 +188,7 @@ export class Transport {
       blocksMs: undefined,
     } as const;
     // The probe uses a new connection, since the kept connections may be the cause of the silence.
-    const target = { ...(this.#targets[at] as Target) };
+    const target = { ...this.#target(at) };
     const options = { ...target.options, agent: false, signal };
     const stream = await answered(begin({ ...target, options }, request), undefined);
     return isServing(stream.statusCode ?? 0, (await wholeBody(stream, probeBytesMax)).toString());
@@ -202,8 +203,16 @@ export class Transport {
     }
     this.#gateway.log.warn(fields, 'an address of Consul does not respond: trying the others');
     // The address is silent, so its kept connections are closed. A request over them would get no response.
-    for (const sockets of Object.values(agent.freeSockets))
-      for (const socket of sockets ?? []) socket.destroy();
+    closeIdle(agent);
+  }
+
+  /** After a reload new requests get new connections, and the old ones close as their requests end. */
+  #target(at: number): Target {
+    const target = this.#targets[at] as Target;
+    if (target.tls === this.#settings.tls) return target;
+    target.agent.maxFreeSockets = 0;
+    closeIdle(target.agent);
+    return (this.#targets[at] = targetOf(this.#settings.addresses[at] as string, this.#settings));
   }
 
   #answered(at: number): void {
@@ -259,6 +268,11 @@ function answered(
   });
 }
 
+function closeIdle(agent: http.Agent): void {
+  for (const sockets of Object.values(agent.freeSockets))
+    for (const socket of sockets ?? []) socket.destroy();
+}
+
 function isHandshaking(socket: Socket): boolean {
   return socket instanceof TLSSocket && [null, 'unknown'].includes(socket.getProtocol());
 }
@@ -279,7 +293,14 @@ function targetOf(address: string, settings: SourceSettings): Target {
     agent,
   };
   const basePath = pathname.replace(/\/$/, '');
-  return { options, request: isTls ? https.request : http.request, basePath, shown, agent };
+  return {
+    options,
+    request: isTls ? https.request : http.request,
+    basePath,
+    shown,
+    agent,
+    tls: settings.tls,
+  };
 }
 
 export function codeOf(error: unknown): string {

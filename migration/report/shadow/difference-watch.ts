@@ -14,7 +14,7 @@ export interface DifferenceWatchOptions {
   readonly redactor: Redactor;
   readonly queue: BackgroundQueue;
   readonly clock: Clock;
-  readonly ownToken: string;
+  readonly ownToken: () => string;
   /** Compares both sides without counting it. Undefined: a side did not respond. */
   readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly isCompared: (question: Question) => boolean;
@@ -51,7 +51,7 @@ export class DifferenceWatch {
 
   /** A response that was first read at `atMs` differed through all re-checks. `client`: left out for a probe. */
   found(rule: Rule, question: Question, entries: Differences, atMs: number, client?: ClientRef): void {
-    const { ownToken } = this.#options;
+    const ownToken = this.#options.ownToken();
     for (const [id, { kind }] of [...entries].slice(0, entriesMax)) {
       const entryId = isEntryId(id) ? id : undefined;
       const name = nameOf(question, entryId);
@@ -72,7 +72,7 @@ export class DifferenceWatch {
       if (outcome !== 'persistent') continue;
       const difference = { of: rule.of, name: rule.of === 'kv' ? key : `${entry}/${key}`, kind: found.kind };
       this.#record(rule, difference, 'sweep', atMs);
-      this.#watch(difference, rule.of === 'kv' ? keyQuestion(key, this.#options.ownToken) : undefined, key);
+      this.#watch(difference, rule.of === 'kv' ? keyQuestion(key, this.#options.ownToken()) : undefined, key);
     }
   }
 
@@ -89,10 +89,14 @@ export class DifferenceWatch {
   }
 
   async #look(id: string, { difference, question, entryId, untilMs }: Watched): Promise<void> {
-    const { evidence, clock, look, isCompared } = this.#options;
+    const { evidence, clock, look, isCompared, ownToken } = this.#options;
+    // Only a question with the own token has no end, and a reload may have replaced that token.
+    const token = untilMs === Infinity ? ownToken() : question.token;
     const atMs = clock.fleetMs();
     const state =
-      clock.monoMs() > untilMs || !isCompared(question) ? 'unknown' : stateOf(await look(question), entryId);
+      clock.monoMs() > untilMs || !isCompared(question)
+        ? 'unknown'
+        : stateOf(await look({ ...question, token }), entryId);
     if (state === undefined) return;
     evidence.lookedAgain(difference, state, atMs);
     if (state !== 'ongoing') this.#watched.delete(id);
@@ -128,7 +132,7 @@ export class DifferenceWatch {
       evidence.lookedAgain(difference, 'unknown', clock.fleetMs());
       return;
     }
-    const untilMs = question.token === ownToken ? Infinity : nowMs + tokenKeptMs;
+    const untilMs = question.token === ownToken() ? Infinity : nowMs + tokenKeptMs;
     this.#watched.set(id, { difference, question, entryId, dueMs: nowMs + everyMs, untilMs });
   }
 }

@@ -113,7 +113,7 @@ const secretEveryMs = 2_000;
 export function openShadow(context: PartContext, options: ShadowOptions): Shadow {
   const { gateway, phases, settings } = context;
   const { clock } = gateway;
-  const ownToken = context.consul?.token ?? '';
+  const ownToken = (): string => context.consul?.token ?? '';
   const recheckDelaysMs = options.recheckDelaysMs ?? shadowLimits.recheckDelaysMs;
   const linearizablePercent = options.linearizablePercent ?? shadowLimits.linearizablePercent;
   const agreementPercent = options.agreementPercent ?? shadowLimits.agreementPercent;
@@ -424,7 +424,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     },
     repeatReads: (of, prefix) => {
       const rule = { of, prefix };
-      const questions = distinct.questionsOf(rule).map((question) => ({ ...question, token: ownToken }));
+      const questions = distinct.questionsOf(rule).map((question) => ({ ...question, token: ownToken() }));
       return repeatReads(questions, {
         clock,
         signal: queue.signal,
