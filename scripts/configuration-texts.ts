@@ -406,7 +406,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'How often a new file begins: each hour if this is shorter than a day, else each day.',
     '`24h`',
   ],
-  log_rotate_max_files: ['Old files that are kept; 0: all.', '`0`'],
+  log_rotate_max_files: ['Old files that are kept; 0: all; -1: none.', '`0`'],
   enable_syslog: ['Lines of the log go to syslog, too, from the program name `consul`.', '`false`'],
   syslog_facility: ['The syslog facility of the log.', '`LOCAL0`'],
   pid_file: ['File with the process id. It is removed at the end.', ''],

@@ -15,7 +15,7 @@ interface Page {
       readonly ipConfigurations?: readonly { readonly properties: { readonly privateIPAddress?: string } }[];
     };
   }[];
-  readonly nextLink?: string;
+  readonly nextLink?: string | null;
 }
 
 export interface Cloud {
@@ -68,7 +68,7 @@ export async function azureAddresses(
       const found = (properties.ipConfigurations ?? []).map((each) => each.properties.privateIPAddress);
       addresses.push(...found.filter((address) => address !== undefined));
     }
-    url = page.nextLink;
+    url = page.nextLink || undefined;
   }
   return addresses;
 }

@@ -246,7 +246,7 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
         'log_rotate_duration',
       ),
       flag(
-        intFlag('log-rotate-max-files', 'count', 'Old log files that are kept. Default: 0, all.'),
+        intFlag('log-rotate-max-files', 'count', 'Old log files that are kept; -1: none. Default: 0, all.'),
         'log_rotate_max_files',
       ),
       flag(boolFlag('syslog', 'Write the log to syslog, too.'), 'enable_syslog'),

@@ -1,4 +1,4 @@
-import { accessSync, constants, mkdirSync } from 'node:fs';
+import { accessSync, constants, mkdirSync, rm } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pino, type Logger } from 'pino';
 import type { RotatingFileStream } from 'rotating-file-stream';
@@ -188,6 +188,15 @@ async function openFile(options: LoggingOptions, file: string): Promise<Rotating
     options.rotateMs < 24 * 3_600_000
       ? createStream(basename(path), { ...shared, interval: '1h' })
       : createStream(basename(path), { ...shared, interval: '1d' });
+  // The library cannot keep fewer files than one.
+  if (options.rotateFilesMax < 0)
+    stream.on('rotated', (old) =>
+      rm(
+        old,
+        { force: true },
+        (error) => error && process.stderr.write(`an old log file stays: ${error.message}\n`),
+      ),
+    );
   await new Promise<void>((resolve, reject) => {
     stream.once('open', () => resolve());
     stream.once('error', (error) => {

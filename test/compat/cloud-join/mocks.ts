@@ -142,7 +142,7 @@ async function azure(): Promise<unknown> {
   const manager = await serve((path, { authorization }) => {
     if (authorization !== 'Bearer secret-token') return { value: [] };
     if (path.includes('virtualMachineScaleSets/set/')) return { value: [nic('10.2.0.9', {})] };
-    if (path === '/more') return { value: [nic('10.2.0.3', { role: 'consul' })] };
+    if (path === '/more') return { value: [nic('10.2.0.3', { role: 'consul' })], nextLink: null };
     return { value: [nic('10.2.0.1', { role: 'consul' }), nic('10.2.0.2', {})], nextLink: `${manager}/more` };
   });
   const authority = await serve((path) => {

@@ -1,9 +1,10 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Logging, type LoggingOptions } from '../../../src/io/host/logging.ts';
 import type { LogLine } from '../../../src/kernel/log-line.ts';
+import { until } from '../../support/until.ts';
 
 let dir: string;
 let printed: string[];
@@ -36,6 +37,16 @@ function open(options: Partial<LoggingOptions> = {}): Promise<Logging> {
 }
 
 describe('the log', () => {
+  test('keeps no old file with log_rotate_max_files = -1', async () => {
+    const file = join(dir, 'agent.log');
+    const logging = await open({ file, rotateBytes: 200, rotateFilesMax: -1 });
+    logging.log.info('first'.repeat(50));
+    logging.log.info('last');
+    await logging.close();
+    await until(() => readdirSync(dir).length === 1);
+    expect(readFileSync(file, 'utf8')).not.toContain('first');
+  });
+
   test('prints lines from its level on, with the part and the fields', async () => {
     const { log } = await open();
     log.child({ name: 'http' }).info({ port: 8500 }, 'listening');
