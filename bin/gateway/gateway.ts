@@ -64,6 +64,7 @@ import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { openSharing } from '../../compat/sharing/open-sharing.ts';
 import { addSharingMetrics } from '../../compat/sharing/sharing-metrics.ts';
 import type { ForwardedRequests } from '../../compat/http/forwarded-requests.ts';
+import { freshnessCheck } from '../../compat/fleet/before-read.ts';
 
 export interface GatewayOptions {
   readonly config: AgentConfig;
@@ -344,7 +345,11 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     nowMs: () => fleet.port.nowMs(),
     monoMs,
     newId: randomUUID,
-    freshness: (scope) => fleet.port.freshness(scope),
+    freshness: freshnessCheck({
+      freshness: (scope) => sharing.reads.freshness(scope),
+      confirm: (scope) => sharing.reads.confirm(scope),
+      catchUp: (scopes) => fleet.port.catchUp(scopes),
+    }),
     isComplete: () => fleet.port.isComplete,
     untilComplete: () => fleet.port.untilComplete(config.rpcHoldMs),
     keyChanges,

@@ -5,7 +5,6 @@ import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
-import { notOwnedText } from '../../compat/wire/refusal-reply.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { openMigrator, type Migrator } from '../../migration/migrator.ts';
 import type { GatewayPort, PartMetrics, Leadership } from '../../migration/ports/gateway-port.ts';
@@ -144,14 +143,6 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     untilSeen: async (origin, seq, waitMs) => {
       await untilSeen(parts, origin as OriginId, seq, waitMs);
       await loop.flushed();
-    },
-    confirm: async (scope) => {
-      const answer = await port.confirm(scope);
-      return answer.kind === 'confirmed' ? undefined : notOwnedText({ ...answer, kind: 'not-owned' });
-    },
-    catchUp: async (scopes) => {
-      const word = await port.catchUp(scopes);
-      return typeof word === 'object' ? notOwnedText({ ...word, kind: 'not-owned' }) : undefined;
     },
     backlog: () => {
       const { unacked, queues } = fleet.machine.replication.status(port.now());

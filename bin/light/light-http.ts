@@ -20,6 +20,7 @@ import { logDefect } from '../gateway/log-defect.ts';
 import type { GatewayProxy } from '../../compat/light/host/gateway-proxy.ts';
 import { forwarding, lightRoutes } from '../../compat/light/host/light-routes.ts';
 import { translationHeader } from '../../compat/fleet/wan-answers.ts';
+import { freshnessCheck } from '../../compat/fleet/before-read.ts';
 
 export interface LightHttpParts {
   readonly config: AgentConfig;
@@ -51,7 +52,6 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
     onRequest: countedRequests(metrics, routes),
     highestIndex: () => 0,
     hasPeers: () => false,
-    freshness: () => ({ knownLeader: link.gateway !== undefined, lastContactMs: 0 }),
     access,
     random: Math.random,
     responseHeaders: {
@@ -76,7 +76,7 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
 }
 
 /** What `lightRoutes` use. The other parts of a context belong to endpoints that are forwarded. */
-function contextOf({ config, gateway, view, agent, events, tokens }: LightHttpParts): RouteContext {
+function contextOf({ config, gateway, view, agent, events, tokens, link }: LightHttpParts): RouteContext {
   const used = {
     view,
     gateway,
@@ -90,6 +90,9 @@ function contextOf({ config, gateway, view, agent, events, tokens }: LightHttpPa
     nowMs: Date.now,
     monoMs: () => performance.now(),
     newId: randomUUID,
+    freshness: freshnessCheck({
+      freshness: () => ({ knownLeader: link.gateway !== undefined, lastContactMs: 0 }),
+    }),
     scheduler,
     events,
     agent,

@@ -268,7 +268,7 @@ export class GossipFleet implements FleetPort {
     return this.#leaderCatchUp.of(scopes);
   }
 
-  /** See `FreshnessPort.isCommonIndex`. */
+  /** See `ResultSenderOptions.isCommonIndex`. */
   isCommonIndex(scope: ReadScope, index: number, waitedMs: number): boolean {
     const hasAllKeys = this.freshness({ kind: 'prefix', prefix: '' }).lastContactMs < waitedMs;
     return hasAllKeys && isCommonIndex(this.#options.machine, scope, index);

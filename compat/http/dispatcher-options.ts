@@ -5,7 +5,6 @@ import type { ApiRequest, Read, Reply } from '../wire/http.ts';
 import type { Interceptor } from './interceptor.ts';
 import type { ResultSenderOptions } from './result-sender.ts';
 import type { Asked } from '../routes/answer-here.ts';
-import type { ReadOptions } from '../wire/read-options.ts';
 
 export type ForwardRequest = (request: ApiRequest, clientLeft: AbortSignal) => Promise<Reply>;
 
@@ -15,7 +14,7 @@ export interface DispatcherOptions extends ResultSenderOptions {
   /** Returns the function that forwards requests to a datacenter; undefined where that one is unknown. */
   readonly datacenterForwarder?: (datacenter: string) => ForwardRequest | undefined;
   /** Answers a read from a copy of another datacenter; undefined where no copy can. */
-  readonly fromCopy?: (asked: Asked, options: ReadOptions) => Read | Reply | undefined;
+  readonly fromCopy?: (asked: Asked) => Read | Reply | undefined;
   /** Decides who answers each request during a migration. */
   readonly interceptor?: Interceptor | undefined;
   /** http_config.block_endpoints: prefixes answered with 403. */

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { callerWith, unrestricted, type Caller } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
-import { answerHere } from '../routes/answer-here.ts';
+import { answerHere, scopesToCheck } from '../routes/answer-here.ts';
 import { isOtherDatacenter, noPathToDatacenter, withDatacenterOfBody } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
@@ -17,7 +17,12 @@ import {
   withQuery,
 } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
-import { enterpriseRefusal, parseReadOptions, type ReadOptions } from '../wire/read-options.ts';
+import {
+  enterpriseRefusal,
+  parseReadOptions,
+  type ReadOptions,
+  defaultReadOptions,
+} from '../wire/read-options.ts';
 import { bodyTooLarge } from '../wire/refusal-reply.ts';
 import { browserOriginProblem } from './browser-origin.ts';
 import { unansweredRead } from './consistency.ts';
@@ -32,6 +37,7 @@ import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
 import { ResultSender, type AfterWait, type Exchange } from './result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
+import type { Fresh } from '../wire/freshness.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -157,7 +163,7 @@ export class Dispatcher {
     }
     const answer = (body: Uint8Array): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
-      const held = untilComplete(method, path, context);
+      const held = untilComplete(method, route, context);
       const identify = route.resolvesNoToken === true || isJudgedElsewhere ? () => nobody : this.#callerOf;
       this.#with(exchange, held?.then(() => identify(token)) ?? identify(token), (caller) => {
         const request = new IncomingRequest(
@@ -231,11 +237,11 @@ export class Dispatcher {
     const { context, interceptor, overLimit } = this.#options;
     const limited = overLimit?.(request);
     if (limited !== undefined) return this.#sender.reply(exchange, limited);
-    const copied = options && this.#options.fromCopy?.({ request, route, context }, options);
+    const copied = options && this.#options.fromCopy?.({ request, route, context, options });
     if (options && copied) return this.#sendCopied(exchange, route, request, copied, options);
     const forward = this.#forwarderOf(route, request);
     if (interceptor !== undefined && forward === undefined) {
-      const intercepted = interceptor.intercept(request, route, context);
+      const intercepted = interceptor.intercept(request, route, context, options ?? defaultReadOptions);
       if (intercepted !== undefined) limitWaitOnHalfClose(exchange, request, intercepted);
       if (intercepted?.kind === 'proxied') return this.#sender.sendProxied(exchange, intercepted);
       if (intercepted !== undefined) return this.#sender.send(exchange, intercepted, options);
@@ -258,18 +264,33 @@ export class Dispatcher {
       }
       if (asked === request) return this.#sender.send(exchange, there, options);
     }
-    const result = answerHere({ request, route, context });
+    const scopes = scopesToCheck({ request, route, context });
+    if (scopes.length === 0) return this.#answerHere(exchange, route, request, options);
+    return this.#sender.whenFresh(exchange, scopes, options, (fresh) =>
+      this.#answerHere(exchange, route, request, options, fresh),
+    );
+  }
+
+  #answerHere(
+    exchange: Exchange,
+    route: Route,
+    request: ApiRequest,
+    options: ReadOptions | undefined,
+    fresh?: Fresh,
+  ): void {
+    const result = answerHere({ request, route, context: this.#options.context }, fresh);
     if (result.kind === 'read' && options !== undefined && options.index > 0) {
       return this.#sendBlocking(
         exchange,
         result,
         options,
         this.#afterWait(exchange, route, request, options),
+        fresh,
       );
     }
     if (result.kind === 'stream') this.#endWithRights(exchange, route, request);
     limitWaitOnHalfClose(exchange, request, result);
-    return this.#sender.send(exchange, result, options);
+    return this.#sender.send(exchange, result, options, fresh);
   }
 
   /** While a query waits, its token may lose rights, and the copy may age or end. It is then dispatched anew. */
@@ -284,19 +305,25 @@ export class Dispatcher {
     const { fromCopy, context } = this.#options;
     return this.#sendBlocking(exchange, copied, options, (answer) =>
       this.#with(exchange, renewed(request), (now) => {
-        const again = fromCopy?.({ request: now, route, context }, options);
+        const again = fromCopy?.({ request: now, route, context, options });
         if (again?.kind === 'read' && again.key === copied.key) return answer();
         return this.#answer(exchange, route, withQuery(now, 'index', undefined));
       }),
     );
   }
 
-  #sendBlocking(exchange: Exchange, read: Read, options: ReadOptions, afterWait: AfterWait): void {
+  #sendBlocking(
+    exchange: Exchange,
+    read: Read,
+    options: ReadOptions,
+    afterWait: AfterWait,
+    fresh?: Fresh,
+  ): void {
     onHalfClose(exchange, () => {
       if (!exchange.res.headersSent)
         afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }));
     });
-    this.#sender.send(exchange, read, options, afterWait);
+    this.#sender.send(exchange, read, options, fresh, afterWait);
   }
 
   /** Ends an endless answer once its token has lost the permission or is gone. */

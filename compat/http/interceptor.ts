@@ -1,6 +1,7 @@
 import type { RouteContext } from '../routes/context.ts';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, RouteResult } from '../wire/http.ts';
+import type { ReadOptions } from '../wire/read-options.ts';
 
 /** An answer of the source Consul that is sent to the client unchanged. */
 export interface ProxiedReply {
@@ -48,6 +49,7 @@ export interface Interceptor {
     request: ApiRequest,
     route: Route,
     context: RouteContext,
+    options: ReadOptions,
   ): RouteResult | ProxiedRequest | undefined;
   /** Whether `intercept` is also called for this path, which is no endpoint here. The route then has the path ''. */
   proxiesUnknownPath?(path: string): boolean;

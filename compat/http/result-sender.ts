@@ -3,33 +3,20 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import type { Propose } from '../../src/state/command.ts';
 import type { AccessControl } from '../acl/access-control.ts';
 import type { DefaultPolicy } from '../acl/authorizer.ts';
-import type { Unconfirmed } from '../fleet/fleet-port.ts';
-import type { LeadersWord } from '../fleet/leader-catch-up.ts';
 import type { RouteContext } from '../routes/context.ts';
 import { waitMsMax } from '../watch/index-trust.ts';
 import { endsWait, type LiveQueries, type SharedAnswer } from '../watch/live-queries.ts';
 import type { Waiter } from '../watch/memo.ts';
 import { failure, type Read, type Reply, type RouteResult, type Write } from '../wire/http.ts';
-import { waitJitterFraction, type ReadOptions } from '../wire/read-options.ts';
+import { waitJitterFraction, type ReadOptions, defaultReadOptions } from '../wire/read-options.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { roundsTo } from '../wire/rounded-index.ts';
-import { notOwnedText } from '../wire/refusal-reply.ts';
 import { AnswerObservers } from './answer-observers.ts';
-import {
-  confirmAll,
-  failedHeaders,
-  leadersWord,
-  mayAskOwners,
-  noScopes,
-  pushConsistency,
-  readScopes,
-  scopesToConfirm,
-  type AnswerProvenance,
-  type FreshnessPort,
-} from './consistency.ts';
+import { failedHeaders, pushConsistency, readScopes } from './consistency.ts';
 import { sendDownload } from './download.ts';
 import type { ProxiedRequest } from './interceptor.ts';
 import { pushHeaders, writeProxied, writeReply, writeShared, type FlatHeaders } from './reply-writer.ts';
+import type { Demand, Fresh } from '../wire/freshness.ts';
 
 /** A request and its response. */
 export interface Exchange {
@@ -40,11 +27,16 @@ export interface Exchange {
 /** Runs `answer` for a query that has waited, unless its token has lost rights meanwhile: it is then answered by those left. */
 export type AfterWait = (answer: () => void) => void;
 
-export interface ResultSenderOptions extends FreshnessPort {
+export interface ResultSenderOptions {
   /** Tells what the token of a request allows. */
   readonly access: AccessControl;
   readonly live: LiveQueries;
-  readonly context: Pick<RouteContext, 'nowMs'>;
+  readonly context: Pick<RouteContext, 'nowMs' | 'freshness'>;
+  /**
+   * Whether a client that came `waitedMs` ago with the index of the present result provably has that result, whichever gateway
+   * it had asked. Left out: never.
+   */
+  readonly isCommonIndex?: (scope: ReadScope, index: number, waitedMs: number) => boolean;
   /** Has a command decided; `done` is called once its outcome is durable. */
   readonly propose: Propose;
   /** The highest index that this gateway has shown. */
@@ -61,6 +53,8 @@ export interface ResultSenderOptions extends FreshnessPort {
 
 /** A client of `agent/monitor` that is this many bytes behind loses log lines. Guess. */
 const streamBacklogBytesMax = 1024 * 1024;
+
+const withoutLeader: Demand = { ...defaultReadOptions, cached: true };
 
 /** Sends what routes return: replies, writes once they are durable, reads that may block, downloads and streams. */
 export class ResultSender {
@@ -83,24 +77,23 @@ export class ResultSender {
     writeReply(req, res, reply, [...this.#baseHeaders, ...extra]);
   }
 
-  /** `options`: the common parameters of a read, for endpoints that have them. */
+  /** `options`: the common parameters of a read, for endpoints that have them. `checked`: if its freshness is checked already. */
   send(
     exchange: Exchange,
     result: RouteResult,
     options: ReadOptions | undefined,
+    checked?: Fresh,
     afterWait?: AfterWait,
   ): void {
     const { res } = exchange;
     switch (result.kind) {
       case 'reply':
         return this.reply(exchange, result);
-      case 'write': {
-        const word = result.scopes && leadersWord(this.#options, result.scopes, options);
-        if (word !== undefined)
-          return this.#afterWord(exchange, word, [], () => this.#write(exchange, result));
-        const scopes = scopesToConfirm(this.#options, result.scopes ?? noScopes, options);
-        return this.#afterConfirmation(exchange, scopes, [], () => this.#write(exchange, result));
-      }
+      case 'write':
+        if (result.scopes === undefined) return this.#write(exchange, result);
+        return this.whenFresh(exchange, result.scopes, options, (fresh) =>
+          this.#write(exchange, result, fresh),
+        );
       case 'deferred':
         if (result.cancel !== undefined) res.once('close', result.cancel);
         result.reply.then(
@@ -109,7 +102,10 @@ export class ResultSender {
         );
         return undefined;
       case 'read':
-        return this.#read(exchange, result, options, afterWait);
+        if (checked !== undefined) return this.#readHere(exchange, result, options, checked, afterWait);
+        return this.whenFresh(exchange, readScopes(result), options, (fresh) =>
+          this.#readHere(exchange, result, options, fresh, afterWait),
+        );
       case 'download':
         sendDownload(res, result, this.#baseHeaders).then(
           (instead) => (instead === undefined ? undefined : this.reply(exchange, instead)),
@@ -159,33 +155,20 @@ export class ResultSender {
     this.reply(exchange, failure(500, errorText(error)));
   }
 
-  /** Runs `work` once this replica has all that the owners of the scopes had. If one cannot be asked, answers 500. */
-  #afterConfirmation(
+  /** Runs `work` once the copy is as fresh as the client demands, or responds with a 500. */
+  whenFresh(
     exchange: Exchange,
     scopes: readonly ReadScope[],
-    failureHeaders: FlatHeaders,
-    work: () => void,
+    demand: Demand | undefined,
+    work: (fresh: Fresh) => void,
   ): void {
-    const { confirm } = this.#options;
-    if (scopes.length === 0 || confirm === undefined) return work();
-    return this.#after(exchange, confirmAll(confirm, scopes), (problem) =>
-      problem === undefined ? work() : this.#refuse(exchange, problem, failureHeaders),
-    );
-  }
-
-  #afterWord(
-    exchange: Exchange,
-    word: Promise<LeadersWord>,
-    failureHeaders: FlatHeaders,
-    work: (isCurrent: boolean) => void,
-  ): void {
-    this.#after(exchange, word, (said) =>
-      typeof said === 'boolean' ? work(said) : this.#refuse(exchange, said, failureHeaders),
-    );
-  }
-
-  #refuse(exchange: Exchange, problem: Unconfirmed, headers: FlatHeaders): void {
-    this.reply(exchange, failure(500, notOwnedText({ ...problem, kind: 'not-owned' })), headers);
+    const checked = this.#options.context.freshness.beforeRead(scopes, demand ?? defaultReadOptions);
+    if (!(checked instanceof Promise)) return work(checked);
+    return this.#after(exchange, checked, (verdict) => {
+      if (verdict.kind === 'fresh') return work(verdict);
+      const headers = exchange.req.method === 'GET' ? failedHeaders(scopes) : [];
+      return this.reply(exchange, failure(500, verdict.text), headers);
+    });
   }
 
   /** Goes on with a request once a promise has resolved, unless the client has left. */
@@ -196,9 +179,9 @@ export class ResultSender {
     );
   }
 
-  #write(exchange: Exchange, write: Write): void {
+  #write(exchange: Exchange, write: Write, fresh?: Fresh): void {
     const { propose, live } = this.#options;
-    const answer = write.evaluate?.();
+    const answer = write.evaluate?.(fresh);
     if (answer === undefined) {
       return propose(write.command, (outcome) =>
         this.guard(exchange, () => this.reply(exchange, write.reply(outcome))),
@@ -214,32 +197,13 @@ export class ResultSender {
     return undefined;
   }
 
-  #read(
-    exchange: Exchange,
-    read: Read,
-    options: ReadOptions | undefined,
-    afterWait: AfterWait | undefined,
-  ): void {
-    if (!mayAskOwners(options)) {
-      const word = leadersWord(this.#options, readScopes(read), options);
-      if (word === undefined) return this.#readHere(exchange, read, options, afterWait);
-      return this.#afterWord(exchange, word, failedHeaders(read), (isCurrent) =>
-        this.#readHere(exchange, read, options, afterWait, isCurrent),
-      );
-    }
-    const scopes = scopesToConfirm(this.#options, readScopes(read), options);
-    return this.#afterConfirmation(exchange, scopes, failedHeaders(read), () =>
-      this.#readHere(exchange, read, options, afterWait, scopes.length > 0),
-    );
-  }
-
   /** Answers from this replica, at once or when the result has changed. */
   #readHere(
     exchange: Exchange,
     read: Read,
     options: ReadOptions | undefined,
+    fresh: Fresh,
     afterWait: AfterWait = (answer) => answer(),
-    confirmed = false,
   ): void {
     const cached = options?.cached === true && this.#options.live.hasResult(read);
     /** Set once the query blocks. */
@@ -265,7 +229,7 @@ export class ResultSender {
       return false;
     };
     const use = (shared: SharedAnswer): void => {
-      if (blocked === undefined) this.#writeAnswer(exchange, read, shared, options, { cached, confirmed });
+      if (blocked === undefined) this.#writeAnswer(exchange, read, shared, options, fresh, cached);
       else this.#afterBlocking(exchange, read, shared, options, afterWait);
     };
     const waiter = this.#request(exchange, read, use, accepts, () => clearTimeout(blocked?.timer));
@@ -313,14 +277,13 @@ export class ResultSender {
     options: ReadOptions | undefined,
     afterWait: AfterWait,
   ): void {
-    // For `?consistent` the owners may have more by now than what woke this query.
-    const scopes = scopesToConfirm(this.#options, readScopes(read), options);
-    const write = (shared: SharedAnswer): void =>
-      this.#writeAnswer(exchange, read, shared, options, { confirmed: scopes.length > 0 });
+    // For `?consistent` the owners may have more by now than what woke this query. The leader was asked when it came.
+    const demand = options?.consistency === 'default' ? withoutLeader : options;
     let isNow = true;
-    this.#afterConfirmation(exchange, scopes, failedHeaders(read), () =>
-      afterWait(() => (isNow ? write(woken) : void this.#request(exchange, read, write))),
-    );
+    this.whenFresh(exchange, readScopes(read), demand, (fresh) => {
+      const write = (shared: SharedAnswer): void => this.#writeAnswer(exchange, read, shared, options, fresh);
+      afterWait(() => (isNow ? write(woken) : void this.#request(exchange, read, write)));
+    });
     isNow = false;
   }
 
@@ -349,12 +312,14 @@ export class ResultSender {
     read: Read,
     shared: SharedAnswer,
     options: ReadOptions | undefined,
-    provenance: AnswerProvenance,
+    fresh: Fresh,
+    wasKept = false,
   ): void {
     const headers = this.#baseHeaders.slice();
     const { status, index, body } = shared.answer;
     headers.push('X-Consul-Index', index > 0 ? String(index) : '1');
-    pushConsistency(headers, this.#options, read, options, provenance);
+    const cache = wasKept ? 'HIT' : 'MISS';
+    pushConsistency(headers, read, fresh, options?.cached === true ? cache : undefined);
     this.observers.answered(res, status, index, body, shared.stored);
     writeShared(req, res, shared, headers);
   }

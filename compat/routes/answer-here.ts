@@ -3,25 +3,39 @@ import type { RouteContext } from './context.ts';
 import { incompleteRefusal } from './readiness.ts';
 import { refusalOf } from './rights.ts';
 import type { Route } from './route.ts';
+import type { Fresh } from '../wire/freshness.ts';
+import type { ReadOptions } from '../wire/read-options.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 
 /** A request with the route that this gateway has for it. */
 export interface Asked {
   readonly request: ApiRequest;
   readonly route: Route;
   readonly context: RouteContext;
+  /** The defaults, if the route does not take these parameters. */
+  readonly options: ReadOptions;
 }
 
+type Routed = Omit<Asked, 'options'>;
+
 /** What this gateway itself answers the caller: every request that it does not pass on goes through here. */
-export function answerHere({ request, route, context }: Asked): RouteResult {
+export function answerHere(asked: Routed, fresh?: Fresh): RouteResult {
+  const { request, route, context } = asked;
   const handler = route.methods[request.method];
   if (handler === undefined) return failure(405, `method ${request.method} not allowed`);
-  if (route.takesRecoveryToken === true && request.caller.mayRecover === true)
-    return handler(request, context);
+  return refusalHere(asked) ?? handler(request, context, fresh);
+}
+
+/** What must pass the freshness check before `answerHere`. Nobody is asked for a request that is refused anyway. */
+export function scopesToCheck(asked: Routed): readonly ReadScope[] {
+  const { request, route } = asked;
+  return request.method === 'GET' && route.reads && refusalHere(asked) === undefined
+    ? route.reads(request)
+    : [];
+}
+
+function refusalHere({ request, route, context }: Routed): RouteResult | undefined {
+  if (route.takesRecoveryToken === true && request.caller.mayRecover === true) return undefined;
   const refusal = route.ignoresToken === true ? undefined : refusalOf(request.caller);
-  return (
-    refusal ??
-    route.guard?.(request, context) ??
-    incompleteRefusal(request, context) ??
-    handler(request, context)
-  );
+  return refusal ?? route.guard?.(request, context) ?? incompleteRefusal(request, route, context);
 }

@@ -2,18 +2,17 @@ import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { AgentPort } from '../agent/agent-port.ts';
 import type { EventLog } from '../events/event-log.ts';
-import type { Freshness } from '../fleet/fleet-port.ts';
 import type { LightAgentsPort } from '../light/light-agents-port.ts';
 import type { PreparedQueries } from '../prepared-query/execution.ts';
 import type { SnapshotPort } from '../snapshot/snapshot-port.ts';
 import type { KeyChanges } from '../watch/key-changes.ts';
 import type { WaitLimits } from '../wire/read-options.ts';
-import type { ReadScope } from '../wire/read-scope.ts';
 import type { AclPort } from './acl/acl-port.ts';
 import type { MigrationPort } from './grapevine/migration-port.ts';
 import type { MirrorDigest } from './grapevine/mirror-digest.ts';
 import type { SessionRenewals, SessionSearch } from './session/renewals.ts';
 import type { SharingPort } from './grapevine/sharing-port.ts';
+import type { FreshnessCheck } from '../wire/freshness.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {
@@ -60,8 +59,7 @@ export interface RouteContext {
   readonly monoMs: () => number;
   /** A random UUID. */
   readonly newId: () => string;
-  /** For answers whose body also tells the freshness. The dispatcher sets the headers. */
-  readonly freshness?: (scope: ReadScope) => Freshness;
+  readonly freshness: FreshnessCheck;
   readonly scheduler: Scheduler;
   /** Whether this gateway has ever had all the data of its datacenter. Left out: it has. */
   readonly isComplete?: () => boolean;

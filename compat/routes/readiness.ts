@@ -5,21 +5,16 @@ import type { RouteContext } from './context.ts';
 import { isOtherDatacenter } from './datacenter.ts';
 import type { Route } from './route.ts';
 
-/** Endpoints whose GET shows replicated data. Those about the agent and the fleet work from the start. */
-const dataPaths =
-  /^\/v1\/(kv|health|session|query|snapshot|catalog\/(?!datacenters)|coordinate\/node|internal\/ui|operator\/usage|grapevine\/(snapshot|locks|mirror))/;
-
-/** A gateway writes its own node, so it can always show that one. */
-const nodePaths = /^\/v1\/(health|catalog)\/node\//;
-
 /** Refuses a read of replicated data until this gateway has had all of it once: a 404 or a short list would be wrong. */
-export function incompleteRefusal(request: ApiRequest, context: RouteContext): Reply | undefined {
+export function incompleteRefusal(
+  request: ApiRequest,
+  route: Route,
+  context: RouteContext,
+): Reply | undefined {
   if (context.isComplete?.() !== false || isOtherDatacenter(request, context)) return undefined;
-  const isOwnNode = nodePaths.test(request.path) && request.rest === context.gateway.nodeName;
+  const isOwnNode = route.showsOneNode === true && request.rest === context.gateway.nodeName;
   if (isOwnNode) return undefined;
-  return readsData(request.method, request.path)
-    ? failure(500, `No cluster leader: ${incompleteText}`)
-    : undefined;
+  return readsData(request.method, route) ? failure(500, `No cluster leader: ${incompleteText}`) : undefined;
 }
 
 /**
@@ -28,14 +23,14 @@ export function incompleteRefusal(request: ApiRequest, context: RouteContext): R
  */
 export function untilComplete(
   method: string,
-  path: string,
+  route: Route,
   context: RouteContext,
 ): Promise<void> | undefined {
-  return context.isComplete?.() === false && readsData(method, path) ? context.untilComplete?.() : undefined;
+  return context.isComplete?.() === false && readsData(method, route) ? context.untilComplete?.() : undefined;
 }
 
-function readsData(method: string, path: string): boolean {
-  return method === 'GET' ? dataPaths.test(path) : path === '/v1/txn';
+function readsData(method: string, route: Route): boolean {
+  return method === 'GET' ? Boolean(route.reads) : route.family === 'txn';
 }
 
 /** GET /v1/grapevine/ready — for load balancers and probes. A server that hears no leader, or whose disk has stalled, is not ready. */

@@ -309,6 +309,6 @@ export const refusedRoutes: readonly Route[] = [
   ...guarded(needs('mesh'), sharedServiceRoutes),
   ...guarded(needs('operator'), federationRoutes),
   ...guarded(needs('peering'), peeringRoutes),
-  ...uiRoutes,
+  ...uiRoutes.map((each): Route => ({ ...each, family: 'catalog' })),
   ...enterpriseRoutes,
 ];

@@ -3,8 +3,33 @@ import type { Query } from '../wire/query.ts';
 import type { EnterpriseParameters } from '../wire/read-options.ts';
 import type { RouteContext } from './context.ts';
 import type { Guard } from './rights.ts';
+import type { Fresh } from '../wire/freshness.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 
-export type Handler = (request: ApiRequest, context: RouteContext) => RouteResult;
+/** `fresh`: the result of the check of `Route.reads`. */
+export type Handler = (request: ApiRequest, context: RouteContext, fresh?: Fresh) => RouteResult;
+
+/**
+ * What an endpoint is about. A migration routes each family in its own way:
+ *
+ * - `own`: this gateway itself, its agent and its fleet: never forwarded;
+ * - `locks`: sessions with their keys, for the UI;
+ * - `snapshot`: an archive of the whole datacenter;
+ * - `query`: prepared queries, which move with the catalog;
+ * - `acl`: access control lists, which move last;
+ * - `rest`: the datacenter as a whole (events …).
+ */
+export type Family =
+  | 'kv'
+  | 'txn'
+  | 'session'
+  | 'catalog'
+  | 'query'
+  | 'own'
+  | 'locks'
+  | 'snapshot'
+  | 'acl'
+  | 'rest';
 
 /**
  * How an endpoint compares with Consul's. docs/compatibility.md is generated from this.
@@ -20,6 +45,15 @@ export interface Route {
   /** Exact (`/v1/txn`), or a prefix when it ends in a slash (`/v1/kv/`). */
   readonly path: string;
   readonly methods: Readonly<Partial<Record<Method, Handler>>>;
+  /** Left out: that of its section in table.ts. */
+  readonly family?: Family;
+  /**
+   * The replicated data that a GET shows. The handler runs only once this gateway has had all data, and after the freshness
+   * check. `null`: none. Left out: as its section in table.ts says.
+   */
+  readonly reads?: ((request: ApiRequest) => readonly ReadScope[]) | null;
+  /** The path ends with a node's name. A gateway writes its own node, so it can show that one before it has all data. */
+  readonly showsOneNode?: true;
   /**
    * Which of Consul's common parameters are checked before the handler runs:
    * `read`: dc, ns, partition, stale, consistent, cached, max_stale, index, wait; `dc`: dc, ns, partition; `none`.

@@ -22,7 +22,7 @@ import { eventRoutes } from './agent/event.ts';
 import { fleetStatusRoutes } from './grapevine/fleet-status.ts';
 import { healthRoutes } from './catalog/health.ts';
 import { keyringRoutes } from './operator/keyring.ts';
-import { kvRoutes } from './kv/kv.ts';
+import { kvRoutes, keysRead } from './kv/kv.ts';
 import { lightAgentRoutes } from './grapevine/light-agents.ts';
 import { migrationRoutes } from './grapevine/migration.ts';
 import { mirrorRoutes } from './grapevine/mirror.ts';
@@ -37,49 +37,36 @@ import { txnRoutes } from './txn/txn.ts';
 import { groupRoutes } from './grapevine/groups.ts';
 import { zoneRoutes } from './grapevine/zones.ts';
 import { readinessRoutes } from './readiness.ts';
-import type { Route } from './route.ts';
+import type { Route, Family } from './route.ts';
 import { sharingRoutes } from './grapevine/sharing.ts';
+import { allKeys, allSessions, wholeCatalog } from '../wire/read-scope.ts';
+
+/** Routes of one family, with the replicated data that they show. A route may declare its own. */
+function section(
+  family: Family,
+  reads: Required<Route>['reads'],
+  ...routes: readonly (readonly Route[])[]
+): readonly Route[] {
+  return routes.flat().map((route) => ({ family, reads, ...route }));
+}
 
 /** Every endpoint, once: the router serves it, and docs/compatibility.md is generated from it. */
 export const routeTable: readonly Route[] = [
-  ...kvRoutes,
-  ...aclAuthMethodRoutes,
-  ...aclBindingRuleRoutes,
-  ...aclLegacyRoutes,
-  ...aclLoginRoutes,
-  ...aclPolicyRoutes,
-  ...aclRoleRoutes,
-  ...aclSystemRoutes,
-  ...aclTakeOverRoutes,
-  ...aclTokenRoutes,
-  ...agentCheckRoutes,
-  ...agentClusterRoutes,
-  ...agentHealthRoutes,
-  ...agentObserveRoutes,
-  ...agentRefusedRoutes,
-  ...agentSelfRoutes,
-  ...agentServiceRoutes,
-  ...agentTokenRoutes,
-  ...catalogRoutes,
-  ...consoleRoutes,
-  ...coordinateRoutes,
-  ...eventRoutes,
-  ...fleetStatusRoutes,
-  ...readinessRoutes,
-  ...healthRoutes,
-  ...keyringRoutes,
-  ...lightAgentRoutes,
-  ...migrationRoutes,
-  ...mirrorRoutes,
-  ...operatorRoutes,
-  ...preparedQueryRoutes,
-  ...refusedRoutes,
-  ...sessionRoutes,
-  ...sharingRoutes,
-  ...snapshotRoutes,
-  ...statusRoutes,
-  ...txnRoutes,
-  ...zoneRoutes,
-  ...groupRoutes,
-  openApiRoute(() => routeTable),
+  ...section('kv', keysRead, kvRoutes),
+  // Its body says what it reads: see `Write.scopes`.
+  ...section('txn', null, txnRoutes),
+  ...section('catalog', () => wholeCatalog, catalogRoutes, consoleRoutes, coordinateRoutes, healthRoutes),
+  ...section('query', () => wholeCatalog, preparedQueryRoutes),
+  ...section('session', () => allSessions, sessionRoutes),
+  ...section('snapshot', () => allKeys, snapshotRoutes),
+  // ACLs have their own completeness, and ask all gateways before a 404. Their results are checked by `Read.scope`.
+  ...section('acl', null, aclAuthMethodRoutes, aclBindingRuleRoutes, aclLegacyRoutes, aclLoginRoutes),
+  ...section('acl', null, aclPolicyRoutes, aclRoleRoutes, aclSystemRoutes, aclTokenRoutes),
+  ...section('rest', null, eventRoutes, operatorRoutes, refusedRoutes, statusRoutes),
+  ...section('own', null, agentCheckRoutes, agentClusterRoutes, agentHealthRoutes, agentObserveRoutes),
+  ...section('own', null, agentRefusedRoutes, agentSelfRoutes, agentServiceRoutes, agentTokenRoutes),
+  ...section('own', null, aclTakeOverRoutes, fleetStatusRoutes, readinessRoutes, keyringRoutes),
+  ...section('own', null, lightAgentRoutes, migrationRoutes),
+  ...section('own', () => allKeys, mirrorRoutes),
+  ...section('own', null, sharingRoutes, zoneRoutes, groupRoutes, [openApiRoute(() => routeTable)]),
 ];

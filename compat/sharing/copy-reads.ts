@@ -19,7 +19,6 @@ import { isOtherDatacenter } from '../routes/datacenter.ts';
 import { withCaller } from '../routes/rights.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import { failure, type Read, type Reply } from '../wire/http.ts';
-import type { ReadOptions } from '../wire/read-options.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { wholeAnswer } from '../wire/take-answer.ts';
 import type { CopyStates } from './copy-states.ts';
@@ -74,7 +73,7 @@ export class CopyReads {
   }
 
   /** Undefined: the request is answered or forwarded as if there were no copy. */
-  answer({ request, route, context }: Asked, options: ReadOptions): Read | Reply | undefined {
+  answer({ request, route, context, options }: Asked): Read | Reply | undefined {
     const { view, states, rights } = this.#options;
     const { translateWanAddrs = this.#options.translateWanAddrs } = context;
     if (followsOf(view).length === 0 || request.method !== 'GET') return undefined;

@@ -6,6 +6,7 @@ import type { PageCache } from './list-pages.ts';
 import { Query } from './query.ts';
 import { renderJson } from './go-json.ts';
 import type { ReadScope } from './read-scope.ts';
+import type { Fresh } from './freshness.ts';
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 
@@ -136,7 +137,7 @@ export interface Write {
   /** For a transaction that only reads: what it reads, as `Read.scope`. */
   readonly scopes?: readonly ReadScope[];
   /** For a transaction that only reads, and whose answer has any length: answers it in place of the command. */
-  readonly evaluate?: () => Reply | AnswerSteps;
+  readonly evaluate?: (fresh?: Fresh) => Reply | AnswerSteps;
   reply(outcome: CommandOutcome): Reply;
 }
 

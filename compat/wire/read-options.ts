@@ -2,20 +2,16 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoDuration } from './go-duration.ts';
 import { failure, type ApiRequest, type Reply } from './http.ts';
 import { parseRoundedIndex } from './rounded-index.ts';
-
-export type Consistency = 'default' | 'stale' | 'consistent';
+import type { Demand } from './freshness.ts';
 
 /** The common parameters of reads. */
-export interface ReadOptions {
-  readonly consistency: Consistency;
+export interface ReadOptions extends Demand {
   /** Above 0: block until the index of the result exceeds it. A bigint above 2^53, as events have. */
   readonly index: number | bigint;
   /** Whether `index` has 14 digits only, and stands for the one that rounds to it. */
   readonly isRounded: boolean;
   /** Longest time to block, with defaults and limits applied, without jitter. */
   readonly waitMs: number;
-  readonly maxStaleMs: number | undefined;
-  readonly cached: boolean;
 }
 
 /** Times that a blocking query may wait (`default_query_time`, `max_query_time`). */
@@ -29,7 +25,8 @@ export interface WaitLimits {
 export const consulWaits: WaitLimits = { defaultMs: 300_000, maxMs: 600_000 };
 export const waitJitterFraction = 16;
 
-const plain: ReadOptions = {
+/** Of a request without parameters. */
+export const defaultReadOptions: ReadOptions = {
   consistency: 'default',
   index: 0,
   isRounded: false,
@@ -88,7 +85,7 @@ export function parseReadOptions(
 ): Result<ReadOptions, Reply> {
   const { query } = request;
   const cacheControl = request.header('cache-control');
-  if (query.raw === '' && cacheControl === undefined) return ok(plain);
+  if (query.raw === '' && cacheControl === undefined) return ok(defaultReadOptions);
   const maxStale = query.get('max_stale');
   let maxStaleMs: number | undefined;
   if (maxStale !== '') {

@@ -7,3 +7,7 @@ export type ReadScope =
   | { readonly kind: 'catalog' }
   /** Sessions. Each belongs to the gateway that created it. */
   | { readonly kind: 'sessions' };
+
+export const wholeCatalog: readonly ReadScope[] = [{ kind: 'catalog' }];
+export const allSessions: readonly ReadScope[] = [{ kind: 'sessions' }];
+export const allKeys: readonly ReadScope[] = [{ kind: 'prefix', prefix: '' }];

@@ -21,6 +21,7 @@ import {
 } from './schemas.ts';
 import type { Exchange } from './shared-value.ts';
 import type { GatewayStatus } from '../status.ts';
+import { Kind } from '../../src/state/kinds.ts';
 
 // Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
 // one, and give each new field a default.
@@ -167,6 +168,19 @@ export const calls = {
     request: z.object({
       /** `stamp`: Consul's index of the write. Null: the writer does not know it, or the path is a deleted tree. */
       paths: z.array(z.object({ path: z.string(), isTree: z.boolean(), stamp: z.number().nullable() })),
+      /** The versions that the writer has of what was written. Releases before 0.5 neither send nor read this, or `isCatalog`. */
+      rows: z
+        .array(
+          z.object({
+            kind: z.enum(Kind),
+            key: z.string(),
+            term: z.number(),
+            timeline: z.number(),
+            stamp: z.number(),
+          }),
+        )
+        .default([]),
+      isCatalog: z.boolean().default(false),
       /** Null: the writer has not stored the write yet. */
       head: z.object({ origin: z.string(), seq: z.number() }).nullable(),
     }),

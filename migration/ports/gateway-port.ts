@@ -1,5 +1,5 @@
 import type { KeepBody } from '../../compat/http/body-store.ts';
-import type { Read, Reply } from '../../compat/wire/http.ts';
+import type { Reply } from '../../compat/wire/http.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -8,8 +8,6 @@ import type { TlsSettings } from '../consul/http/address.ts';
 
 // The interface between a migration and the gateway that it runs in. Everything below `migration/` reaches state, time, other
 // gateways and metrics through `GatewayPort`, so tests and the simulator can run a migration without a process.
-
-export type ReadScope = NonNullable<Read['scope']>;
 
 /** The gateway that a migration runs in. */
 export interface GatewayPort {
@@ -44,10 +42,6 @@ export interface GatewayPort {
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */
   untilSeen(origin: string, seq: number, waitMs: number): Promise<void>;
-  /** Resolves once this replica has all that the owners of a scope had, or to why not. Left out: it has. */
-  readonly confirm?: (scope: ReadScope) => Promise<string | undefined>;
-  /** Waits for the group's leader as a default read does. Resolves to the reason if the read is refused. Left out: no groups. */
-  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<string | undefined>;
   /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
   readonly backlog?: () => { readonly messages: number; readonly bytes: number };
   /** Keeps the body of a response, in a file where memory has no room. */

@@ -1,11 +1,16 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
+import type { Asked } from '../../compat/routes/answer-here.ts';
 
 /** How a request is answered. Undefined: by this gateway's own route. */
 export type Routed = RouteResult | ProxiedRequest | undefined;
 
-export function isBlocking({ query }: ApiRequest): boolean {
-  return query.has('index') && query.get('index') !== '0';
+export function isBlocking({ options }: Asked): boolean {
+  return options.index > 0;
+}
+
+export function isConsistent({ options }: Asked): boolean {
+  return options.consistency === 'consistent';
 }
 
 /** Whether this gateway knows the caller's permissions. If not, Consul serves the requests for the data that it owns. */

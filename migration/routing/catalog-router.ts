@@ -15,12 +15,16 @@ import {
   readsGatewayNode,
   type GatewayEntryRequest,
 } from './gateway-node-requests.ts';
-import { hasKnownRights, type Routed } from './asked.ts';
+import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
 import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import type { NewerAtConsul } from './newer-at-consul.ts';
+import type { GroupPeers } from './group-peers.ts';
+import { wholeCatalog } from '../../compat/wire/read-scope.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
 const registration = /^\/v1\/catalog\/(register|deregister)$/;
@@ -28,23 +32,22 @@ const registration = /^\/v1\/catalog\/(register|deregister)$/;
 /** How long the response to a registration waits until this gateway has stored it, milliseconds. Replication brings it anyway. */
 const relayMsMax = 250;
 
+export interface CatalogRouterParts {
+  readonly pauses: Pick<WritePauses, 'pauseOf'>;
+  readonly source: SourcePass;
+  readonly writes: WriteAdmission;
+  readonly peers: GroupPeers;
+  readonly newerAtConsul: NewerAtConsul;
+}
+
 /** Routes requests about nodes, services and checks: one rule is about all of them. */
 export class CatalogRouter {
   readonly #context: PartContext;
-  readonly #pauses: Pick<WritePauses, 'pauseOf'>;
-  readonly #source: SourcePass;
-  readonly #writes: WriteAdmission;
+  readonly #parts: CatalogRouterParts;
 
-  constructor(
-    context: PartContext,
-    pauses: Pick<WritePauses, 'pauseOf'>,
-    source: SourcePass,
-    writes: WriteAdmission,
-  ) {
+  constructor(context: PartContext, parts: CatalogRouterParts) {
     this.#context = context;
-    this.#pauses = pauses;
-    this.#source = source;
-    this.#writes = writes;
+    this.#parts = parts;
   }
 
   route(asked: Asked): Routed {
@@ -52,17 +55,21 @@ export class CatalogRouter {
     const { request } = asked;
     if (request.method === 'GET') {
       if (hasKnownRights(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
-      if (catalog === undefined) return this.#source.passUnruled(asked);
-      const isHere = (): boolean => this.#isHere(request);
-      return isHere() ? undefined : this.#source.pass(asked, [catalog], isHere);
+      if (catalog === undefined) return this.#parts.source.passUnruled(asked);
+      const isHere = (): boolean => this.#isHere(asked);
+      const { source, newerAtConsul } = this.#parts;
+      if (!isHere()) return source.pass(asked, [catalog], isHere);
+      if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
+        return undefined;
+      return source.orOwnCopy(asked, source.pass(asked, [catalog]));
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)
       ? aboutGatewayEntry(request, this.#context.gateway)
       : undefined;
     if (own !== undefined) return this.#gatewayEntry(asked, own);
-    return this.#writes.admit(asked, {
-      pause: this.#pauses.pauseOf('catalog', ''),
+    return this.#parts.writes.admit(asked, {
+      pause: this.#parts.pauses.pauseOf('catalog', ''),
       rules: catalog === undefined ? [] : [catalog],
       targets: [catalogTarget],
       route: () => this.#write(asked) ?? answerHere(asked),
@@ -73,7 +80,7 @@ export class CatalogRouter {
   #gatewayEntry(asked: Asked, { here, atSource }: GatewayEntryRequest): RouteResult {
     const result = answerHere({ ...asked, request: here });
     const { gateway, proxy } = this.#context;
-    if (result.kind !== 'write' || proxy === undefined || this.#isHere(here)) return result;
+    if (result.kind !== 'write' || proxy === undefined || this.#isHere(asked)) return result;
     const written = async (): Promise<Reply> => {
       const reply = result.reply(await gateway.propose(result.command));
       if (reply.status !== 200) return reply;
@@ -90,21 +97,22 @@ export class CatalogRouter {
   }
 
   /** Whether this gateway answers the request by its own route. */
-  #isHere(request: ApiRequest): boolean {
-    const { method, path, query } = request;
+  #isHere(asked: Asked): boolean {
+    const { request } = asked;
+    const { method, path } = request;
     const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
     if (authorityOf(phase) === 'here') return true;
     const isWrite = method === 'PUT' && registration.test(path);
-    return readerOf(phase) === 'here' && !isWrite && !query.has('consistent') && hasKnownRights(request);
+    return readerOf(phase) === 'here' && !isWrite && !isConsistent(asked) && hasKnownRights(request);
   }
 
   #write(asked: Asked): RouteResult | ProxiedRequest | undefined {
     const { phases } = this.#context;
     const { request } = asked;
     const { catalog } = phases;
-    if (catalog === undefined) return this.#source.passUnruled(asked);
-    if (this.#isHere(request)) return undefined;
-    const passed = this.#source.pass(asked);
+    if (catalog === undefined) return this.#parts.source.passUnruled(asked);
+    if (this.#isHere(asked)) return undefined;
+    const passed = this.#parts.source.pass(asked);
     if (passed.kind !== 'proxied' || !isDual(catalog.phase) || !registration.test(request.path))
       return passed;
     const relayed = passed.reply.then(async (reply) => {
@@ -126,27 +134,28 @@ export class CatalogRouter {
         'a change of the catalog was not relayed: replication will copy it',
       ),
     );
-    await inTime(gateway.clock, relayMsMax, relayed);
+    await this.#parts.peers.announceCatalog((await inTime(gateway.clock, relayMsMax, relayed)) ?? undefined);
   }
 
-  /** Stores here what Consul holds of the node that a request changed there. */
-  async #relay(request: ApiRequest): Promise<void> {
+  /** Stores here what Consul holds of the node that a request changed there. Undefined: it could not. */
+  async #relay(request: ApiRequest): Promise<readonly MirrorRecord[] | undefined> {
     const { gateway, phases, consul } = this.#context;
     const parsed = decodeJsonBody(request.body);
-    if (!parsed.ok || phases.source === undefined || consul === undefined) return;
+    if (!parsed.ok || phases.source === undefined || consul === undefined) return undefined;
     const fields = new GoFields(parsed.value, 'Request');
     const node = fields.string('Node');
     const gatewayNodes = ownNodes(gateway);
-    if (node === '' || gatewayNodes.has(node.toLowerCase())) return;
+    if (node === '' || gatewayNodes.has(node.toLowerCase())) return [];
     const found = await readSourceNode(consul.forClient, node);
-    if (found === undefined) return;
+    if (found === undefined) return undefined;
     const removed = { node, serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
     const records = [
       ...recordsOf(node, found, { gatewayNodes }),
       ...(request.path.endsWith('/deregister') ? removalsOf(gateway.view, removed, found) : []),
     ];
-    if (records.length === 0) return;
+    if (records.length === 0) return [];
     const { id: source, timeline } = phases.source;
-    await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
+    const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
+    return kind === 'refused' || kind === 'not-owned' ? undefined : records;
   }
 }

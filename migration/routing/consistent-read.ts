@@ -1,7 +1,6 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
-import { failure, type Reply } from '../../compat/wire/http.ts';
-import type { GatewayPort, ReadScope } from '../ports/gateway-port.ts';
+import type { Reply } from '../../compat/wire/http.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 
 export interface StepCheck {
@@ -19,16 +18,6 @@ export interface ConsistentRead extends StepCheck {
 /** Whether a response says something about keys. 409: an operation of a transaction failed. */
 export function showsState({ status }: { readonly status: number }): boolean {
   return status === 200 || status === 404 || status === 409;
-}
-
-/** Waits until this replica has all that the owners had. Returns the refusal if one of them cannot be asked. */
-export async function askOwners(
-  { confirm }: GatewayPort,
-  scopes: readonly ReadScope[],
-): Promise<Reply | undefined> {
-  const problems = await Promise.all(scopes.map(async (scope) => confirm?.(scope)));
-  const problem = problems.find((each) => each !== undefined);
-  return problem === undefined ? undefined : failure(500, problem);
 }
 
 /** During a write pause the term key proves nothing, because the cutover that raised it may still be aborted. */

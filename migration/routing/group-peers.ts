@@ -14,8 +14,11 @@ import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls, writtenMsMax } from '../calls/table.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import { Task } from '../../src/kernel/task.ts';
+import type { Row } from '../../src/state/store.ts';
+import { compareVersions } from '../../src/crdt/version.ts';
 
-type Written = RequestOf<typeof calls.written>;
+type Written = Required<RequestOf<typeof calls.written>>;
+type Register = Pick<Row, 'kind' | 'key'>;
 type KeyIndex = RequestOf<typeof calls.consulIndexes>[number];
 
 /** A gateway's index is a time in microseconds, far above any index of Consul. */
@@ -31,7 +34,8 @@ const contactEveryMs = 200;
 /**
  * Lets any server of a group serve a client in `local-reads`, so that a load balancer may send each request to another server.
  *
- * 1. A write is acknowledged only when the other servers have it, or know that they lack it and forward reads of the key.
+ * 1. A write is acknowledged only when the other servers have it, or know that they lack it and forward reads of the key,
+ *    or of the catalog.
  * 2. Each server shows indexes of its own. A `?cas=` with another server's index is sent to Consul with the index that Consul
  *    gave that version, which only the other server can tell.
  * 3. A server that is stalled or cut off delays a write by one second, and the write is then acknowledged without it. So a server
@@ -59,7 +63,7 @@ export class GroupPeers {
       onProblem: (why) =>
         gateway.log.info(
           { why },
-          'a server of the group does not respond: in local-reads, Consul serves default reads of keys meanwhile',
+          'a server of the group does not respond: in local-reads, Consul serves default reads meanwhile',
         ),
     });
   }
@@ -96,8 +100,39 @@ export class GroupPeers {
       const row = isStored && !isTree(target) ? gateway.view.get(Kind.kv, path) : undefined;
       return { path, isTree: isTree(target), stamp: row?.stamp ?? null };
     });
-    const written: Written = { paths, head: isStored ? gateway.ownHead() : null };
-    await Promise.allSettled(this.names().map((name) => ask(gateway, name, calls.written, written)));
+    const rows = this.#versionsOf(
+      paths.flatMap(({ path: key, stamp }) => (stamp === null ? [] : { kind: Kind.kv, key })),
+    );
+    await this.#tell({ paths, rows, isCatalog: false, head: isStored ? gateway.ownHead() : null });
+  }
+
+  /** Rule 1 for the catalog and prepared queries. `stored`: what the write has changed. Undefined: this server lacks it too. */
+  async announceCatalog(stored: readonly Register[] | undefined): Promise<void> {
+    const { gateway, phases } = this.#context;
+    if (phases.catalog?.phase !== 'local-reads') return;
+    const head = stored === undefined ? null : gateway.ownHead();
+    const written = { paths: [], rows: this.#versionsOf(stored ?? []), isCatalog: true, head };
+    if (stored === undefined) await this.#expect(written);
+    await this.#tell(written);
+  }
+
+  /** Whether a write of the catalog was acknowledged that is not here yet. */
+  get awaitsCatalog(): boolean {
+    for (const { isCatalog } of this.#awaited) if (isCatalog) return true;
+    return false;
+  }
+
+  #versionsOf(registers: readonly Register[]): Written['rows'] {
+    return registers.flatMap(({ kind, key }) => {
+      const row = this.#context.gateway.view.get(kind, key);
+      return row === undefined ? [] : { kind, key, term: row.term, timeline: row.timeline, stamp: row.stamp };
+    });
+  }
+
+  async #tell(written: Written): Promise<void> {
+    await Promise.allSettled(
+      this.names().map((name) => ask(this.#context.gateway, name, calls.written, written)),
+    );
   }
 
   /** Rule 2: the request with Consul's indexes. Undefined: it has no index of another server. */
@@ -127,7 +162,7 @@ export class GroupPeers {
   /** The calls begin in `shadow`, so that the copy is trusted from the start of `local-reads`. */
   async #makeContact(): Promise<number> {
     const { gateway, phases } = this.#context;
-    if (!phases.rules.some(({ of, phase }) => of === 'kv' && isCompared(phase))) return Infinity;
+    if (!phases.rules.some(({ phase }) => isCompared(phase))) return Infinity;
     const askedMs = gateway.clock.monoMs();
     await Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null)));
     this.#contactMs = askedMs;
@@ -143,13 +178,19 @@ export class GroupPeers {
   }
 
   /** The writer's log is not enough: the replication from Consul may have brought the write to the writer first. */
-  async #untilArrived({ paths, head }: Written): Promise<void> {
+  async #untilArrived({ paths, rows, head }: Written): Promise<void> {
     const { gateway } = this.#context;
     if (head === null) return gateway.clock.sleep(awaitedMsMax);
+    const hasRow = (row: Written['rows'][number]): boolean => {
+      const held = gateway.view.get(row.kind, row.key);
+      return held !== undefined && compareVersions(held, row) >= 0;
+    };
     const hasKeys = (): boolean =>
-      paths.every(
-        ({ path, stamp }) => stamp === null || (gateway.view.get(Kind.kv, path)?.stamp ?? 0) >= stamp,
-      );
+      rows.length > 0
+        ? rows.every(hasRow)
+        : paths.every(
+            ({ path, stamp }) => stamp === null || (gateway.view.get(Kind.kv, path)?.stamp ?? 0) >= stamp,
+          );
     let stop = (): void => undefined;
     const keys = new Promise<void>((resolve) => {
       if (hasKeys()) resolve();

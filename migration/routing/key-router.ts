@@ -30,34 +30,32 @@ import {
   type WriteTarget,
 } from '../dual-write/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
-import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
-import {
-  askOwners,
-  missedStepAfterPause,
-  showsState,
-  whileSourceDecides,
-  type StepCheck,
-} from './consistent-read.ts';
+import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
+import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
-import { GroupPeers } from './group-peers.ts';
+import type { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from '../locks/lent-lock-delays.ts';
 import { delayRefusal, wantedLocks } from '../locks/lock-refusal.ts';
-import { LockedKeys } from '../locks/locked-keys.ts';
 import { LocksAfterCutover } from '../locks/locks-after-cutover.ts';
-import { isListing, MergedLists } from './merged-lists.ts';
+import { MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
 import { noSource, ownReplyOf, replyOf } from './replies.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
+import { isListing, keysRead } from '../../compat/routes/kv/kv.ts';
+import type { NewerAtConsul } from './newer-at-consul.ts';
+import { refusalOf } from '../../compat/routes/rights.ts';
 
 export interface KeyRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
   /** Undefined: this gateway has no `migration.source`. */
   readonly dual: DualWriter | undefined;
   readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
+  readonly peers: GroupPeers;
+  readonly newerAtConsul: NewerAtConsul;
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly underWay: RequestsUnderWay;
@@ -68,8 +66,6 @@ export interface KeyRouterParts {
 export class KeyRouter {
   readonly #context: PartContext;
   readonly #parts: KeyRouterParts;
-  readonly #peers: GroupPeers;
-  readonly #locked: LockedKeys;
   readonly #lockDelays: LentLockDelays;
   readonly #afterCutover: LocksAfterCutover;
   readonly #merged: MergedLists | undefined;
@@ -77,25 +73,19 @@ export class KeyRouter {
   constructor(context: PartContext, parts: KeyRouterParts) {
     this.#context = context;
     this.#parts = parts;
-    this.#peers = new GroupPeers(context);
-    this.#locked = new LockedKeys(context.gateway);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
-    const isCopyInDoubt = (request: ApiRequest): boolean =>
-      this.#mayMissWrite(request) || this.#isNewerAtSource(request.rest, true);
+    const isCopyInDoubt = (asked: Asked): boolean =>
+      parts.newerAtConsul(keysRead(asked.request), asked) !== 'no';
     this.#merged = context.proxy && new MergedLists(context, context.proxy, isCopyInDoubt);
   }
 
   start(): void {
-    this.#peers.start();
-    this.#locked.start();
     this.#lockDelays.start();
     this.#afterCutover.start();
   }
 
   stop(): void {
-    this.#peers.stop();
-    this.#locked.stop();
     this.#lockDelays.stop();
     this.#afterCutover.stop();
   }
@@ -110,18 +100,19 @@ export class KeyRouter {
     const routing = this.#routingOfRead(request);
     if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
-    if (routing.reader === undefined) return this.#list(request);
+    if (routing.reader === undefined) return this.#list(asked);
     const { source } = this.#parts;
-    if (this.#isReadHere(request, routing)) {
-      if (routing.authority === 'here' || !this.#mayMissWrite(request)) return undefined;
+    if (this.#isReadHere(asked, routing)) {
+      if (routing.authority === 'here' || this.#parts.newerAtConsul(keysRead(request), asked) === 'no')
+        return undefined;
       const atConsul =
-        routing.authority === undefined ? this.#list(request) : source.pass(asked, routing.rules);
+        routing.authority === undefined ? this.#list(asked) : source.pass(asked, routing.rules);
       return source.orOwnCopy(asked, atConsul);
     }
-    if (routing.authority === undefined) return this.#list(request);
-    const isHere = (): boolean => this.#isReadHere(request, this.#routingOfRead(request));
+    if (routing.authority === undefined) return this.#list(asked);
+    const isHere = (): boolean => this.#isReadHere(asked, this.#routingOfRead(request));
     const passed = source.pass(asked, routing.rules, isHere);
-    if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
+    if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
     return whileSourceDecides(passed, {
       ...this.#stepCheck([request.rest], () => this.rulesOfRead(request)),
       here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
@@ -171,15 +162,11 @@ export class KeyRouter {
     const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
-      const isHere =
-        reader === 'here' &&
-        !request.query.has('consistent') &&
-        hasKnownRights(request) &&
-        !keys.some((key) => this.#isNewerAtSource(key, true));
-      if (isHere)
-        return this.#mayMissWrite(request) ? source.orOwnCopy(asked, source.pass(asked, rules)) : undefined;
+      const newer = this.#parts.newerAtConsul(own.scopes ?? [], asked);
+      if (reader === 'here' && !isConsistent(asked) && hasKnownRights(request) && newer !== 'yes')
+        return newer === 'no' ? undefined : source.orOwnCopy(asked, source.pass(asked, rules));
       const passed = source.pass(asked, rules);
-      if (passed.kind !== 'proxied' || !request.query.has('consistent')) return passed;
+      if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
       return whileSourceDecides(passed, {
         ...this.#stepCheck(keys, () => joinRoutings(routingsNow()).rules),
@@ -187,8 +174,7 @@ export class KeyRouter {
           const side = joinRoutings(routingsNow()).authority;
           if (side === 'source') return undefined;
           if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
-          const { gateway } = this.#context;
-          return askOwners(gateway, own.scopes ?? []).then((refusal) => ownReplyOf(refusal ?? own, gateway));
+          return ownReplyOf(asked, this.#context.gateway);
         },
       });
     }
@@ -204,14 +190,15 @@ export class KeyRouter {
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
-        return this.#writeAtConsul(asked, rules, changesOf(ops), own);
+        const written = this.#writeAtConsul(asked, rules, changesOf(ops), own);
+        return changesCatalog ? this.#announcingCatalog(written) : written;
       },
     });
   }
 
   /** The other live servers of this server's groups, among which a load balancer may choose. */
   otherServers(): readonly string[] {
-    return this.#peers.names();
+    return this.#parts.peers.names();
   }
 
   /** Serves a request about a probe's key as a client's is served in `local-reads`, also while that phase is still to come. */
@@ -226,7 +213,8 @@ export class KeyRouter {
     const own = answerHere(asked);
     if (own.kind === 'write')
       return must(this.#writeDual(dual, asked, own.command, [{ ...rule, phase: 'local-reads' }]));
-    if (!this.#isNewerAtSource(key, false)) return replyOf(await ownReplyOf(own, gateway));
+    if (this.#parts.newerAtConsul(keysRead(asked.request), asked) === 'no')
+      return replyOf(await ownReplyOf(asked, gateway));
     const passed = source.pass(asked);
     return passed.kind === 'reply' ? passed : replyOf(await passed.reply);
   }
@@ -244,6 +232,19 @@ export class KeyRouter {
     if (guarded !== undefined) return guarded;
     if (rules.some(({ phase }) => isDual(phase))) this.#noteUnindexed(targets);
     return this.#parts.source.pass(asked);
+  }
+
+  /** Only replication brings what a transaction has changed in the catalog. */
+  #announcingCatalog(written: RouteResult | ProxiedRequest): RouteResult | ProxiedRequest {
+    const announced = async <R extends Reply | ProxiedReply>(reply: R): Promise<R> => {
+      if (reply.status === 200) await this.#parts.peers.announceCatalog(undefined);
+      return reply;
+    };
+    if (written.kind === 'proxied')
+      return { ...written, reply: written.reply.then((reply) => announced(reply)) };
+    return written.kind === 'deferred'
+      ? { ...written, reply: written.reply.then((reply) => announced(reply)) }
+      : written;
   }
 
   /** Keeps a write that is only forwarded from counting as one that bypassed the gateways. */
@@ -299,56 +300,44 @@ export class KeyRouter {
   }
 
   /** Whether this gateway answers a read by its own route. */
-  #isReadHere(request: ApiRequest, { reader, authority }: KeyRouting): boolean {
+  #isReadHere(asked: Asked, { reader, authority }: KeyRouting): boolean {
     if (reader !== 'here') return false;
     if (authority === 'here') return true;
-    if (request.query.has('consistent') || !hasKnownRights(request)) return false;
-    return !this.#isNewerAtSource(request.rest, isListing(request));
-  }
-
-  /** Whether the copy may lack a write that this read must show. A blocking query is woken when the write arrives. */
-  #mayMissWrite(request: ApiRequest): boolean {
-    return this.#peers.mayLackWrites && !request.query.has('stale') && !isBlocking(request);
-  }
-
-  /**
-   * Whether Consul may have a newer state of a key, or of a key below it: a lock, or an acknowledged write that this gateway has
-   * not stored yet.
-   */
-  #isNewerAtSource(key: string, below: boolean): boolean {
-    const isLocked = below ? this.#locked.below(key) : this.#locked.has(key);
-    return isLocked || this.#peers.isAwaited(key, below) || this.#parts.dual?.isUnstored(key, below) === true;
+    if (isConsistent(asked) || !hasKnownRights(asked.request)) return false;
+    return this.#parts.newerAtConsul(keysRead(asked.request), asked) !== 'yes';
   }
 
   /** A list of which each side answers for some keys. */
-  #list(request: ApiRequest): DeferredReply | Reply {
-    if (this.#merged === undefined) return noSource(`the list below ${JSON.stringify(request.rest)}`);
+  #list(asked: Asked): DeferredReply | Reply {
+    const merged = this.#merged;
+    if (merged === undefined) return noSource(`the list below ${JSON.stringify(asked.request.rest)}`);
     const gone = new AbortController();
-    const reply = this.#checkedList(this.#merged, request, gone.signal);
+    const reply = merged
+      .afterWait(asked, gone.signal)
+      .then((now) => this.#checkedList(merged, now, gone.signal));
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
   }
 
-  /**
-   * A consistent list asks the owners first, and counts only if Consul still decided its part when it answered. After a
-   * step it is read again.
-   */
-  async #checkedList(merged: MergedLists, request: ApiRequest, signal: AbortSignal): Promise<Reply> {
+  /** After a cutover or rollback a list is read again. A consistent one counts only if Consul still owned its part. */
+  async #checkedList(merged: MergedLists, asked: Asked, signal: AbortSignal): Promise<Reply> {
+    const { request, context, options } = asked;
+    const denial = refusalOf(request.caller);
+    if (denial !== undefined) return denial;
     const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
-    const isConsistent = request.query.has('consistent');
     const terms = (): string =>
       rules()
         .map(({ term }) => term)
         .join();
     const before = terms();
-    if (isConsistent) {
-      const unconfirmed = await askOwners(this.#context.gateway, [{ kind: 'prefix', prefix: request.rest }]);
-      if (unconfirmed !== undefined) return unconfirmed;
-    }
-    const end = this.#parts.underWay.begin(isBlocking(request) ? [] : rules());
-    const reply = await merged.list(request, signal).finally(end);
-    if (!isConsistent || !showsState(reply)) return reply;
-    const refusal = await missedStepAfterPause(this.#stepCheck([request.rest], rules));
-    const instead = terms() === before ? refusal : this.#checkedList(merged, request, signal);
+    const fresh = await context.freshness.beforeRead(keysRead(request), options);
+    if (fresh.kind === 'not-fresh') return failure(500, fresh.text);
+    const end = this.#parts.underWay.begin(rules());
+    const reply = await merged.list(asked, fresh, signal).finally(end);
+    if (!showsState(reply)) return reply;
+    const refusal = isConsistent(asked)
+      ? await missedStepAfterPause(this.#stepCheck([request.rest], rules))
+      : undefined;
+    const instead = terms() === before ? refusal : this.#checkedList(merged, asked, signal);
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;
   }
@@ -379,7 +368,7 @@ export class KeyRouter {
     rules: readonly PhaseRule[],
   ): Promise<Reply> | undefined {
     const written =
-      this.#peers.withConsulIndexes(asked.request, command)?.then((request) => {
+      this.#parts.peers.withConsulIndexes(asked.request, command)?.then((request) => {
         const parsed = answerHere({ ...asked, request });
         return must(dual.write(request, parsed.kind === 'write' ? parsed.command : command, rules));
       }) ?? dual.write(asked.request, command, rules);
@@ -388,7 +377,7 @@ export class KeyRouter {
       const targets = reply.status === 200 ? targetsOf(command) : [];
       const isStored = !targets.some((target) => dual.isUnstored(pathOf(target), isTreeTarget(target)));
       // Also after `false`: the client reads the key next, and must find the version that made its condition fail.
-      if (targets.length > 0) await this.#peers.announce(targets, isStored);
+      if (targets.length > 0) await this.#parts.peers.announce(targets, isStored);
       return reply;
     });
   }

@@ -14,6 +14,9 @@ import { upstreamRequest, without, type UpstreamRequest } from '../../compat/pro
 import { routingBelow, routingOfKey } from './key-routing.ts';
 import { ListMerge } from './merge-list.ts';
 import { noRoom } from './replies.ts';
+import type { Asked } from '../../compat/routes/answer-here.ts';
+import { freshnessHeaders, type Fresh } from '../../compat/wire/freshness.ts';
+import { isConsistent } from './asked.ts';
 
 /** An index that clients were shown of a list, with the indexes of the two sides at that time. */
 interface ListIndex {
@@ -25,11 +28,6 @@ interface ListIndex {
 /** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
 const rememberedMax = 10_000;
 
-/** Whether a read of `/v1/kv/` is of a list. */
-export function isListing({ query }: ApiRequest): boolean {
-  return query.raw !== '' && (query.has('recurse') || query.has('keys'));
-}
-
 /**
  * Lists over keys of which Consul answers for some, and this gateway for others. The two sides have no index in common,
  * so each list gets indexes of its own.
@@ -37,28 +35,29 @@ export function isListing({ query }: ApiRequest): boolean {
 export class MergedLists {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
-  readonly #isCopyInDoubt: (request: ApiRequest) => boolean;
+  readonly #isCopyInDoubt: (asked: Asked) => boolean;
   /** By list. */
   readonly #latest = new Map<string, ListIndex>();
   /** By list and shown index. */
   readonly #shown = new Map<string, ListIndex>();
 
-  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (request: ApiRequest) => boolean) {
+  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (asked: Asked) => boolean) {
     this.#context = context;
     this.#proxy = proxy;
     this.#isCopyInDoubt = isCopyInDoubt;
   }
 
-  async list(asked: ApiRequest, signal: AbortSignal): Promise<Reply> {
-    const refusal = refusalOf(asked.caller);
-    if (refusal !== undefined) return refusal;
-    const { query, rest: prefix } = asked;
-    const name = `${query.has('keys') ? 'keys' : 'tree'} ${query.has('consistent')} ${hash('sha256', prefix)}`;
-    const known = this.#shown.get(`${name} ${query.get('index')}`);
-    if (known !== undefined) await this.#untilChanged(asked, known, signal);
-    const request = known === undefined ? asked : await renewed(asked);
-    const lost = refusalOf(request.caller);
-    if (lost !== undefined) return lost;
+  /** Waits as a blocking query does. Resolves to the request with the permissions that its token has by then. */
+  async afterWait(asked: Asked, signal: AbortSignal): Promise<Asked> {
+    const known = this.#shown.get(`${nameOf(asked)} ${asked.options.index}`);
+    if (known === undefined || refusalOf(asked.request.caller) !== undefined) return asked;
+    await this.#untilChanged(asked, known, signal);
+    return { ...asked, request: await renewed(asked.request) };
+  }
+
+  /** `fresh`: of this gateway's part. */
+  async list(asked: Asked, fresh: Fresh, signal: AbortSignal): Promise<Reply> {
+    const { request } = asked;
     // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
       sourceRequest(request),
@@ -70,21 +69,22 @@ export class MergedLists {
     );
     if (source.kind !== 'answer') return unreachable(source.why);
     return (
-      source.refusal ?? this.#merge(request, name, source, signal).finally(() => source.stored?.release())
+      source.refusal ?? this.#merge(asked, fresh, source, signal).finally(() => source.stored?.release())
     );
   }
 
   async #merge(
-    request: ApiRequest,
-    name: string,
+    asked: Asked,
+    fresh: Fresh,
     source: SourceAnswer & KeptBody,
     signal: AbortSignal,
   ): Promise<Reply> {
+    const { request } = asked;
     const { view, keepBody } = this.#context.gateway;
     const { status, body, stored } = source;
     const sourceIndex = Number(source.header('x-consul-index') ?? 0);
     if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
-    const merged = new ListMerge(request, this.#keysHere(request));
+    const merged = new ListMerge(request, this.#keysHere(asked));
     const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
     const kept = await keepBody(merged.body(there, view, signal));
     if (!kept.ok) return noRoom(kept.error);
@@ -92,12 +92,14 @@ export class MergedLists {
       kept.value.stored?.release();
       return signal.aborted ? unreachable('nobody waits for it') : asItCame(source);
     }
-    const index = this.#newIndex(name, sourceIndex, merged.indexHere);
+    const index = this.#newIndex(nameOf(asked), sourceIndex, merged.indexHere);
     const hides = merged.hidesHere || source.header('x-consul-results-filtered-by-acls') === 'true';
     const headers = {
       'X-Consul-Index': String(index),
-      'X-Consul-Knownleader': 'true',
-      'X-Consul-Lastcontact': '0',
+      ...freshnessHeaders({
+        knownLeader: fresh.knownLeader && source.header('x-consul-knownleader') !== 'false',
+        lastContactMs: Math.max(fresh.lastContactMs, Number(source.header('x-consul-lastcontact')) || 0),
+      }),
       ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     };
     if (kept.value.stored === undefined && kept.value.body.length === 0) {
@@ -107,14 +109,15 @@ export class MergedLists {
   }
 
   /** Resolves when one of the sides has something newer, or the client's wait is over. */
-  async #untilChanged(request: ApiRequest, known: ListIndex, signal: AbortSignal): Promise<void> {
+  async #untilChanged(asked: Asked, known: ListIndex, signal: AbortSignal): Promise<void> {
+    const { request } = asked;
     const done = new AbortController();
     const stop = (): void => done.abort();
     signal.addEventListener('abort', stop, { once: true });
     const prefix = request.rest;
     let unsubscribe = (): void => undefined;
     const { gateway } = this.#context;
-    const isHere = this.#keysHere(request);
+    const isHere = this.#keysHere(asked);
     const here = new Promise<void>((resolve, reject) => {
       const look = async (): Promise<void> => {
         for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
@@ -152,10 +155,11 @@ export class MergedLists {
    * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
    * if Consul may have a newer state of them. That is the only reason to merge a list whose keys are all read here.
    */
-  #keysHere(request: ApiRequest): (key: string) => boolean {
+  #keysHere(asked: Asked): (key: string) => boolean {
     const { phases } = this.#context;
-    const isInDoubt = routingBelow(phases, request.rest).reader === 'here' || this.#isCopyInDoubt(request);
-    const side = request.query.has('consistent') || isInDoubt ? 'authority' : 'reader';
+    const isInDoubt =
+      routingBelow(phases, asked.request.rest).reader === 'here' || this.#isCopyInDoubt(asked);
+    const side = isConsistent(asked) || isInDoubt ? 'authority' : 'reader';
     // A step that is made while a list is merged must not show a key twice, or not at all.
     const table = new PhaseTable(phases.rules);
     return (key) => routingOfKey(table, key)[side] === 'here';
@@ -171,6 +175,11 @@ export class MergedLists {
     remember(this.#shown, `${name} ${shown}`, index);
     return shown;
   }
+}
+
+function nameOf(asked: Asked): string {
+  const { query, rest: prefix } = asked.request;
+  return `${query.has('keys') ? 'keys' : 'tree'} ${isConsistent(asked)} ${hash('sha256', prefix)}`;
 }
 
 function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {

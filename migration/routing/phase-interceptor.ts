@@ -34,7 +34,6 @@ import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
 import { consulLocks } from '../locks/consul-locks.ts';
-import { familyOf, type Family } from './endpoint-family.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
@@ -42,6 +41,10 @@ import { SourcePass } from './source-pass.ts';
 import { RequestsUnderWay } from './under-way.ts';
 import { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
+import type { ReadOptions } from '../../compat/wire/read-options.ts';
+import { GroupPeers } from './group-peers.ts';
+import { LockedKeys } from '../locks/locked-keys.ts';
+import { newerAtConsul } from './newer-at-consul.ts';
 
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -60,7 +63,8 @@ export class PhaseInterceptor implements Interceptor {
   readonly keys: KeyRouter;
   readonly #context: PartContext;
   readonly #parts: PhaseInterceptorParts;
-  readonly #families = new WeakMap<Route, Family>();
+  readonly #peers: GroupPeers;
+  readonly #locked: LockedKeys;
   readonly #underWay = new RequestsUnderWay();
   readonly #source: SourcePass;
   readonly #catalog: CatalogRouter;
@@ -79,18 +83,32 @@ export class PhaseInterceptor implements Interceptor {
     const source = new SourcePass(context, underWay);
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
-    this.keys = new KeyRouter(context, { ...parts, source, writes, underWay });
-    this.#catalog = new CatalogRouter(context, parts.pauses, source, writes);
+    const peers = (this.#peers = new GroupPeers(context));
+    this.#locked = new LockedKeys(context.gateway);
+    const shared = {
+      ...parts,
+      source,
+      writes,
+      underWay,
+      peers,
+      newerAtConsul: newerAtConsul(peers, this.#locked, parts.dual),
+    };
+    this.keys = new KeyRouter(context, shared);
+    this.#catalog = new CatalogRouter(context, shared);
     this.#datacenters = new DatacenterRouter(context, source);
-    this.#queries = new QueryRouter(context, { ...parts, source, writes, underWay });
+    this.#queries = new QueryRouter(context, shared);
   }
 
   start(): void {
+    this.#peers.start();
+    this.#locked.start();
     this.keys.start();
     this.#stopSource = this.#source.start();
   }
 
   stop(): void {
+    this.#peers.stop();
+    this.#locked.stop();
     this.keys.stop();
     this.#stopSource();
   }
@@ -125,8 +143,8 @@ export class PhaseInterceptor implements Interceptor {
     return phases.rules.length === 0 && phases.known;
   }
 
-  intercept(request: ApiRequest, route: Route, context: RouteContext): Routed {
-    const routed = this.#route(request, route, context);
+  intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {
+    const routed = this.#route({ request, route, context, options });
     const rule = routed && this.#ruleOfErrors(request, route);
     if (rule !== undefined && isCompared(rule.phase)) watchForOwnError(routed, () => this.onOwnError(rule));
     return routed;
@@ -135,24 +153,24 @@ export class PhaseInterceptor implements Interceptor {
   /** The rule under which the report counts an error. Requests that name no single key count under any compared rule. */
   #ruleOfErrors(request: ApiRequest, route: Route): PhaseRule | undefined {
     const { phases } = this.#context;
-    const family = this.#familyOf(route);
+    const { family = 'rest' } = route;
     if (family === 'kv') return phases.ofKey(request.rest);
     if (family === 'catalog' || family === 'query') return phases.catalog;
     return phases.rules.find((rule) => rule.of === 'kv' && isCompared(rule.phase) && !isRehearsalRule(rule));
   }
 
-  #route(request: ApiRequest, route: Route, context: RouteContext): Routed {
+  #route(asked: Asked): Routed {
+    const { request, route, context } = asked;
     const { phases } = this.#context;
     if (this.isIdle) return undefined;
-    const family = this.#familyOf(route);
+    const { family = 'rest' } = route;
     // A trial has no agent and no node of its own: clients get those of the Consul agent behind it.
     const isAboutKeys = family === 'kv' || family === 'txn';
     if (isTrial(this.#context) && !isAboutKeys && !route.path.startsWith('/v1/grapevine/'))
-      return this.#source.pass({ request, route, context }, this.#rulesOfRead(request, route));
+      return this.#source.pass(asked, this.#rulesOfRead(request, route));
     if (family === 'own') return undefined;
     if (!phases.known) return failure(500, notHeard);
     if (request.token === '' && family !== 'rest') this.hasTokenlessClients = true;
-    const asked: Asked = { request, route, context };
     if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
     if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
     switch (family) {
@@ -231,24 +249,15 @@ export class PhaseInterceptor implements Interceptor {
 
   #rulesOfRead(request: ApiRequest, route: Route): readonly PhaseRule[] {
     if (request.method !== 'GET') return [];
-    const family = this.#familyOf(route);
+    const { family = 'rest' } = route;
     if (family === 'kv') return this.keys.rulesOfRead(request);
     const { catalog } = this.#context.phases;
     return family === 'catalog' && catalog !== undefined ? [catalog] : [];
   }
 
-  #familyOf(route: Route): Family {
-    let family = this.#families.get(route);
-    if (family === undefined) {
-      family = familyOf(route);
-      this.#families.set(route, family);
-    }
-    return family;
-  }
-
   /** Routes a request from the beginning, and answers it. */
   async #answer(asked: Asked): Promise<Reply> {
-    const routed = this.#route(asked.request, asked.route, asked.context) ?? answerHere(asked);
+    const routed = this.#route(asked) ?? answerHere(asked);
     switch (routed.kind) {
       case 'reply':
         return routed;

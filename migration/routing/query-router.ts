@@ -10,20 +10,17 @@ import { readSourceQueries } from '../consul/read/read-queries.ts';
 import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
 import { takeOverQueries } from '../reverse/catalog/take-over-queries.ts';
 import { catalogTarget } from '../dual-write/write-target.ts';
-import { hasKnownRights, isBlocking, type Routed } from './asked.ts';
-import type { SourcePass } from './source-pass.ts';
+import { hasKnownRights, isBlocking, type Routed, isConsistent } from './asked.ts';
 import type { RequestsUnderWay } from './under-way.ts';
-import type { WriteAdmission } from './write-admission.ts';
-import type { WritePauses } from './write-pauses.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import type { CatalogRouterParts } from './catalog-router.ts';
+import { wholeCatalog } from '../../compat/wire/read-scope.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
 /** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
 const otherSideMsMax = 3000;
 
-export interface QueryRouterParts {
-  readonly pauses: Pick<WritePauses, 'pauseOf'>;
-  readonly source: SourcePass;
-  readonly writes: WriteAdmission;
+export interface QueryRouterParts extends CatalogRouterParts {
   readonly underWay: RequestsUnderWay;
 }
 
@@ -43,7 +40,7 @@ export class QueryRouter {
   route(asked: Asked): Routed {
     const { request } = asked;
     const { catalog } = this.#context.phases;
-    const { pauses, source, writes, underWay } = this.#parts;
+    const { pauses, source, writes, underWay, newerAtConsul } = this.#parts;
     if (catalog === undefined) return source.passUnruled(asked);
     if (request.method !== 'GET') {
       return writes.admit(asked, {
@@ -53,22 +50,26 @@ export class QueryRouter {
         route: () => this.#write(asked),
       });
     }
-    const isHere = (): boolean => this.#isReadHere(request);
-    if (isHere()) return undefined;
+    const isHere = (): boolean => this.#isReadHere(asked);
+    if (isHere()) {
+      if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
+        return undefined;
+      return source.orOwnCopy(asked, source.pass(asked));
+    }
     const isExecution = /\/(execute|explain)$/.test(request.path);
     const passed = source.pass(asked, [], isExecution ? undefined : isHere);
-    if (passed.kind !== 'proxied' || isBlocking(request)) return passed;
+    if (passed.kind !== 'proxied' || isBlocking(asked)) return passed;
     return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
   }
 
-  #isReadHere(request: ApiRequest): boolean {
+  #isReadHere(asked: Asked): boolean {
     const { gateway, phases, proxy } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
     // Consul still has the queries if the catalog was moved by an earlier release, which left them there.
     if (phase !== 'final' && proxy !== undefined && gateway.view.tableIndex(Kind.preparedQuery) === 0)
       return false;
     if (authorityOf(phase) === 'here') return true;
-    return readerOf(phase) === 'here' && !request.query.has('consistent') && hasKnownRights(request);
+    return readerOf(phase) === 'here' && !isConsistent(asked) && hasKnownRights(asked.request);
   }
 
   #write(asked: Asked): RouteResult | ProxiedRequest {
@@ -131,18 +132,22 @@ export class QueryRouter {
         'a change of a prepared query was not relayed: replication will copy it',
       ),
     );
-    await inTime(gateway.clock, otherSideMsMax, relayed);
+    await this.#parts.peers.announceCatalog(
+      (await inTime(gateway.clock, otherSideMsMax, relayed)) ?? undefined,
+    );
   }
 
-  async #relay(id: string): Promise<void> {
+  async #relay(id: string): Promise<readonly MirrorRecord[] | undefined> {
     const { gateway, phases, consul } = this.#context;
-    if (phases.source === undefined || consul === undefined) return;
+    if (phases.source === undefined || consul === undefined) return undefined;
     const { queries, left, meta } = await readSourceQueries(consul.forClient);
     const found = queries.find(({ key }) => key === id);
     const isGone = found === undefined && !left.has(id) && meta.knownLeader && !meta.filtered;
     const record = found === undefined ? isGone && goneQueryRecord(id, meta.index ?? 0) : queryRecord(found);
-    if (record === false) return;
+    if (record === false) return undefined;
+    const records = [record];
     const { id: source, timeline } = phases.source;
-    await gateway.propose({ kind: 'mirror-apply', source, timeline, records: [record], cursors: {} });
+    const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
+    return kind === 'refused' || kind === 'not-owned' ? undefined : records;
   }
 }

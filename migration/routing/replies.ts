@@ -1,17 +1,13 @@
 import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
-import {
-  failure,
-  type Answer,
-  type AnswerSteps,
-  type Reply,
-  type RouteResult,
-} from '../../compat/wire/http.ts';
+import { failure, type Answer, type AnswerSteps, type Reply } from '../../compat/wire/http.ts';
 import { abandon, take, type Taken } from '../../compat/wire/take-answer.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
+import { answerHere, scopesToCheck, type Asked } from '../../compat/routes/answer-here.ts';
+import { freshnessHeaders } from '../../compat/wire/freshness.ts';
 
 /** Refuses a request that Consul would answer, at a gateway that has no `migration.source`. `what`: names the request. */
 export function noSource(what: string): Reply {
@@ -50,20 +46,22 @@ export function noRoom(why: string): Reply {
   return failure(500, `this gateway cannot keep the list while it is sent: ${why}`);
 }
 
-/** What a read of this gateway's own route shows now, in place of a response of Consul. It may be a transaction. */
-export async function ownReplyOf(result: RouteResult, gateway: GatewayPort): Promise<ProxiedReply> {
+/** What this gateway's own route responds now, after the freshness check, in place of Consul. It never blocks. */
+export async function ownReplyOf(asked: Asked, gateway: GatewayPort): Promise<ProxiedReply> {
+  const early = asked.request.method === 'GET' ? undefined : answerHere(asked);
+  const scopes = early?.kind === 'write' ? (early.scopes ?? []) : scopesToCheck(asked);
+  const fresh = await asked.context.freshness.beforeRead(scopes, asked.options);
+  if (fresh.kind === 'not-fresh') return ownReply(failure(500, fresh.text));
+  const result = early ?? answerHere(asked, fresh);
   if (result.kind === 'reply') return ownReply(result);
+  if (result.kind === 'deferred') return ownReply(await result.reply);
   if (result.kind === 'write') {
-    const begun = result.evaluate?.() ?? result.reply(await gateway.propose(result.command));
+    const begun = result.evaluate?.(fresh) ?? result.reply(await gateway.propose(result.command));
     return ownReply(await finished(begun, gateway));
   }
   if (result.kind !== 'read') return ownReply(failure(500, `unexpected result ${result.kind}`));
   const { index = 0, ...reply } = await finished(result.evaluate(gateway.view, new Set()), gateway);
-  const consul = {
-    'X-Consul-Index': index > 0 ? String(index) : '1',
-    'X-Consul-Knownleader': 'true',
-    'X-Consul-Lastcontact': '0',
-  };
+  const consul = { 'X-Consul-Index': index > 0 ? String(index) : '1', ...freshnessHeaders(fresh) };
   return ownReply({ ...reply, headers: { ...reply.headers, ...consul } });
 }
 

@@ -1,15 +1,13 @@
 import { Readable } from 'node:stream';
-import { readScopes } from '../../compat/http/consistency.ts';
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
-import { failure, type ApiRequest, type DeferredReply, type Reply } from '../../compat/wire/http.ts';
+import type { ApiRequest, DeferredReply, Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import type { Asked } from '../../compat/routes/answer-here.ts';
 import { renewed } from '../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
-import { askOwners } from './consistent-read.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
@@ -104,10 +102,7 @@ export class SourcePass {
       if (response !== undefined && response.status < 500 && response.status !== 429) return response;
       cancel();
       passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
-      const own = answerHere(asked);
-      const scopes = own.kind === 'read' ? readScopes(own) : own.kind === 'write' ? own.scopes : [];
-      const problem = await gateway.catchUp?.(scopes ?? []);
-      return ownReplyOf(problem === undefined ? own : failure(500, problem), gateway);
+      return ownReplyOf(asked, gateway);
     });
     return { kind: 'proxied', reply, cancel };
   }
@@ -115,10 +110,7 @@ export class SourcePass {
   /** Serves a read at this gateway after it has waited at Consul. The token is resolved again, because minutes may have passed. */
   async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
     const request = await renewed(asked.request);
-    const { gateway } = this.#context;
-    const own = answerHere({ ...asked, request });
-    const scopes = own.kind === 'read' && request.query.has('consistent') ? readScopes(own) : [];
-    return ownReplyOf((await askOwners(gateway, scopes)) ?? own, gateway);
+    return ownReplyOf({ ...asked, request }, this.#context.gateway);
   }
 
   #untilHere(

@@ -34,6 +34,7 @@ import { openConsul } from '../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
 import { asAnswer, respond } from '../migration/fake-consul/api.ts';
 import { FakeConsul } from '../migration/fake-consul/fake-consul.ts';
+import { defaultReadOptions } from '../../compat/wire/read-options.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -166,11 +167,11 @@ export class Migration {
       sessionsReady: () => Promise.resolve(),
       pairHolders: () => Promise.resolve(true),
     } as unknown as StepCoordinatorParts);
-    const route = kvRoutes[0] as Route;
+    const route = { ...kvRoutes[0], family: 'kv' } as Route;
     const routeContext = { gateway: { datacenter: 'dc1' }, limits } as unknown as RouteContext;
     const put = async (key: string, value: string): Promise<Reply> => {
       const request = { ...apiRequest('PUT', `/v1/kv/${key}`, value), rest: key };
-      const routed = interceptor.intercept(request, route, routeContext);
+      const routed = interceptor.intercept(request, route, routeContext, defaultReadOptions);
       if (routed?.kind === 'deferred') return routed.reply;
       if (routed?.kind === 'write') return routed.reply(await gateway.propose(routed.command));
       throw new Error(`${key} was routed to ${routed?.kind}`);

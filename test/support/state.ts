@@ -19,6 +19,7 @@ import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { instantAt } from './instant-at.ts';
+import { freshnessCheck } from '../../compat/fleet/before-read.ts';
 
 /** What came of a request: as the HTTP layer would send it, without what it adds. */
 export interface Outcome {
@@ -72,6 +73,7 @@ export class StateFixture {
     const state: Partial<RouteContext> = {
       view: this.store,
       scheduler: countingScheduler(),
+      freshness: freshnessCheck({ freshness: () => ({ knownLeader: true, lastContactMs: 0 }) }),
       keyChanges: keyChangesOf(this.replica, this.store),
       gateway: {
         nodeName: 'gateway',

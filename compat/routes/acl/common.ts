@@ -26,6 +26,7 @@ import { denied, type Guard } from '../rights.ts';
 import type { Handler } from '../route.ts';
 import { followOfAcls } from '../../../src/state/sharing/settings.ts';
 import { writtenAtHome } from './at-home.ts';
+import { freshnessHeaders } from '../../wire/freshness.ts';
 
 export const aclDisabled = failure(401, 'ACL support disabled');
 
@@ -204,7 +205,6 @@ export function freshReply({ index, ...reply }: Answer): Reply {
 export function freshHeaders(index: number): Readonly<Record<string, string>> {
   return {
     'X-Consul-Index': String(Math.max(1, index)),
-    'X-Consul-Knownleader': 'true',
-    'X-Consul-Lastcontact': '0',
+    ...freshnessHeaders({ knownLeader: true, lastContactMs: 0 }),
   };
 }

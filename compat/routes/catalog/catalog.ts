@@ -282,6 +282,7 @@ export const catalogRoutes: readonly Route[] = [
   },
   {
     path: '/v1/catalog/datacenters',
+    reads: null,
     ignoresToken: true,
     methods: { GET: datacentersRoute },
     common: 'read',
@@ -306,13 +307,20 @@ export const catalogRoutes: readonly Route[] = [
   },
   {
     path: '/v1/catalog/service/',
-    methods: { GET: serviceRoute },
+    methods: { GET: (request, context) => serviceRoute(request, context) },
     common: 'read',
     short: true,
     cached: true,
     state: 'same',
   },
-  { path: '/v1/catalog/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
+  {
+    path: '/v1/catalog/node/',
+    showsOneNode: true,
+    methods: { GET: nodeRoute },
+    common: 'read',
+    short: true,
+    state: 'same',
+  },
   {
     path: '/v1/catalog/node-services/',
     methods: { GET: nodeServicesRoute },

@@ -24,6 +24,7 @@ import type { RouteContext } from '../context.ts';
 import { Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { grouped, nodesByKey, scanChecks, type Scanned } from './whole-catalog.ts';
+import { allSessions } from '../../wire/read-scope.ts';
 
 // What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
 
@@ -256,6 +257,8 @@ const note = 'Fields about the service mesh are false or left out.';
 export const consoleRoutes: readonly Route[] = [
   {
     path: '/v1/grapevine/locks',
+    family: 'locks',
+    reads: () => allSessions,
     methods: { GET: locksRoute },
     common: 'read',
     state: 'differs',

@@ -167,6 +167,7 @@ function answerUpdate(outcome: CommandOutcome): Reply {
 export const coordinateRoutes: readonly Route[] = [
   {
     path: '/v1/coordinate/datacenters',
+    reads: null,
     ignoresToken: true,
     methods: { GET: datacentersRoute },
     common: 'none',

@@ -216,12 +216,19 @@ function passingOf(rows: readonly RenderedInstance[]): readonly RenderedInstance
 const noMesh = 'No service mesh: the answer is always empty.';
 
 export const healthRoutes: readonly Route[] = [
-  { path: '/v1/health/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
+  {
+    path: '/v1/health/node/',
+    showsOneNode: true,
+    methods: { GET: nodeRoute },
+    common: 'read',
+    short: true,
+    state: 'same',
+  },
   { path: '/v1/health/checks/', methods: { GET: checksRoute }, common: 'read', short: true, state: 'same' },
   { path: '/v1/health/state/', methods: { GET: stateRoute }, common: 'read', state: 'same' },
   {
     path: '/v1/health/service/',
-    methods: { GET: serviceRoute },
+    methods: { GET: (request, context) => serviceRoute(request, context) },
     common: 'read',
     short: true,
     cached: true,

@@ -19,6 +19,7 @@ import { windowOf } from './list-window.ts';
 import { streamTree } from './stream.ts';
 import { denied, lacks } from '../rights.ts';
 import type { Route } from '../route.ts';
+import type { ReadScope } from '../../wire/read-scope.ts';
 
 const bodySetting = 'kv_max_value_size';
 const missingKey = failure(400, 'Missing key name');
@@ -28,13 +29,22 @@ const rawHeaders = {
   'Content-Security-Policy': 'sandbox',
 } as const;
 
+/** Whether a GET is of a list. */
+export function isListing({ query }: ApiRequest): boolean {
+  return query.raw !== '' && (query.has('recurse') || query.has('keys'));
+}
+
+export function keysRead(request: ApiRequest): readonly ReadScope[] {
+  return [isListing(request) ? { kind: 'prefix', prefix: request.rest } : { kind: 'key', key: request.rest }];
+}
+
 /** GET /v1/kv/:key — `keys` wins over `recurse`, `recurse` over `raw` (Consul 1.8.7). */
 function getRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { query, rest: key, caller } = request;
   const pretty = query.has('pretty');
   if (query.raw !== '') {
     const separator = query.get('separator') || query.get('seperator');
-    const isList = query.has('keys') || query.has('recurse');
+    const isList = isListing(request);
     if (isList && !caller.rights.allowsKeyList(key)) return denied(caller, 'key', 'list', key);
     if (query.has('recurse') && query.has('stream') && !query.has('keys'))
       return streamTree(request, context);

@@ -16,6 +16,7 @@ import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { needsOperator } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
+import { wholeCatalog } from '../../wire/read-scope.ts';
 
 // Tools read these endpoints to learn whether a cluster is healthy. They show the gateways as servers, and the group
 // of the root zone as the voters. Nothing can be changed here.
@@ -263,6 +264,7 @@ export const operatorRoutes: readonly Route[] = [
   },
   {
     path: '/v1/operator/usage',
+    reads: () => wholeCatalog,
     guard: needsOperator,
     methods: { GET: usageRoute },
     common: 'read',

@@ -6,25 +6,24 @@ import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { needsAclWrite } from '../rights.ts';
 import type { Route } from '../route.ts';
-
-const everything = { kind: 'prefix', prefix: '' } as const;
+import { allKeys } from '../../wire/read-scope.ts';
+import { freshnessHeaders } from '../../wire/freshness.ts';
 
 /** GET /v1/snapshot — a tar.gz archive of a consistent copy of the state. */
-function saveRoute(request: ApiRequest, context: RouteContext): RouteResult {
+function saveRoute(
+  request: ApiRequest,
+  context: RouteContext,
+  fresh = context.freshness.unasked(allKeys),
+): RouteResult {
   // Checked here as well, because saving starts at once.
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
-  const { knownLeader, lastContactMs } = context.freshness?.(everything) ?? {
-    knownLeader: true,
-    lastContactMs: 0,
-  };
   const index = Math.max(1, ...Object.values(Kind).map((kind) => context.view.tableIndex(kind)));
   return {
     kind: 'download',
     contentType: 'application/x-gzip',
     headers: {
       'X-Consul-Index': String(index),
-      'X-Consul-Knownleader': String(knownLeader),
-      'X-Consul-Lastcontact': String(lastContactMs),
+      ...freshnessHeaders(fresh),
       ...backendHeader,
     },
     open: context.snapshots.save(),
@@ -65,6 +64,7 @@ export const snapshotRoutes: readonly Route[] = [
   },
   {
     path: '/v1/grapevine/snapshot',
+    family: 'own',
     ...archives,
     note: "Grapevine's own, not Consul's: always the archive of what the gateways hold, also during a migration.",
   },

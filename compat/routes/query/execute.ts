@@ -1,4 +1,3 @@
-import type { Freshness } from '../../fleet/fleet-port.ts';
 import { renderDefinition } from '../../prepared-query/definition.ts';
 import type { Executed } from '../../prepared-query/execution.ts';
 import { lookUp } from '../../prepared-query/lookup.ts';
@@ -6,32 +5,34 @@ import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { backendHeader, queryMetaFields, unansweredHeaders } from '../../wire/query-meta.ts';
-import type { ReadScope } from '../../wire/read-scope.ts';
-import { notOwnedText } from '../../wire/refusal-reply.ts';
 import { askingNode } from '../asking-node.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import { isListed, shownTo } from './rights.ts';
 import { deniedText, Visible } from '../rights.ts';
+import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 
 const notFound = refusedRead(404, 'Query not found');
-const catalogScope: ReadScope = { kind: 'catalog' };
 
 /** GET /v1/query/:id-or-name/execute */
-export function executeRoute(request: ApiRequest, context: RouteContext, idOrName: string): RouteResult {
+export function executeRoute(
+  request: ApiRequest,
+  context: RouteContext,
+  idOrName: string,
+  fresh: Fresh,
+): RouteResult {
   // What is found here would not be sent.
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
   const problem = parameterProblem(request);
   if (problem !== undefined) return problem;
   const { query, caller, token } = request;
-  const consistency = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'default';
   const execute = (): Executed | Promise<Executed> =>
     context.preparedQueries.execute({
       idOrName,
       caller,
       token,
-      consistency,
+      consistency: fresh.asked,
       near: query.get('near'),
       agentNode: askingNode(request, context),
       translateWanAddrs: context.translateWanAddrs,
@@ -39,15 +40,14 @@ export function executeRoute(request: ApiRequest, context: RouteContext, idOrNam
       limit: Number(query.get('limit')),
     });
   const answer = async (): Promise<Reply> => {
-    const refusal = await unconfirmed(request, context);
-    const reply = refusal ?? executedReply(await execute(), request, context);
+    const reply = executedReply(await execute(), request, fresh);
     // No result is kept.
     return query.has('cached') ? { ...reply, headers: { ...reply.headers, 'X-Cache': 'MISS' } } : reply;
   };
   return { kind: 'deferred', reply: answer() };
 }
 
-function executedReply(executed: Executed, request: ApiRequest, context: RouteContext): Reply {
+function executedReply(executed: Executed, request: ApiRequest, fresh: Fresh): Reply {
   if (executed.kind === 'unknown') return notFound;
   if (executed.kind === 'failed') return refusedRead(executed.status, executed.message);
   const { query, instances, datacenter, failovers } = executed;
@@ -56,18 +56,21 @@ function executedReply(executed: Executed, request: ApiRequest, context: RouteCo
     `{"Service":${renderJsonString(query.service.service)},"Nodes":[${nodes}],` +
     `"DNS":${renderJson({ TTL: query.dnsTtl })},"Datacenter":${renderJsonString(datacenter)},` +
     `"PeerName":"","Failovers":${failovers}`;
-  return withFreshness(body, request, context, executed.isFiltered);
+  return withFreshness(body, request, fresh, executed.isFiltered);
 }
 
 /** GET /v1/query/:id-or-name/explain — the query that a name leads to, with its template rendered. */
-export function explainRoute(request: ApiRequest, context: RouteContext, idOrName: string): RouteResult {
+export function explainRoute(
+  request: ApiRequest,
+  context: RouteContext,
+  idOrName: string,
+  fresh: Fresh,
+): RouteResult {
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
   const problem = parameterProblem(request);
   if (problem !== undefined) return problem;
   const { caller } = request;
-  const answer = async (): Promise<Reply> => {
-    const refusal = await unconfirmed(request, context);
-    if (refusal !== undefined) return refusal;
+  const answer = (): Reply => {
     const found = lookUp(context.view, idOrName);
     if (found.kind === 'unknown') return notFound;
     if (found.kind === 'failed') return refusedRead(500, found.message);
@@ -78,10 +81,10 @@ export function explainRoute(request: ApiRequest, context: RouteContext, idOrNam
     return withFreshness(
       `{"Query":${renderDefinition(shownTo(caller, query), row, 'answer')}`,
       request,
-      context,
+      fresh,
     );
   };
-  return { kind: 'deferred', reply: answer() };
+  return deferredReply(answer());
 }
 
 function parameterProblem({ query }: ApiRequest): RouteResult | undefined {
@@ -92,15 +95,6 @@ function parameterProblem({ query }: ApiRequest): RouteResult | undefined {
   }
   if (!query.has('connect') || query.get('connect') === 'false') return undefined;
   return deferredReply(failure(501, 'connect needs the service mesh, which gateways do not have'));
-}
-
-/** For `?consistent`: the refusal, if an owner does not confirm that this replica has everything. */
-async function unconfirmed({ query }: ApiRequest, { agent }: RouteContext): Promise<Reply | undefined> {
-  if (!query.has('consistent')) return undefined;
-  const confirmation = await agent.fleet.confirm(catalogScope);
-  return confirmation.kind === 'confirmed'
-    ? undefined
-    : refusedRead(500, notOwnedText({ ...confirmation, kind: 'not-owned' }));
 }
 
 /** The address that the client has, also behind a proxy. */
@@ -114,16 +108,8 @@ function refusedRead(status: number, message: string): Reply {
 }
 
 /** Ends a body with how fresh it is, and says the same in headers. `body` lacks its last bracket. */
-function withFreshness(
-  body: string,
-  { query }: ApiRequest,
-  { freshness }: RouteContext,
-  isFiltered = false,
-): Reply {
-  const { knownLeader, lastContactMs }: Freshness = query.has('consistent')
-    ? { knownLeader: true, lastContactMs: 0 }
-    : (freshness?.(catalogScope) ?? { knownLeader: true, lastContactMs: 0 });
-  const level = query.has('consistent') ? 'consistent' : query.has('stale') ? 'stale' : 'leader';
+function withFreshness(body: string, { query }: ApiRequest, fresh: Fresh, isFiltered = false): Reply {
+  const { knownLeader, lastContactMs, level } = fresh;
   const meta = { index: 1, lastContactMs, knownLeader, consistency: level, isFiltered };
   const whole = `${body},${queryMetaFields(meta)}}`;
   return {
@@ -133,8 +119,7 @@ function withFreshness(
     contentType: jsonType,
     headers: {
       'X-Consul-Index': '1',
-      'X-Consul-Knownleader': String(knownLeader),
-      'X-Consul-Lastcontact': String(lastContactMs),
+      ...freshnessHeaders(fresh),
       'X-Consul-Effective-Consistency': level,
       ...backendHeader,
       ...(isFiltered ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),

@@ -21,6 +21,7 @@ import { executeRoute, explainRoute } from './execute.ts';
 import { isListed, queryRefusal, shownTo } from './rights.ts';
 import { Visible } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
+import { wholeCatalog } from '../../wire/read-scope.ts';
 
 const notFound = failure(404, 'Query not found');
 
@@ -148,13 +149,13 @@ function done(outcome: CommandOutcome, reply: Reply): Reply {
 
 /** Routes `ID`, `NAME/execute` and `NAME/explain`. The last two can only be read. */
 function specific(handler: Handler): Handler {
-  return (request, context) => {
+  return (request, context, fresh = context.freshness.unasked(wholeCatalog)) => {
     const [, idOrName = '', action] = /^(.*)\/(execute|explain)$/s.exec(request.rest) ?? [];
     if (action === undefined) return handler(request, context);
     if (request.method !== 'GET') {
       return { ...failure(405, `method ${request.method} not allowed`), headers: { Allow: 'GET' } };
     }
-    return (action === 'execute' ? executeRoute : explainRoute)(request, context, idOrName);
+    return (action === 'execute' ? executeRoute : explainRoute)(request, context, idOrName, fresh);
   };
 }
 

@@ -14,7 +14,6 @@ import {
   type TxnResult,
 } from '../../../src/state/kv/txn.ts';
 import { readZones, zoneOfKey } from '../../../src/state/zones/zones.ts';
-import type { Freshness } from '../../fleet/fleet-port.ts';
 import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
 import { indentJson } from '../../wire/go-indent.ts';
 import { renderJson, renderJsonString } from '../../wire/go-json.ts';
@@ -36,6 +35,7 @@ import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
 import { decodeTxn } from './decode.ts';
 import { seesResult, txnDenials } from './rights.ts';
+import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 
 /** PUT /v1/txn — applies all operations of the body or none. */
 function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
@@ -44,13 +44,15 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const txn: Txn = { kind: 'txn', ops: decoded.value };
   const readOnly = isReadOnly(txn);
   const scopes = scopesOf(txn.ops);
-  const answer = (outcome: CommandOutcome): Reply => {
+  const answer = (outcome: CommandOutcome, fresh?: Fresh): Reply => {
     if (outcome.kind === 'refused') return refusalReply(outcome);
     if (outcome.kind === 'not-owned') return notOwned(context.view, txn, outcome);
     if (outcome.kind !== 'txn') return failure(500, `unexpected outcome ${outcome.kind}`);
     const results = outcome.results.filter((result) => seesResult(request.caller, result));
     const isFiltered = results.length < outcome.results.length;
-    const meta = readOnly ? readMeta(request, context, scopes, isFiltered) : undefined;
+    const meta = readOnly
+      ? readMeta(request, fresh ?? context.freshness.unasked(scopes), isFiltered)
+      : undefined;
     return render({ ...outcome, results }, context, meta, request.query.has('pretty'));
   };
   const denials = txnDenials(request.caller, context.view, txn.ops);
@@ -59,11 +61,11 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (!readOnly) return write;
   return {
     ...write,
-    evaluate: () => {
+    evaluate: (fresh = context.freshness.unasked(scopes)) => {
       const { results, errors } = readTxn(context.view, txn);
-      if (errors.length > 0) return answer({ kind: 'txn', results: [], errors });
+      if (errors.length > 0) return answer({ kind: 'txn', results: [], errors }, fresh);
       return answerInSteps(context.view, request.query.has('pretty'), (snapshot) =>
-        readAnswer(request, context, { ops: txn.ops, results }, snapshot),
+        readAnswer(request, context, { ops: txn.ops, results }, snapshot, fresh),
       );
     },
   };
@@ -75,6 +77,7 @@ function* readAnswer(
   context: RouteContext,
   { ops, results }: Pick<Txn, 'ops'> & { readonly results: readonly (readonly TxnResult[])[] },
   view: Snapshot,
+  fresh: Fresh,
 ): JsonSteps<AnswerHead> {
   const { caller } = request;
   let isFiltered = false;
@@ -95,7 +98,7 @@ function* readAnswer(
   });
   yield '{"Results":';
   yield* enclosed('[]', chained(parts));
-  const { fields, headers } = readMeta(request, context, scopesOf(ops), isFiltered);
+  const { fields, headers } = readMeta(request, fresh, isFiltered);
   yield `,"Errors":null,${fields}}`;
   return { index: 0, headers };
 }
@@ -112,37 +115,19 @@ function scopesOf(ops: readonly TxnOp[]): readonly ReadScope[] {
   });
 }
 
-/** The freshness of the whole answer: that of its oldest part. */
-function worst(context: RouteContext, scopes: readonly ReadScope[]): Freshness {
-  let all: Freshness = { knownLeader: true, lastContactMs: 0 };
-  for (const scope of scopes) {
-    const part = context.freshness?.(scope) ?? all;
-    all = {
-      knownLeader: all.knownLeader && part.knownLeader,
-      lastContactMs: Math.max(all.lastContactMs, part.lastContactMs),
-    };
-  }
-  return all;
-}
-
 interface ReadMeta {
   readonly fields: string;
   readonly headers: Readonly<Record<string, string>>;
 }
 
 /** What Consul adds to the answer when nothing is written. As there, the index means nothing. */
-function readMeta(
-  { caller }: ApiRequest,
-  context: RouteContext,
-  scopes: readonly ReadScope[],
-  isFiltered: boolean,
-): ReadMeta {
-  const { knownLeader, lastContactMs } = worst(context, scopes);
+function readMeta({ caller }: ApiRequest, fresh: Fresh, isFiltered: boolean): ReadMeta {
+  const { knownLeader, lastContactMs } = fresh;
   // An anonymous client is not told that something is hidden.
   const isTold = isFiltered && caller.accessorId !== '';
   return {
     fields: queryMetaFields({ index: 1, lastContactMs, knownLeader, consistency: '', isFiltered: isTold }),
-    headers: { 'X-Consul-Knownleader': String(knownLeader), 'X-Consul-Lastcontact': String(lastContactMs) },
+    headers: freshnessHeaders(fresh),
   };
 }
 

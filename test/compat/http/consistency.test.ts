@@ -1,12 +1,10 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Confirmation, Freshness } from '../../../compat/fleet/fleet-port.ts';
-import { catalogRoutes } from '../../../compat/routes/catalog/catalog.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
-import { sessionRoutes } from '../../../compat/routes/session/session.ts';
-import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
 import type { ReadScope } from '../../../compat/wire/read-scope.ts';
 import { HttpFixture, type Response } from './http-fixture.ts';
+import { routeTable } from '../../../compat/routes/table.ts';
 
 let gateway: HttpFixture;
 let asked: ReadScope[];
@@ -24,8 +22,8 @@ const refusal = '500 No cluster leader: zone "eu/" is owned by gw-eu (gw-eu is n
 
 beforeAll(async () => {
   gateway = await new HttpFixture({
-    routes: [...kvRoutes, ...catalogRoutes, ...sessionRoutes, ...txnRoutes],
-    dispatcher: {
+    routes: routeTable,
+    fleet: {
       freshness: (scope) => fresh(scope),
       confirm: (scope) => {
         asked.push(scope);

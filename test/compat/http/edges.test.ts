@@ -11,6 +11,8 @@ beforeAll(async () => {
     routes: [...kvRoutes, ...healthRoutes],
     dispatcher: {
       responseHeaders: { 'X-Custom': 'yes' },
+    },
+    fleet: {
       freshness: () => ({ knownLeader: true, lastContactMs }),
     },
   }).open();

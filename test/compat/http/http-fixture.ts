@@ -19,6 +19,7 @@ import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Machine } from '../../node/machine.ts';
 import { keyChangesOf, StateFixture } from '../../support/state.ts';
 import { replicaMachine } from '../../support/replica-machine.ts';
+import { freshnessCheck, type FreshnessPort } from '../../../compat/fleet/before-read.ts';
 
 export interface Response {
   readonly status: number;
@@ -42,6 +43,8 @@ export interface RequestOptions {
 export class HttpFixture {
   readonly machine: Machine;
   readonly live: LiveQueries;
+  /** A test may replace its members. */
+  readonly fleet: FreshnessPort = { freshness: () => ({ knownLeader: true, lastContactMs: 0 }) };
   readonly context: RouteContext;
   readonly loop: DriveLoop;
   readonly server: HttpServer;
@@ -55,12 +58,14 @@ export class HttpFixture {
     options: {
       readonly routes?: readonly Route[];
       readonly dispatcher?: Partial<DispatcherOptions>;
+      readonly fleet?: FreshnessPort;
       readonly server?: Partial<HttpServerOptions>;
       /** Default: long answers are kept in memory. */
       readonly storeBody?: MakeAnswer;
       readonly keyChanges?: Partial<KeyChangesOptions>;
     } = {},
   ) {
+    Object.assign(this.fleet, options.fleet);
     this.machine = new Machine();
     const { store, replica } = this.machine;
     const onDefect = (error: unknown): void => void this.defects.push(error);
@@ -84,7 +89,12 @@ export class HttpFixture {
       keyChanges.touch(touched);
       this.live.touch(touched);
     });
-    this.context = { ...new StateFixture().context, view: store, keyChanges };
+    this.context = {
+      ...new StateFixture().context,
+      view: store,
+      keyChanges,
+      freshness: freshnessCheck(this.fleet),
+    };
     const dispatcher = new Dispatcher({
       routes: options.routes ?? kvRoutes,
       context: this.context,
@@ -92,7 +102,6 @@ export class HttpFixture {
       propose: (command, done) => this.loop.propose(command, done),
       highestIndex: () => replica.highestIndex,
       hasPeers: () => false,
-      freshness: () => ({ knownLeader: true, lastContactMs: 0 }),
       access: noAccessControl,
       random: () => 0,
       responseHeaders: {},

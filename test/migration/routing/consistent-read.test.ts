@@ -69,6 +69,8 @@ describe('a consistent transaction that only reads', () => {
   });
 });
 
+const unconfirmed = { kind: 'unconfirmed', zone: 'app/', owner: 'g2', reason: 'g2 is away' };
+
 describe('a consistent list over both sides', () => {
   const moved = ruleOf('kv', 'app/moved/', 'cutover');
   const list = () => migrating.http.request('/v1/kv/app/?recurse&consistent');
@@ -81,12 +83,15 @@ describe('a consistent list over both sides', () => {
   test('shows what the owners had, and is refused where one cannot be asked', async () => {
     source.set('_gw/term/app/', '1');
     const { gateway } = migrating;
-    Object.assign(gateway, {
-      confirm: () => gateway.propose(put('app/moved/late', '1')).then(() => undefined),
+    Object.assign(migrating.http.fleet, {
+      confirm: () => gateway.propose(put('app/moved/late', '1')).then(() => ({ kind: 'confirmed' })),
     });
     expect((await list()).text).toContain('app/moved/late');
-    Object.assign(gateway, { confirm: () => Promise.resolve('No cluster leader') });
-    expect(await list()).toMatchObject({ status: 500, text: 'No cluster leader' });
+    Object.assign(migrating.http.fleet, { confirm: () => Promise.resolve(unconfirmed) });
+    expect(await list()).toMatchObject({
+      status: 500,
+      text: expect.stringMatching(/^No cluster leader.*is away/),
+    });
   });
 
   test('shows nothing of the source once the step is made', async () => {
@@ -109,18 +114,22 @@ describe.each([
   test('shows what the owner had', async () => {
     const { gateway } = migrating;
     const asked: unknown[] = [];
-    const confirm = async (each: unknown): Promise<void> => {
+    const confirm = async (each: unknown): Promise<object> => {
       asked.push(each);
       await gateway.propose(put('app/a', 'late'));
+      return { kind: 'confirmed' };
     };
-    Object.assign(gateway, { confirm });
+    Object.assign(migrating.http.fleet, { confirm });
     expect((await ask()).text).toContain(btoa('late'));
     expect(asked).toEqual([scope]);
   });
 
   test('is refused where the owner cannot be asked', async () => {
-    Object.assign(migrating.gateway, { confirm: () => Promise.resolve('No cluster leader') });
-    expect(await ask()).toMatchObject({ status: 500, text: 'No cluster leader' });
+    Object.assign(migrating.http.fleet, { confirm: () => Promise.resolve(unconfirmed) });
+    expect(await ask()).toMatchObject({
+      status: 500,
+      text: expect.stringMatching(/^No cluster leader.*is away/),
+    });
   });
 });
 
@@ -133,12 +142,12 @@ test.each([
     // A query waits only for an index that the source has shown.
     await read();
     migrating.phases.set(ruleOf(of, prefix, 'local-reads', { term: 1 }));
-    Object.assign(migrating.gateway, { confirm: () => Promise.resolve('No cluster leader') });
+    Object.assign(migrating.http.fleet, { confirm: () => Promise.resolve(unconfirmed) });
     source.bend = () => {
       migrating.phases.set(ruleOf(of, prefix, 'cutover', { term: 2, step: 2 }));
       return { status: 200, body: '[]' };
     };
     const answer = await migrating.http.request(`${path}?consistent&index=1`);
-    expect(answer).toMatchObject({ status: 500, text: 'No cluster leader' });
+    expect(answer).toMatchObject({ status: 500, text: expect.stringMatching(/^No cluster leader.*is away/) });
   },
 );

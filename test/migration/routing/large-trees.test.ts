@@ -1,7 +1,5 @@
 import { text } from 'node:stream/consumers';
 import { expect, test } from '@jest/globals';
-import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { deleteInParts, relay } from '../../../migration/dual-write/relay.ts';
 import { ListMerge } from '../../../migration/routing/merge-list.ts';
@@ -12,6 +10,8 @@ import { put } from '../../node/machine.ts';
 import { withShortSlices } from '../../support/counting-scheduler.ts';
 import { FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
 import { apiRequest, StateFixture } from '../../support/state.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { defaultReadOptions } from '../../../compat/wire/read-options.ts';
 
 const keys = Array.from({ length: 4000 }, (_, nth) => `t/${nth % 5}/${'long-name-'.repeat(8)}${nth}`);
 const isHere = (key: string): boolean => /^t\/[14]|^t\/2.*7$/.test(key);
@@ -114,7 +114,8 @@ test('a list that waited at the source is answered here in pieces', async () => 
   const gateway = new LiveGateway();
   const state = filled(() => 'x', gateway.state);
   const { body } = state.evaluate(kvRoutes, '/v1/kv/t/?recurse');
-  const read = readTree({ caller: unrestricted, prefix: 't/', pretty: false });
+  const request = { ...apiRequest('GET', '/v1/kv/t/?recurse'), rest: 't/' };
+  const read = { request, route: must(kvRoutes[0]), context: state.context, options: defaultReadOptions };
   const { result } = await inTurns(
     () => ownReplyOf(read, gateway),
     (turn) => state.step(put(`t/9/${turn}`, 'later')),

@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { routeTable } from '../../../compat/routes/table.ts';
-import { familyOf } from '../../../migration/routing/endpoint-family.ts';
 import { routingBelow, routingOfKey } from '../../../migration/routing/key-routing.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { encodeKv } from '../../../src/state/values.ts';
@@ -67,7 +66,7 @@ test('endpoints of the agent and of the fleet are never passed on', () => {
     const own =
       /^\/v1\/(agent|grapevine)\//.test(route.path) || route.path.startsWith('/v1/operator/keyring');
     // The list of locks shows keys, and so follows their phases.
-    expect([route.path, ['own', 'locks'].includes(familyOf(route))]).toEqual([route.path, own]);
+    expect([route.path, ['own', 'locks'].includes(route.family ?? '')]).toEqual([route.path, own]);
   }
 });
 

@@ -19,6 +19,7 @@ import type { Requester, WireAnswer, WireRequest } from '../../../consul/http/co
 import type { GatewayPort } from '../../../ports/gateway-port.ts';
 import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
+import { defaultReadOptions } from '../../../../compat/wire/read-options.ts';
 
 /** How this gateway would answer, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
@@ -111,7 +112,7 @@ function askedInProcess(
     header: () => undefined,
     remoteAddress: '127.0.0.1',
   };
-  return { request, route: match.route, context };
+  return { request, route: match.route, context, options: defaultReadOptions };
 }
 
 function sideAnswer(

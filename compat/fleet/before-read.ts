@@ -1,0 +1,84 @@
+// The one check before a client's read is served from this gateway's copy.
+//
+// Rules:
+// F1. `?consistent`: the owners of all scopes confirm that the copy has all that they had. Otherwise the read is refused.
+// F2. `?max_stale`: as F1, for the scopes in which the copy is older than that.
+// F3. A default read at a standby or spare first catches up with the group's leader (leader-catch-up.ts).
+// F4. `?stale` and `?cached` ask nobody.
+// F5. A result is as old as its oldest scope. A scope for which an owner or leader has just vouched has the age 0.
+// F6. Nothing is decided from the copy before the check, not even a 404. So the dispatcher checks before it calls a route's
+//     handler (`Route.reads`), and so does a migration when it serves a read by itself.
+//
+// During a migration Consul may be ahead of all gateways. migration/routing/newer-at-consul.ts decides that first.
+
+import { anyAge, type Demand, type Fresh, type FreshnessCheck, type NotFresh } from '../wire/freshness.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
+import { notOwnedText } from '../wire/refusal-reply.ts';
+import type { Confirmation, Freshness, Unconfirmed } from './fleet-port.ts';
+import type { LeadersWord } from './leader-catch-up.ts';
+
+export interface FreshnessPort {
+  readonly freshness: (scope: ReadScope) => Freshness;
+  /** Resolves when this replica has all that the owners had. Left out: there is nobody to ask. */
+  readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
+  /** See `LeaderCatchUp.of`. Left out: there are no groups. */
+  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<LeadersWord> | undefined;
+}
+
+export function freshnessCheck(port: FreshnessPort): FreshnessCheck {
+  return {
+    beforeRead: (scopes, demand) => beforeRead(port, scopes, demand),
+    unasked: (scopes) => oldest(port, scopes, anyAge),
+  };
+}
+
+function beforeRead(
+  port: FreshnessPort,
+  scopes: readonly ReadScope[],
+  demand: Demand,
+): Fresh | Promise<Fresh | NotFresh> {
+  if (demand.consistency === 'default') {
+    const word = demand.cached ? undefined : port.catchUp?.(scopes);
+    if (word === undefined) return oldest(port, scopes, demand);
+    return word.then((said) =>
+      typeof said === 'object' ? refusal(said) : oldest(port, said ? [] : scopes, demand),
+    );
+  }
+  const { consistency, maxStaleMs = 0 } = demand;
+  const doubted = scopes.filter(
+    (scope) =>
+      consistency === 'consistent' || (maxStaleMs > 0 && port.freshness(scope).lastContactMs > maxStaleMs),
+  );
+  const asked = doubted.flatMap((scope) => port.confirm?.(scope) ?? []);
+  if (asked.length === 0) return oldest(port, scopes, demand);
+  const others = oldest(
+    port,
+    scopes.filter((scope) => !doubted.includes(scope)),
+    demand,
+  );
+  return Promise.all(asked).then((answers) => {
+    const problem = answers.find((answer) => answer.kind === 'unconfirmed');
+    if (problem !== undefined) return refusal(problem);
+    return consistency === 'stale' && doubted.length === scopes.length
+      ? { ...others, level: 'leader' }
+      : others;
+  });
+}
+
+/** F5, for the scopes for which nobody has vouched. */
+function oldest(port: FreshnessPort, scopes: readonly ReadScope[], { consistency: asked }: Demand): Fresh {
+  let knownLeader = true;
+  let lastContactMs = 0;
+  let level: Fresh['level'] = asked === 'default' ? 'leader' : asked;
+  for (const scope of scopes) {
+    const part = port.freshness(scope);
+    knownLeader &&= part.knownLeader;
+    lastContactMs = Math.max(lastContactMs, part.lastContactMs);
+    if (part.remote === true) level = 'stale';
+  }
+  return { kind: 'fresh', knownLeader, lastContactMs, asked, level };
+}
+
+function refusal(problem: Unconfirmed): NotFresh {
+  return { kind: 'not-fresh', text: notOwnedText({ ...problem, kind: 'not-owned' }) };
+}

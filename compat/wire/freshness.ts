@@ -1,0 +1,45 @@
+import type { ReadScope } from './read-scope.ts';
+
+type Consistency = 'default' | 'stale' | 'consistent';
+
+/** How fresh a client needs its result. */
+export interface Demand {
+  readonly consistency: Consistency;
+  readonly maxStaleMs: number | undefined;
+  readonly cached: boolean;
+}
+
+export const anyAge: Demand = { consistency: 'stale', maxStaleMs: undefined, cached: false };
+
+/** The copy may be read, and is this fresh. */
+export interface Fresh {
+  readonly kind: 'fresh';
+  readonly knownLeader: boolean;
+  readonly lastContactMs: number;
+  readonly asked: Consistency;
+  /** Consul's effective consistency. `leader`: served or confirmed by the owner. */
+  readonly level: 'consistent' | 'leader' | 'stale';
+}
+
+/** The copy may not be read. The client gets a 500 with this text. */
+export interface NotFresh {
+  readonly kind: 'not-fresh';
+  readonly text: string;
+}
+
+/** The rules are in compat/fleet/before-read.ts. */
+export interface FreshnessCheck {
+  /** Returns no promise when nobody must be asked. */
+  readonly beforeRead: (scopes: readonly ReadScope[], demand: Demand) => Fresh | Promise<Fresh | NotFresh>;
+  /** The age of the copy, without asking anybody. */
+  readonly unasked: (scopes: readonly ReadScope[]) => Fresh;
+}
+
+export function freshnessHeaders(
+  fresh: Pick<Fresh, 'knownLeader' | 'lastContactMs'>,
+): Readonly<Record<string, string>> {
+  return {
+    'X-Consul-Knownleader': String(fresh.knownLeader),
+    'X-Consul-Lastcontact': String(fresh.lastContactMs),
+  };
+}

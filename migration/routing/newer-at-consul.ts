@@ -1,0 +1,34 @@
+import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { ReadScope } from '../../compat/wire/read-scope.ts';
+import type { DualWriter } from '../dual-write/dual-writer.ts';
+import type { LockedKeys } from '../locks/locked-keys.ts';
+import { isBlocking } from './asked.ts';
+import type { GroupPeers } from './group-peers.ts';
+
+/**
+ * Whether, in `local-reads`, Consul has a newer state of some scopes than this gateway's copy.
+ *
+ * - `yes`: a key is locked, or has an acknowledged write that is not stored here. Only Consul may serve the read.
+ * - `perhaps`: Consul serves it, and the copy does if Consul is silent. This never applies to a stale read, or to a blocking query,
+ *   which is woken when the write arrives.
+ */
+export type NewerAtConsul = (scopes: readonly ReadScope[], asked: Asked) => 'yes' | 'perhaps' | 'no';
+
+export function newerAtConsul(
+  peers: GroupPeers,
+  locked: LockedKeys,
+  dual: DualWriter | undefined,
+): NewerAtConsul {
+  const isUnstored = (key: string, below: boolean): boolean =>
+    peers.isAwaited(key, below) || dual?.isUnstored(key, below) === true;
+  const isNewer = (scope: ReadScope): boolean =>
+    scope.kind === 'key'
+      ? locked.has(scope.key) || isUnstored(scope.key, false)
+      : scope.kind === 'prefix' && (locked.below(scope.prefix) || isUnstored(scope.prefix, true));
+  return (scopes, asked) => {
+    if (scopes.some(isNewer)) return 'yes';
+    if (asked.options.consistency === 'stale' || isBlocking(asked)) return 'no';
+    const awaitsCatalog = scopes.some(({ kind }) => kind === 'catalog') && peers.awaitsCatalog;
+    return awaitsCatalog || peers.mayLackWrites ? 'perhaps' : 'no';
+  };
+}
