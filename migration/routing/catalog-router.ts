@@ -61,7 +61,7 @@ export class CatalogRouter {
       if (!isHere()) return source.pass(asked, [catalog], isHere);
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(asked, source.pass(asked, [catalog]));
+      return source.orOwnCopy(asked, [catalog], source.pass(asked, [catalog]));
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)

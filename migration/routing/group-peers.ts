@@ -4,7 +4,7 @@ import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { conditionsOf } from '../../src/state/kv/conditions.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
-import { isCompared } from '../../src/state/migration/phases.ts';
+import { isCompared, clientRules, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { withSourceIndexes } from '../dual-write/client-txn.ts';
@@ -42,6 +42,8 @@ const contactEveryMs = 200;
  *    trusts its copy only while all others have replied to a call that it made within the last second. Replies and announcements
  *    share one ordered stream, so it has then received the announcement of every write that was acknowledged without it.
  *    An announcement that is lost with a broken connection is not repeated: replication alone brings that write.
+ * 4. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
+ *    have applied that step and ended their older requests, and those writes have had time to arrive.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -49,6 +51,9 @@ export class GroupPeers {
   readonly #contact: Task;
   /** When this server last made a call to which all others replied. */
   #contactMs = -Infinity;
+  /** The rules in `local-reads` for which rule 4 is still open. */
+  #unsettled: readonly PhaseRule[] = [];
+  #settled: ReadonlySet<string> = new Set();
   #stopWaking = (): void => undefined;
 
   constructor(context: PartContext) {
@@ -69,8 +74,12 @@ export class GroupPeers {
   }
 
   start(): void {
+    this.#findUnsettled();
     this.#contact.start();
-    this.#stopWaking = this.#context.phases.onChange(this.#contact.wake);
+    this.#stopWaking = this.#context.phases.onChange(() => {
+      this.#findUnsettled();
+      this.#contact.wake();
+    });
   }
 
   stop(): void {
@@ -78,9 +87,10 @@ export class GroupPeers {
     void this.#contact.stop();
   }
 
-  /** Rule 3: whether another server may have acknowledged a write that this server has not heard of. */
+  /** Rules 3 and 4: whether another server may have acknowledged a write that this server has not heard of. */
   get mayLackWrites(): boolean {
-    return this.#context.gateway.clock.monoMs() - this.#contactMs >= writtenMsMax && this.names().length > 0;
+    const isOutOfTouch = this.#context.gateway.clock.monoMs() - this.#contactMs >= writtenMsMax;
+    return (isOutOfTouch || this.#unsettled.length > 0) && this.names().length > 0;
   }
 
   /** Whether another server has acknowledged a write of the key that is not here yet. `below`: or of a longer key. */
@@ -159,14 +169,35 @@ export class GroupPeers {
     });
   }
 
-  /** The calls begin in `shadow`, so that the copy is trusted from the start of `local-reads`. */
+  /** The calls begin in `shadow`, where probes are served as in `local-reads`. */
   async #makeContact(): Promise<number> {
     const { gateway, phases } = this.#context;
     if (!phases.rules.some(({ phase }) => isCompared(phase))) return Infinity;
+    if (this.#unsettled.length > 0) await this.#settle();
     const askedMs = gateway.clock.monoMs();
     await Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null)));
     this.#contactMs = askedMs;
     return contactEveryMs;
+  }
+
+  async #settle(): Promise<void> {
+    const { gateway, phases } = this.#context;
+    const steps = new Set(phases.rules.map(stepOf));
+    const applied = this.#unsettled.flatMap(({ of, prefix, step }) =>
+      this.names().map((name) =>
+        ask(gateway, name, calls.untilApplied, { of, prefix, step, waitMs: writtenMsMax }),
+      ),
+    );
+    await Promise.all(applied);
+    if (applied.length > 0) await gateway.clock.sleep(arrivalMsMax);
+    this.#settled = steps;
+    this.#findUnsettled();
+  }
+
+  #findUnsettled(): void {
+    this.#unsettled = clientRules(this.#context.phases.rules).filter(
+      (rule) => rule.phase === 'local-reads' && !this.#settled.has(stepOf(rule)),
+    );
   }
 
   async #expect(written: Written): Promise<null> {
@@ -214,6 +245,10 @@ export class GroupPeers {
   names(): readonly string[] {
     return this.#context.gateway.fellowServers?.() ?? [];
   }
+}
+
+function stepOf({ of, prefix, phase, step }: PhaseRule): string {
+  return `${of} ${phase} ${step} ${prefix}`;
 }
 
 function replaceIndexes(

@@ -107,7 +107,7 @@ export class KeyRouter {
         return undefined;
       const atConsul =
         routing.authority === undefined ? this.#list(asked) : source.pass(asked, routing.rules);
-      return source.orOwnCopy(asked, atConsul);
+      return source.orOwnCopy(asked, routing.rules, atConsul);
     }
     if (routing.authority === undefined) return this.#list(asked);
     const isHere = (): boolean => this.#isReadHere(asked, this.#routingOfRead(request));
@@ -164,7 +164,7 @@ export class KeyRouter {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
       const newer = this.#parts.newerAtConsul(own.scopes ?? [], asked);
       if (reader === 'here' && !isConsistent(asked) && hasKnownRights(request) && newer !== 'yes')
-        return newer === 'no' ? undefined : source.orOwnCopy(asked, source.pass(asked, rules));
+        return newer === 'no' ? undefined : source.orOwnCopy(asked, rules, source.pass(asked, rules));
       const passed = source.pass(asked, rules);
       if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
@@ -236,14 +236,13 @@ export class KeyRouter {
 
   /** Only replication brings what a transaction has changed in the catalog. */
   #announcingCatalog(written: RouteResult | ProxiedRequest): RouteResult | ProxiedRequest {
-    const announced = async <R extends Reply | ProxiedReply>(reply: R): Promise<R> => {
+    const announced = async <R extends { readonly status: number }>(reply: R): Promise<R> => {
       if (reply.status === 200) await this.#parts.peers.announceCatalog(undefined);
       return reply;
     };
-    if (written.kind === 'proxied')
-      return { ...written, reply: written.reply.then((reply) => announced(reply)) };
+    if (written.kind === 'proxied') return { ...written, reply: written.reply.then(announced<ProxiedReply>) };
     return written.kind === 'deferred'
-      ? { ...written, reply: written.reply.then((reply) => announced(reply)) }
+      ? { ...written, reply: written.reply.then(announced<Reply>) }
       : written;
   }
 
@@ -329,8 +328,11 @@ export class KeyRouter {
         .map(({ term }) => term)
         .join();
     const before = terms();
-    const fresh = await context.freshness.beforeRead(keysRead(request), options);
-    if (fresh.kind === 'not-fresh') return failure(500, fresh.text);
+    const isAllConsuls =
+      this.#routingOfRead(request).authority === 'source' &&
+      this.#parts.newerAtConsul(keysRead(request), asked) !== 'no';
+    const fresh = isAllConsuls ? undefined : await context.freshness.beforeRead(keysRead(request), options);
+    if (fresh?.kind === 'not-fresh') return failure(500, fresh.text);
     const end = this.#parts.underWay.begin(rules());
     const reply = await merged.list(asked, fresh, signal).finally(end);
     if (!showsState(reply)) return reply;

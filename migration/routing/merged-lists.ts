@@ -55,8 +55,8 @@ export class MergedLists {
     return { ...asked, request: await renewed(asked.request) };
   }
 
-  /** `fresh`: of this gateway's part. */
-  async list(asked: Asked, fresh: Fresh, signal: AbortSignal): Promise<Reply> {
+  /** `fresh`: of this gateway's part. Undefined: Consul serves all keys that it owns. */
+  async list(asked: Asked, fresh: Fresh | undefined, signal: AbortSignal): Promise<Reply> {
     const { request } = asked;
     // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
@@ -75,7 +75,7 @@ export class MergedLists {
 
   async #merge(
     asked: Asked,
-    fresh: Fresh,
+    fresh: Fresh | undefined,
     source: SourceAnswer & KeptBody,
     signal: AbortSignal,
   ): Promise<Reply> {
@@ -84,7 +84,7 @@ export class MergedLists {
     const { status, body, stored } = source;
     const sourceIndex = Number(source.header('x-consul-index') ?? 0);
     if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
-    const merged = new ListMerge(request, this.#keysHere(asked));
+    const merged = new ListMerge(request, this.#keysHere(asked, fresh === undefined));
     const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
     const kept = await keepBody(merged.body(there, view, signal));
     if (!kept.ok) return noRoom(kept.error);
@@ -97,8 +97,11 @@ export class MergedLists {
     const headers = {
       'X-Consul-Index': String(index),
       ...freshnessHeaders({
-        knownLeader: fresh.knownLeader && source.header('x-consul-knownleader') !== 'false',
-        lastContactMs: Math.max(fresh.lastContactMs, Number(source.header('x-consul-lastcontact')) || 0),
+        knownLeader: fresh?.knownLeader !== false && source.header('x-consul-knownleader') !== 'false',
+        lastContactMs: Math.max(
+          fresh?.lastContactMs ?? 0,
+          Number(source.header('x-consul-lastcontact')) || 0,
+        ),
       }),
       ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     };
@@ -155,11 +158,11 @@ export class MergedLists {
    * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
    * if Consul may have a newer state of them. That is the only reason to merge a list whose keys are all read here.
    */
-  #keysHere(asked: Asked): (key: string) => boolean {
+  #keysHere(asked: Asked, isUnchecked = false): (key: string) => boolean {
     const { phases } = this.#context;
     const isInDoubt =
       routingBelow(phases, asked.request.rest).reader === 'here' || this.#isCopyInDoubt(asked);
-    const side = isConsistent(asked) || isInDoubt ? 'authority' : 'reader';
+    const side = isConsistent(asked) || isInDoubt || isUnchecked ? 'authority' : 'reader';
     // A step that is made while a list is merged must not show a key twice, or not at all.
     const table = new PhaseTable(phases.rules);
     return (key) => routingOfKey(table, key)[side] === 'here';

@@ -91,15 +91,26 @@ export class SourcePass {
     return { kind: 'proxied', reply, cancel };
   }
 
-  /** Prefers Consul's response to a read in `local-reads`. If none comes soon, the copy serves it, as when Consul is down. */
-  orOwnCopy(asked: Asked, atConsul: ProxiedRequest | DeferredReply | Reply): Routed {
+  /**
+   * Prefers Consul's response to a read in `local-reads`. If none comes soon, the copy serves it, as when Consul is down. So it does
+   * if `rules` were cut over meanwhile: a server that has stalled may get the request before the step.
+   */
+  orOwnCopy(
+    asked: Asked,
+    rules: readonly PhaseRule[],
+    atConsul: ProxiedRequest | DeferredReply | Reply,
+  ): Routed {
     if (atConsul.kind === 'reply') return undefined;
-    const { gateway } = this.#context;
+    const { gateway, phases } = this.#context;
+    const isCutOver = ({ of, prefix }: PhaseRule): boolean =>
+      authorityOf((of === 'kv' ? phases.ofKey(prefix) : phases.catalog)?.phase ?? 'passthrough') === 'here';
     const cancel = (): void => atConsul.cancel?.();
     const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
     const reply = inTime(gateway.clock, preferredMsMax, passed).then(async (response) => {
       // A denial stands: this gateway may not know yet that the token has lost a permission.
-      if (response !== undefined && response.status < 500 && response.status !== 429) return response;
+      const isUsable = response !== undefined && response.status < 500 && response.status !== 429;
+      if (isUsable && (response.status === 403 || rules.length === 0 || !rules.every(isCutOver)))
+        return response;
       cancel();
       passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
       return ownReplyOf(asked, gateway);
