@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { Command, InvalidArgumentError } from 'commander';
 import { faultKinds, groupFaultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
 import { runSeed, type RunResult } from '../test/sim/lib/run-seed.ts';
+import { roam } from '../test/sim/lib/roam.ts';
 
 // `npm run sim`: runs seeds of the simulator one after the other, until a check fails.
 
@@ -15,6 +16,7 @@ interface Options {
   readonly lent?: boolean;
   readonly moves?: boolean;
   readonly group?: boolean;
+  readonly roaming?: boolean;
   readonly soak?: boolean;
   readonly keepGoing?: boolean;
   readonly trace?: string;
@@ -53,6 +55,10 @@ const program = new Command('npm run sim --')
   .option('--lent', 'with a migration: zones that are lent to a source Consul and taken back')
   .option('--moves', 'with nothing but a migration, and faults that aim at its cutovers and ways back')
   .option('--group', 'with a group of three or five servers that owns the root zone')
+  .option(
+    '--roaming',
+    'a group of three goes through every step, while clients change servers with every request',
+  )
   .option('--soak', 'run new seeds until stopped')
   .option('--keep-going', 'do not stop at the first seed that fails')
   .option('--trace <file>', 'write all events to a file, line by line (with --seed)')
@@ -84,9 +90,10 @@ function limitsOf({ gateways, seconds, faults, lent, moves, group }: Options): P
 }
 
 /** The command that runs this seed again. */
-function again(seed: string, { gateways, seconds, faults, lent, moves, group }: Options): string {
+function again(seed: string, { gateways, seconds, faults, lent, moves, group, roaming }: Options): string {
   const flags = [
     `--seed ${seed}`,
+    roaming === true ? '--roaming' : '',
     lent === true ? '--lent' : '',
     moves === true ? '--moves' : '',
     group === true ? '--group' : '',
@@ -116,6 +123,7 @@ function report(result: RunResult, wallMs: number, options: Options): void {
     ...migration,
     ...(ballots > 0 && { ballots }),
     ...(holders > 0 && { holders }),
+    ...(result.undecided.length > 0 && { undecided: result.undecided.join(' and ') }),
   });
   const faultText = happened.map(([kind, count]) => `${kind} ${count}`);
   const settled = settledMs === undefined ? 'never equal' : `equal after ${(settledMs / 1000).toFixed(0)} s`;
@@ -134,26 +142,30 @@ async function main(options: Options): Promise<number> {
   const first = endless ? Date.now() : options.from;
   const seeds = options.seed === undefined ? undefined : [options.seed];
   const started = performance.now();
+  const run = options.roaming === true ? roam : runSeed;
+  const undecided: string[] = [];
   let failed = 0;
   let done = 0;
   for (let i = 0; seeds === undefined ? endless || i < options.seeds : i < seeds.length; i++) {
     const seed = seeds?.[i] ?? String(first + i);
     const begun = performance.now();
     const settings = { limits: limitsOf(options), freeze: true, verbose: options.trace !== undefined };
-    const result = await runSeed(seed, settings);
+    const result = await run(seed, settings);
     const verdict =
-      options.verify === true && (await runSeed(seed, settings)).digest !== result.digest
+      options.verify === true && (await run(seed, settings)).digest !== result.digest
         ? { ...result, problems: [...result.problems, 'a second run was different'] }
         : result;
     report(verdict, performance.now() - begun, options);
     done += 1;
+    undecided.push(...result.undecided.map((history) => `${history} of seed ${seed}`));
     if (options.trace !== undefined) writeFileSync(options.trace, `${result.trace.join('\n')}\n`);
     if (verdict.problems.length === 0) continue;
     failed += 1;
     if (options.keepGoing !== true) break;
   }
   const minutes = (performance.now() - started) / 60_000;
-  console.log(`${done} seeds, ${failed} failed, ${(done / minutes).toFixed(0)} seeds a minute`);
+  const open = undecided.length === 0 ? '' : `; ${undecided.length} undecided: ${undecided.join(', ')}`;
+  console.log(`${done} seeds, ${failed} failed, ${(done / minutes).toFixed(0)} seeds a minute${open}`);
   return failed === 0 ? 0 : 1;
 }
 

@@ -1,16 +1,16 @@
-import type { ServerResponse } from 'node:http';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, StoredBody } from '../wire/http.ts';
 import { observedBytesMax, type AnsweredRequest, type Interceptor } from './interceptor.ts';
+import type { HttpResponse } from './exchange.ts';
 
 type Observed = Pick<AnsweredRequest, 'status' | 'index' | 'body'>;
 
 /** Tells the interceptor how requests were answered here, after the answer has been sent. */
 export class AnswerObservers {
-  readonly #observers = new WeakMap<ServerResponse, (answer: Observed) => void>();
+  readonly #observers = new WeakMap<HttpResponse, (answer: Observed) => void>();
 
   /** Call it before the request is answered, so that its duration is complete. */
-  begin(res: ServerResponse, interceptor: Interceptor, request: ApiRequest, route: Route): void {
+  begin(res: HttpResponse, interceptor: Interceptor, request: ApiRequest, route: Route): void {
     const observer = interceptor.observerOf?.(request, route);
     if (observer === undefined) return;
     const startedMs = performance.now();
@@ -23,7 +23,7 @@ export class AnswerObservers {
   }
 
   answered(
-    res: ServerResponse,
+    res: HttpResponse,
     status: number,
     index: Observed['index'],
     body: string | Uint8Array,

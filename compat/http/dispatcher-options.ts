@@ -1,10 +1,10 @@
-import type { IncomingMessage } from 'node:http';
 import type { RouteContext } from '../routes/context.ts';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, Read, Reply } from '../wire/http.ts';
 import type { Interceptor } from './interceptor.ts';
 import type { ResultSenderOptions } from './result-sender.ts';
 import type { Asked } from '../routes/answer-here.ts';
+import type { HttpRequest } from './exchange.ts';
 
 export type ForwardRequest = (request: ApiRequest, clientLeft: AbortSignal) => Promise<Reply>;
 
@@ -24,7 +24,7 @@ export interface DispatcherOptions extends ResultSenderOptions {
   /** limits.request_limits: counts a request, and returns its refusal if it is over the limit. */
   readonly overLimit?: (request: ApiRequest) => Reply | undefined;
   /** The options that replace these for a request of a light agent. Equal settings give the same object. */
-  readonly ofHost?: ((req: IncomingMessage) => Partial<DispatcherOptions> | undefined) | undefined;
+  readonly ofHost?: ((req: HttpRequest) => Partial<DispatcherOptions> | undefined) | undefined;
   /** migration.page_hosts: names under which browsers may open this gateway's own pages. */
   readonly pageHosts?: readonly string[];
   readonly onRequest?: (route: Route | undefined, method: string) => void;

@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { callerWith, unrestricted, type Caller } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
 import { answerHere, scopesToCheck } from '../routes/answer-here.ts';
@@ -35,9 +34,10 @@ import { PlainRequest } from './plain-request.ts';
 import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
 import { readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
-import { ResultSender, type AfterWait, type Exchange } from './result-sender.ts';
+import { ResultSender, type AfterWait } from './result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
 import type { Fresh } from '../wire/freshness.ts';
+import type { Exchange, HttpRequest, HttpResponse } from './exchange.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -99,7 +99,7 @@ export class Dispatcher {
   }
 
   /** Answers any request, also one for which there is no endpoint. */
-  handle(req: IncomingMessage, res: ServerResponse): void {
+  handle(req: HttpRequest, res: HttpResponse): void {
     const { rawPath, rawQuery } = splitUrl(req.url ?? '/');
     // `OPTIONS *` asks about the server as a whole.
     if (rawPath === '*' && req.method === 'OPTIONS') return writeReply(req, res, failure(200, ''), []);

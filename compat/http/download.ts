@@ -1,14 +1,14 @@
-import type { ServerResponse } from 'node:http';
 import type { Download, Reply } from '../wire/http.ts';
 import { pushHeaders, type FlatHeaders } from './reply-writer.ts';
 import { sendChunks } from './send-chunks.ts';
+import type { HttpResponse } from './exchange.ts';
 
 /**
  * Sends a long answer at the speed of its reader. If it could not be opened, resolves with the reply to send
  * instead; rejects if opening threw. If it fails later, closes the connection.
  */
 export async function sendDownload(
-  res: ServerResponse,
+  res: HttpResponse,
   result: Download,
   baseHeaders: FlatHeaders,
 ): Promise<Reply | undefined> {

@@ -1,12 +1,8 @@
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
 import { z } from 'zod';
 import { ByteBudget } from '../../src/kernel/byte-budget.ts';
-import { Frame, type ResponseHead } from '../multiplex/frames.ts';
-import { MultiplexedResponse, RequestSocket } from '../multiplex/response.ts';
-import { headerOf } from '../proxy/replies.ts';
 import { responseBytesMax } from './datacenter-forwarding.ts';
-import { PlainRequest } from './plain-request.ts';
+import type { Serve } from './exchange.ts';
+import { serveInProcess, type InProcessResponse } from './in-process.ts';
 
 const id = z.string().max(64);
 const callForm = z.union([
@@ -35,17 +31,11 @@ const [shortBytesMax, inlineBytesMax] = [1024, 256 * 1024];
 /** A body is dropped when no part of it was fetched for this long. */
 const keptMs = 30_000;
 
-interface Collected {
-  readonly status: number;
-  readonly headers: readonly string[];
-  readonly body: Buffer;
-}
-
 /** Serves the requests that other gateways forward, as if they had come over HTTP. */
 export class ForwardedRequests {
-  readonly #listener: RequestListener;
+  readonly #listener: Serve;
   readonly #hindrance: () => string | undefined;
-  readonly #open = new Map<string, MultiplexedResponse>();
+  readonly #open = new Map<string, AbortController>();
   readonly #kept = new Map<
     string,
     { readonly body: Buffer; readonly timer: NodeJS.Timeout; readonly drop: () => void }
@@ -53,7 +43,7 @@ export class ForwardedRequests {
   readonly #keptBytes = new ByteBudget(4 * responseBytesMax);
   #inline = { second: 0, bytes: 0 };
 
-  constructor(listener: RequestListener, hindrance: () => string | undefined = () => undefined) {
+  constructor(listener: Serve, hindrance: () => string | undefined = () => undefined) {
     this.#listener = listener;
     this.#hindrance = hindrance;
   }
@@ -62,7 +52,7 @@ export class ForwardedRequests {
     const call = callForm.parse(JSON.parse(Buffer.from(raw).toString('utf8')));
     if ('cancel' in call) {
       for (const each of call.cancel) {
-        this.#open.get(each)?.abandon();
+        this.#open.get(each)?.abort('cancelled');
         this.#kept.get(each)?.drop();
       }
       return Buffer.from(this.#hindrance() ?? '');
@@ -73,14 +63,7 @@ export class ForwardedRequests {
       kept.timer.refresh();
       return kept.body.subarray(call.from, call.to);
     }
-    const {
-      status,
-      headers: flat,
-      body,
-    } = await this.#collect(call, call.id ? responseBytesMax : wholeBytesMax);
-    const headers: Record<string, string> = {};
-    for (let at = 0; at < flat.length; at += 2)
-      headers[String(flat[at]).toLowerCase()] = String(flat[at + 1]);
+    const { status, headers, body } = await this.#serve(call);
     if (call.id === undefined || this.#goesInline(body.length))
       return Buffer.from(JSON.stringify({ status, headers, body: body.toString('base64') }));
     this.#keep(call.id, body);
@@ -105,39 +88,17 @@ export class ForwardedRequests {
     this.#kept.set(name, { body, timer, drop });
   }
 
-  #collect(call: Extract<z.infer<typeof callForm>, { url: string }>, bytesMax: number): Promise<Collected> {
-    return new Promise((resolve, reject) => {
-      const parts: Uint8Array[] = [];
-      let [status, headers, bytes]: [number, readonly string[], number] = [500, [], 0];
-      const send = (type: Frame, _id: number, head?: unknown, part: Uint8Array = Buffer.alloc(0)): void => {
-        if (head !== undefined) [status, headers] = head as ResponseHead;
-        parts.push(part);
-        bytes += part.length;
-        if (Math.max(bytes, Number(headerOf(headers, 'content-length') ?? 0)) > bytesMax) {
-          const text = `The response is larger than ${bytesMax / 2 ** 20} MiB, the limit between datacenters: read less at a time, or ask a gateway of that datacenter`;
-          resolve({ status: 500, headers: [], body: Buffer.from(text) });
-          queueMicrotask(() => response.abandon());
-        } else if (type === Frame.data) setImmediate(() => response.widen(part.length));
-        else if (type === Frame.response || type === Frame.end)
-          resolve({ status, headers, body: Buffer.concat(parts) });
-      };
-      const response = new MultiplexedResponse({ frames: { send } }, 0, undefined);
-      if (call.id !== undefined) this.#open.set(call.id, response);
-      response.on('close', () => {
-        this.#open.delete(call.id ?? '');
-        if (response.destroyed) reject(cancelled);
-      });
-      const body = Buffer.from(call.body, 'base64');
-      const given = { ...call.headers, host: 'localhost', 'content-length': String(body.length) };
-      const request = new PlainRequest(
-        { ...call, headers: given },
-        new RequestSocket(local, response) as unknown as Socket,
-        body,
-      );
-      this.#listener(request as unknown as IncomingMessage, response as unknown as ServerResponse);
-    });
+  #serve(call: Extract<z.infer<typeof callForm>, { url: string }>): Promise<InProcessResponse> {
+    const bytesMax = call.id ? responseBytesMax : wholeBytesMax;
+    const text = `The response is larger than ${bytesMax / 2 ** 20} MiB, the limit between datacenters: read less at a time, or ask a gateway of that datacenter`;
+    const cancelled = new AbortController();
+    if (call.id !== undefined) this.#open.set(call.id, cancelled);
+    const request = {
+      ...call,
+      body: Buffer.from(call.body, 'base64'),
+      signal: cancelled.signal,
+      limit: { bytesMax, text },
+    };
+    return serveInProcess(this.#listener, request).finally(() => this.#open.delete(call.id ?? ''));
   }
 }
-
-const local = { remoteAddress: '127.0.0.1', remotePort: 0 };
-const cancelled = new Error('the request was cancelled');

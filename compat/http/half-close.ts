@@ -1,7 +1,7 @@
 import type { ApiRequest, RouteResult } from '../wire/http.ts';
 import type { ProxiedRequest } from './interceptor.ts';
 import { Pace } from './pace.ts';
-import type { Exchange } from './result-sender.ts';
+import type { Exchange } from './exchange.ts';
 
 // A client may end its side of the connection after its request, and still read the answer (RFC 9112, 9.6). A client that has
 // left looks the same until something is written to it. So both get their answer, but neither may keep a query waiting for minutes.

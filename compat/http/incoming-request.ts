@@ -1,10 +1,10 @@
-import type { IncomingMessage } from 'node:http';
 import type { Caller } from '../acl/access-control.ts';
 import type { ApiRequest, Method } from '../wire/http.ts';
 import type { Query } from '../wire/query.ts';
+import type { HttpRequest } from './exchange.ts';
 
 /** The token of a request, as Consul looks for it; '' when there is none. */
-export function tokenOf({ headers }: IncomingMessage, query: Query): string {
+export function tokenOf({ headers }: HttpRequest, query: Query): string {
   if (query.get('token') !== '') return query.get('token');
   const header = headers['x-consul-token'];
   if (header !== undefined && header !== '') return String(header);
@@ -17,7 +17,7 @@ export function tokenOf({ headers }: IncomingMessage, query: Query): string {
  * its own for each request, which keeps the request in memory until the next major garbage collection.
  */
 export class IncomingRequest implements ApiRequest {
-  readonly #req: IncomingMessage;
+  readonly #req: HttpRequest;
   readonly method: Method;
   readonly path: string;
   readonly rest: string;
@@ -28,7 +28,7 @@ export class IncomingRequest implements ApiRequest {
   readonly #identify: (token: string) => Caller | Promise<Caller>;
 
   constructor(
-    req: IncomingMessage,
+    req: HttpRequest,
     method: Method,
     path: string,
     rest: string,

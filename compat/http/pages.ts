@@ -1,7 +1,7 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { failure, textType, type Reply } from '../wire/http.ts';
 import { escapeHtml, escapePath } from './request-path.ts';
 import { writeReply } from './reply-writer.ts';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 /** The answer at `/` for every method. Some probes of the port look for it. */
 export const frontPage: Reply = { kind: 'reply', status: 200, body: 'Consul Agent', contentType: textType };
@@ -17,7 +17,7 @@ export function notFoundPage(url: string): Reply {
 }
 
 /** Redirects the client to a decoded path, and keeps the query. */
-export function redirect(req: IncomingMessage, res: ServerResponse, path: string, rawQuery: string): void {
+export function redirect(req: HttpRequest, res: HttpResponse, path: string, rawQuery: string): void {
   const location = rawQuery === '' ? escapePath(path) : `${escapePath(path)}?${rawQuery}`;
   const isRead = req.method === 'GET' || req.method === 'HEAD';
   const reply: Reply = {

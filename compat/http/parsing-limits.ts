@@ -1,4 +1,3 @@
-import type { EventEmitter } from 'node:events';
 import { ByteBudget } from '../../src/kernel/byte-budget.ts';
 import type { Route } from '../routes/route.ts';
 import { failure, type Reply } from '../wire/http.ts';
@@ -15,7 +14,11 @@ export class ParsingLimits {
   readonly #inProgress = new ByteBudget(32 * 1024 * 1024);
 
   /** Undefined: the body may be parsed. A large body then counts until its response closes. */
-  refusalOf(body: Uint8Array, route: Route, response: Pick<EventEmitter, 'once'>): Reply | undefined {
+  refusalOf(
+    body: Uint8Array,
+    route: Route,
+    response: { once(event: 'close', listener: () => void): unknown },
+  ): Reply | undefined {
     const { bodyValuesMax = jsonValuesMax, resolvesNoToken = false } = route;
     if (bodyValuesMax === Infinity) return undefined;
     if (hasMoreValues(body, bodyValuesMax))

@@ -1,20 +1,20 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Socket } from 'node:net';
+import type { ClientSocket, HttpRequest } from './exchange.ts';
 
 // Reads the one form of request that nearly all clients send. Whatever is not surely of it, Node's own parser reads.
 
-/** A request that came in one piece. It has what short answers need of `IncomingMessage`. */
-export class PlainRequest {
+/** A request that came in one piece. */
+export class PlainRequest implements HttpRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingHttpHeaders;
-  readonly socket: Socket;
+  readonly socket: ClientSocket;
   /** The whole body. */
   readonly body: Uint8Array;
 
   constructor(
     { method, url, headers }: Pick<PlainRequest, 'method' | 'url' | 'headers'>,
-    socket: Socket,
+    socket: ClientSocket,
     body: Uint8Array,
   ) {
     this.method = method;

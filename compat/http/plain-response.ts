@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
+import type { HttpResponse } from './exchange.ts';
 
 /** Names and values in turn. */
 type FlatHeaders = readonly string[];
@@ -18,8 +19,8 @@ export interface AnswerSink {
   destroy(): void;
 }
 
-/** The answer to a `PlainRequest`. It has what answers of a known length need of `ServerResponse`. */
-export class PlainResponse extends EventEmitter {
+/** The answer to a `PlainRequest`, which is sent in one piece. */
+export class PlainResponse extends EventEmitter implements HttpResponse {
   readonly #sink: AnswerSink;
   #status = 200;
   #headers = none;
@@ -41,7 +42,7 @@ export class PlainResponse extends EventEmitter {
   }
 
   /** Collects the parts of a body. A route that is short as a rule may have a long answer, such as a huge service. */
-  write(part: Uint8Array): boolean {
+  write(part: string | Uint8Array): boolean {
     (this.#parts ??= []).push(Buffer.from(part));
     return true;
   }

@@ -1,4 +1,4 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
@@ -10,11 +10,13 @@ import { paceOf } from './pace.ts';
 import { PlainResponse } from './plain-response.ts';
 import { sendChunks } from './send-chunks.ts';
 import type { SharedAnswer } from '../watch/live-queries.ts';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
+import { assert } from '../../src/kernel/assert.ts';
 
 /** Smaller bodies are not compressed (as in Consul since 1.9). */
 export const gzipBytesMin = 1400;
 
-export function acceptsGzip(req: Pick<IncomingMessage, 'headers'>): boolean {
+export function acceptsGzip(req: Pick<HttpRequest, 'headers'>): boolean {
   const accepted = req.headers['accept-encoding'];
   return accepted !== undefined && /(^|[\s,])gzip(\s*;\s*q=(?!0(\.0*)?\s*(,|$))|[\s,]|$)/.test(accepted);
 }
@@ -28,12 +30,7 @@ export function pushHeaders(into: FlatHeaders, headers: Readonly<Record<string, 
 }
 
 /** Sends a finished reply. `headers` are those that the caller adds to the reply's own. */
-export function writeReply(
-  req: IncomingMessage,
-  res: ServerResponse,
-  reply: Reply,
-  headers: FlatHeaders,
-): void {
+export function writeReply(req: HttpRequest, res: HttpResponse, reply: Reply, headers: FlatHeaders): void {
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   pushHeaders(headers, reply.headers);
   if (reply.stored !== undefined) {
@@ -46,8 +43,8 @@ export function writeReply(
 
 /** Sends an answer that several clients may share: its bytes and its compressed form are made once. */
 export function writeShared(
-  req: IncomingMessage,
-  res: ServerResponse,
+  req: HttpRequest,
+  res: HttpResponse,
   shared: SharedAnswer,
   headers: FlatHeaders,
 ): void {
@@ -81,8 +78,8 @@ export function gzipped(body: Uint8Array): Promise<Buffer | undefined> {
 
 /** Sends a body that is worth compressing, and that many clients may get at once. */
 function sendBytes(
-  req: IncomingMessage,
-  res: ServerResponse,
+  req: HttpRequest,
+  res: HttpResponse,
   status: number,
   headers: FlatHeaders,
   body: Uint8Array,
@@ -101,8 +98,8 @@ const streamBytes = 64 * 1024;
 
 /** Sends a long body at the speed of its reader. If that breaks off, so does the connection. */
 function sendStored(
-  req: IncomingMessage,
-  res: ServerResponse,
+  req: HttpRequest,
+  res: HttpResponse,
   status: number,
   headers: FlatHeaders,
   stored: StoredBody,
@@ -126,7 +123,7 @@ function sendStored(
 }
 
 /** Sends an answer of the source Consul with its own status and headers only. */
-export function writeProxied(res: ServerResponse, passed: ProxiedReply): void {
+export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
   // Blocking queries that share one at the source get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
@@ -135,7 +132,7 @@ export function writeProxied(res: ServerResponse, passed: ProxiedReply): void {
 
 const ownHeaders: ReadonlySet<string> = new Set(['date', 'content-length']);
 
-function sendProxied(res: ServerResponse, { status, headers, body }: ProxiedReply): void {
+function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply): void {
   if (res.destroyed || res.headersSent) {
     if (body instanceof Readable) body.destroy();
     return;
@@ -156,6 +153,7 @@ function sendProxied(res: ServerResponse, { status, headers, body }: ProxiedRepl
     else void sendChunks(res, body);
     return;
   }
+  assert(res instanceof ServerResponse, 'an unknown kind of response');
   res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');
   res.writeHead(status, [...headers]);
   if (body instanceof Uint8Array) {
@@ -177,7 +175,7 @@ function bytesOf(body: string | Uint8Array): Uint8Array {
 }
 
 function send(
-  res: ServerResponse,
+  res: HttpResponse,
   status: number,
   headers: FlatHeaders,
   body: string | Uint8Array,

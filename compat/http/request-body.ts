@@ -1,6 +1,8 @@
 import { IncomingMessage } from 'node:http';
 import { ByteBudget } from '../../src/kernel/byte-budget.ts';
 import { PlainRequest } from './plain-request.ts';
+import type { HttpRequest } from './exchange.ts';
+import { assert } from '../../src/kernel/assert.ts';
 
 export type BodyOutcome =
   | { readonly kind: 'body'; readonly body: Uint8Array }
@@ -26,16 +28,13 @@ const receiving = new ByteBudget(128 * 1024 * 1024);
 const none = new Uint8Array();
 
 /** Reads a body up to a limit. What exceeds the limit is never held in memory. */
-export function readBody(
-  req: IncomingMessage | PlainRequest,
-  bytesMax: number,
-  done: (outcome: BodyOutcome) => void,
-): void {
+export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: BodyOutcome) => void): void {
   if (req instanceof PlainRequest) {
     const { body } = req;
     done(body.length > bytesMax ? { kind: 'too-large', bytes: body.length } : { kind: 'body', body });
     return;
   }
+  assert(req instanceof IncomingMessage, 'an unknown kind of request');
   const declared = req.headers['content-length'];
   const declaredBytes = declared === undefined ? 0 : Number(declared);
   if (declaredBytes > drainBytesMax && declaredBytes > bytesMax) {

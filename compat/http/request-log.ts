@@ -1,7 +1,7 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { formatGoDuration, nsPerMs } from '../wire/go-duration.ts';
 import type { Match } from './router.ts';
 import { shownUrl } from './shown-url.ts';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 /** Learns of every request when it is over. */
 export interface RequestLog {
@@ -28,7 +28,7 @@ export interface RequestFacts {
 }
 
 /** Logs the request when it is answered or its client has disconnected. */
-export function logRequest(log: RequestLog, req: IncomingMessage, res: ServerResponse): void {
+export function logRequest(log: RequestLog, req: HttpRequest, res: HttpResponse): void {
   const since = performance.now();
   const { remoteAddress = '', remotePort = '' } = req.socket;
   res.once('close', () => {
@@ -43,12 +43,7 @@ export function logRequest(log: RequestLog, req: IncomingMessage, res: ServerRes
   });
 }
 
-export function timeRequest(
-  times: RequestTimes,
-  endpoint: Match,
-  req: IncomingMessage,
-  res: ServerResponse,
-): void {
+export function timeRequest(times: RequestTimes, endpoint: Match, req: HttpRequest, res: HttpResponse): void {
   const since = performance.now();
   res.on('close', () => times.add(endpoint, req.method ?? '', performance.now() - since));
 }

@@ -1,4 +1,3 @@
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Propose } from '../../src/state/command.ts';
 import type { AccessControl } from '../acl/access-control.ts';
@@ -17,12 +16,7 @@ import { sendDownload } from './download.ts';
 import type { ProxiedRequest } from './interceptor.ts';
 import { pushHeaders, writeProxied, writeReply, writeShared, type FlatHeaders } from './reply-writer.ts';
 import type { Demand, Fresh } from '../wire/freshness.ts';
-
-/** A request and its response. */
-export interface Exchange {
-  readonly req: IncomingMessage;
-  readonly res: ServerResponse;
-}
+import type { Exchange } from './exchange.ts';
 
 /** Runs `answer` for a query that has waited, unless its token has lost rights meanwhile: it is then answered by those left. */
 export type AfterWait = (answer: () => void) => void;
@@ -114,9 +108,9 @@ export class ResultSender {
         return undefined;
       case 'stream': {
         res.writeHead(200, [...this.#baseHeaders, 'Content-Type', result.contentType]);
-        res.flushHeaders();
+        res.flushHeaders?.();
         const stop = result.start((chunk) => {
-          if (res.writableLength < streamBacklogBytesMax) res.write(chunk);
+          if ((res.writableLength ?? 0) < streamBacklogBytesMax) res.write(chunk);
         });
         res.on('close', stop);
         return undefined;

@@ -1,11 +1,11 @@
-import type { ServerResponse } from 'node:http';
+import type { HttpResponse } from './exchange.ts';
 
 /**
  * Sends a body at the speed of its reader. If the body breaks off, so does the connection. Never rejects.
  *
  * Node's `pipeline` makes several errors for each client that leaves, which takes 0.1 ms. Thousands may leave at once.
  */
-export async function sendChunks(res: ServerResponse, body: AsyncIterable<Uint8Array>): Promise<void> {
+export async function sendChunks(res: HttpResponse, body: AsyncIterable<Uint8Array>): Promise<void> {
   const chunks = body[Symbol.asyncIterator]();
   let goOn: (() => void) | undefined;
   // The body may be waiting for its next chunk, and has to hear that nobody wants it.

@@ -26,6 +26,7 @@ import { ownApiPrefix } from './router.ts';
 import type { TlsOptions } from './tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
 import { MultiplexServer } from '../multiplex/server.ts';
+import type { HttpRequest, HttpResponse, Serve } from './exchange.ts';
 
 export type ListenAddress =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
@@ -112,12 +113,12 @@ export class HttpServer {
    * Serves a request that another datacenter forwarded, which has no connection. It bypasses Express, which replaces
    * the prototype of the response and then writes to the missing connection.
    */
-  readonly serveForwarded: RequestListener = (req, res) => {
+  readonly serveForwarded: Serve = (req, res) => {
     this.#observe(req, res);
     this.#options.dispatcher.handle(req, res);
   };
 
-  #serveMultiplexed(req: IncomingMessage, res: ServerResponse): void {
+  #serveMultiplexed(req: HttpRequest, res: HttpResponse): void {
     const { dispatcher } = this.#options;
     const endpoint = dispatcher.find(req.url ?? '/');
     this.#observe(req, res, endpoint);
@@ -126,7 +127,7 @@ export class HttpServer {
     );
   }
 
-  #observe(req: IncomingMessage, res: ServerResponse, known?: Endpoint): void {
+  #observe(req: HttpRequest, res: HttpResponse, known?: Endpoint): void {
     const { dispatcher, requestLog, requestTimes } = this.#options;
     if (requestLog?.wanted() === true) logRequest(requestLog, req, res);
     if (requestTimes?.wanted() !== true) return;
@@ -138,10 +139,7 @@ export class HttpServer {
     const { dispatcher, requestLog } = this.#options;
     const endpoint = requestLog?.wanted() === true ? undefined : dispatcher.find(url);
     if (endpoint === undefined || !dispatcher.isShort(endpoint)) return undefined;
-    return (request, response) => {
-      // They have all that an answer of a known length needs.
-      const req = request as unknown as IncomingMessage;
-      const res = response as unknown as ServerResponse;
+    return (req, res) => {
       this.#observe(req, res, endpoint);
       this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
     };
@@ -338,7 +336,7 @@ export class HttpServer {
     else serve(this.#pages);
   }
 
-  #timed<T>({ method, url = '' }: IncomingMessage, work: () => T): T {
+  #timed<T>({ method, url = '' }: HttpRequest, work: () => T): T {
     const { holds } = this.#options;
     return holds === undefined
       ? work()

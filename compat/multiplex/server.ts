@@ -1,9 +1,10 @@
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { PlainRequest } from '../http/plain-request.ts';
 import { connectTarget, Frame, Frames, lanes, parseHead, pingsHeader, type RequestHead } from './frames.ts';
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
+import type { Serve } from '../http/exchange.ts';
 
 /** The open requests of one address may take this much memory in each lane: about 15,000 blocking queries. */
 const openBytesMax = 64 * 1024 * 1024;
@@ -14,13 +15,13 @@ const unaskedPongMs = 4000;
 
 /** A gateway's side of multiplexed connections. Their requests get the same checks as those of any other connection. */
 export class MultiplexServer {
-  readonly #serve: RequestListener;
+  readonly #serve: Serve;
   readonly #versions = new SentVersions();
   readonly #connections = new Set<Frames>();
   /** By lane and address. */
   readonly #openBytes = new Map<string, number>();
 
-  constructor(serve: RequestListener) {
+  constructor(serve: Serve) {
     this.#serve = serve;
   }
 
@@ -45,10 +46,10 @@ export class MultiplexServer {
       // A body is copied, since it would keep all that was read with it in memory.
       const request = new PlainRequest(
         { method, url: target, headers },
-        new RequestSocket(socket, response) as unknown as Socket,
+        new RequestSocket(socket, response),
         Buffer.from(body),
       );
-      this.#serve(request as unknown as IncomingMessage, response as unknown as ServerResponse);
+      this.#serve(request, response);
     };
     const frames = new Frames(socket, {
       later: queueMicrotask,

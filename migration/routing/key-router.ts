@@ -236,14 +236,12 @@ export class KeyRouter {
 
   /** Only replication brings what a transaction has changed in the catalog. */
   #announcingCatalog(written: RouteResult | ProxiedRequest): RouteResult | ProxiedRequest {
-    const announced = async <R extends { readonly status: number }>(reply: R): Promise<R> => {
-      if (reply.status === 200) await this.#parts.peers.announceCatalog(undefined);
-      return reply;
+    const announced = async <R extends Reply | ProxiedReply>(pending: Promise<R>): Promise<R> => {
+      if ((await pending).status === 200) await this.#parts.peers.announceCatalog(undefined);
+      return pending;
     };
-    if (written.kind === 'proxied') return { ...written, reply: written.reply.then(announced<ProxiedReply>) };
-    return written.kind === 'deferred'
-      ? { ...written, reply: written.reply.then(announced<Reply>) }
-      : written;
+    if (written.kind === 'proxied') return { ...written, reply: announced(written.reply) };
+    return written.kind === 'deferred' ? { ...written, reply: announced(written.reply) } : written;
   }
 
   /** Keeps a write that is only forwarded from counting as one that bypassed the gateways. */

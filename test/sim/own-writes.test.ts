@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { SimGateway } from './lib/gateway.ts';
-import { loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
 
 // In `local-reads`, a client behind a load balancer writes at one server of a group and reads at another.
 
@@ -138,4 +138,55 @@ test("a spare shows the client's own write, and its index is accepted at a serve
     expect(await send(scene, scene.owner, 'PUT', `${url}?cas=${read.ModifyIndex}`, 'new')).toContain('true');
     expect(await send(scene, spare, 'GET', url)).toContain(btoa('new'));
   }, 4);
+});
+
+test("a server that has stalled during the cutover does not serve Consul's outdated value", async () => {
+  await inGroup(async (scene) => {
+    const { fleet, pass } = scene;
+    const leader = must(fleet.group.leader);
+    const standby = must(fleet.gateways.find((each) => each !== leader));
+    fleet.migration.step(leader, prefix, () => {});
+    while (fleet.migration.phaseOf(leader, prefix) !== 'cutover') await pass(0.5);
+    standby.pausedUntilMs = fleet.nowMs + 1500;
+    fleet.migration.links.cut(leader, 3000);
+    expect(await send(scene, leader, 'PUT', url, 'new')).toContain('true');
+    await pass(1200);
+    expect(await send(scene, standby, 'GET', url)).toContain(btoa('new'));
+  });
+});
+
+test('a write that began in shadow is shown in local-reads', async () => {
+  await inGroup(async (scene) => {
+    const { fleet, owner, other, pass } = scene;
+    const step = (phase: string): void =>
+      must(fleet.migration.process(owner)).order(
+        'step',
+        { prefix, phase, override: true, reason: 'a test' },
+        () => {},
+      );
+    step('shadow');
+    await pass(1000);
+    step('local-reads');
+    for (let n = 0, isLast = false; !isLast; n++) {
+      await send(scene, owner, 'PUT', url, `v${n}`);
+      isLast = fleet.migration.phaseOf(other, prefix) === 'local-reads';
+      if (isLast) expect(await send(scene, other, 'GET', url)).toContain(btoa(`v${n}`));
+    }
+  });
+});
+
+test('a list over two phases has the age of the copy at a server that has lost its group', async () => {
+  await inGroup(async (scene) => {
+    const { fleet, other, pass, cutOver } = scene;
+    await cutOver();
+    cutOff(fleet, other);
+    await pass(6000);
+    let ageMs = 0;
+    must(fleet.migration.process(other)).request('GET', '/v1/kv/?recurse&stale', undefined, ({ headers }) => {
+      ageMs = Number(headers['x-consul-lastcontact']);
+    });
+    expect(await send(scene, other, 'GET', '/v1/kv/?recurse&max_stale=1s')).toContain('No cluster leader');
+    await pass(100);
+    expect(ageMs).toBeGreaterThan(5000);
+  });
 });

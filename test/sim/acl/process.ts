@@ -1,18 +1,13 @@
 import { openAcl, type Acl } from '../../../compat/acl/fleet-acl.ts';
-import { noAccessControl, type Caller } from '../../../compat/acl/access-control.ts';
+import { noAccessControl, type Resolution } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings, type FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { AgentTokens } from '../../../compat/acl/agent-tokens.ts';
-import { Router } from '../../../compat/http/router.ts';
-import { answerHere } from '../../../compat/routes/answer-here.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
-import { callerOf } from '../../../compat/routes/rights.ts';
-import { routeTable } from '../../../compat/routes/table.ts';
-import type { Method, Reply } from '../../../compat/wire/http.ts';
-import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
+import type { Method } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Store } from '../../../src/state/store.ts';
-import { apiRequest } from '../../support/state.ts';
 import type { Life, VirtualTime } from '../lib/virtual-time.ts';
+import { contextOf, simHttp, type HttpAnswer, type SimHttp } from '../lib/sim-http.ts';
 
 export interface AclProcessOptions extends Pick<FleetAclSettings, 'defaultPolicy' | 'staleMsMax'> {
   readonly life: Life;
@@ -22,13 +17,13 @@ export interface AclProcessOptions extends Pick<FleetAclSettings, 'defaultPolicy
   readonly onDefect: (error: unknown) => void;
 }
 
-const router = new Router(routeTable);
-
 /** All of the real access control and its routes, on the loop of one run of a gateway. To be made inside that run. */
 export class AclProcess {
   readonly options: AclProcessOptions;
   readonly acl: Acl;
   readonly context: RouteContext;
+  readonly #http: SimHttp;
+  #caller: Resolution | undefined;
 
   constructor(options: AclProcessOptions) {
     this.options = options;
@@ -36,19 +31,7 @@ export class AclProcess {
     const { gateway, rng } = life;
     const { loop, port, services } = gateway.process;
     services.sealingKey = (body, from) => this.acl.sealingKey(body, from);
-    const shared = {
-      gateway: {
-        nodeName: gateway.name,
-        nodeId: gateway.nodeId,
-        datacenter: 'dc1',
-        version: '0.0.0',
-        address: gateway.endpoint.address,
-        nodeMeta: {},
-        taggedAddresses: {},
-        serverPort: 8300,
-      },
-      newId: () => [8, 4, 4, 4, 12].map((digits) => rng.hex(digits)).join('-'),
-    };
+    const shared = contextOf(life);
     const noTokens = {
       initialManagementToken: '',
       agentToken: '',
@@ -56,7 +39,8 @@ export class AclProcess {
       configFileToken: '',
     };
     this.acl = openAcl({
-      ...shared,
+      gateway: shared.gateway,
+      newId: shared.newId,
       store,
       loop,
       fleet: port,
@@ -76,14 +60,17 @@ export class AclProcess {
       random: () => rng.float(),
       log: { warn: onDefect, error: onDefect },
     });
-    const context: Partial<RouteContext> = {
-      ...shared,
-      view: store,
-      acl: this.acl.port,
-      nowMs: () => Date.now(),
-      limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 64, sessionTtlMsMin: 10_000 },
-    };
-    this.context = context as RouteContext;
+    this.context = { ...shared, view: store, acl: this.acl.port };
+    this.#http = simHttp(life, {
+      context: this.context,
+      access: {
+        defaultToken: '',
+        defaultPolicy: this.acl.access.defaultPolicy,
+        resolve: () => must(this.#caller),
+      },
+      propose: (_, done) => done({ kind: 'kv', applied: true }),
+      onDefect,
+    });
     this.acl.start();
   }
 
@@ -93,35 +80,13 @@ export class AclProcess {
     time.run(life, () => Promise.resolve(work()).catch(onDefect));
   }
 
-  async callerOf(secret: string): Promise<Caller> {
-    return callerOf(await this.acl.access.resolve(secret));
+  async callerOf(secret: string): Promise<Resolution> {
+    return this.acl.access.resolve(secret);
   }
 
-  /** A write of a key that is allowed is answered 200, and not carried out. */
-  async answer(
-    caller: Caller,
-    method: Method,
-    url: string,
-    body?: object,
-  ): Promise<{ readonly status: number; readonly text: string }> {
-    const request = apiRequest(method, url, body && JSON.stringify(body));
-    const { route, rest } = must(router.match(request.path));
-    const result = answerHere({ request: { ...request, rest, caller }, route, context: this.context });
-    const shown = (reply: Pick<Reply, 'status' | 'body'>) => ({
-      status: reply.status,
-      text: Buffer.from(reply.body).toString(),
-    });
-    switch (result.kind) {
-      case 'reply':
-        return shown(result);
-      case 'deferred':
-        return shown(await result.reply);
-      case 'read':
-        return shown(wholeAnswer(result.evaluate(this.context.view, new Set())));
-      case 'write':
-        return { status: 200, text: '' };
-      default:
-        throw new Error(`a ${result.kind} cannot be simulated`);
-    }
+  /** Several requests may share a caller, to show its permissions at one moment. An allowed write of a key is not carried out. */
+  answer(caller: Resolution, method: Method, url: string, body?: object): Promise<HttpAnswer> {
+    this.#caller = caller;
+    return this.#http(method, url, body && JSON.stringify(body));
   }
 }

@@ -56,6 +56,8 @@ export class Fleet {
   readonly serverReads = new ServerReads(this);
   readonly gateways: SimGateway[] = [];
   readonly mutation: Mutation;
+  /** Histories with so many unknown outcomes that the checker of linearizability gave up. */
+  readonly undecided = new Set<string>();
   readonly excuses = new Excuses();
   readonly regionNames: readonly string[];
   readonly #rng: Rng;

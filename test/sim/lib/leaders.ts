@@ -5,7 +5,7 @@ import { authorityOf } from '../../../src/state/migration/phases.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import type { Migration } from './migration.ts';
-import type { HttpAnswer } from './migration-process.ts';
+import type { HttpAnswer } from './sim-http.ts';
 import type { Rng } from './rng.ts';
 
 const thinkMs = 150;

@@ -118,6 +118,7 @@ export class Migration {
         life,
         time: this.time,
         log,
+        onDefect: (error) => this.#fleet.observer.problem(`${gateway.name}: a route threw ${String(error)}`),
         holdMsMax,
         requestsPerSecondMax: this.#fleet.plan.requestsPerSecondMax,
         shadowPercent: this.#fleet.plan.shadowPercent,

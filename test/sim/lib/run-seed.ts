@@ -22,6 +22,8 @@ export interface RunResult {
   readonly plan: Plan;
   /** Empty when all checks passed. */
   readonly problems: readonly string[];
+  /** See `Fleet.undecided`. They fail no run. */
+  readonly undecided: readonly string[];
   /** A hash of everything that happened. Equal seeds give equal digests. */
   readonly digest: string;
   readonly trace: readonly string[];
@@ -80,6 +82,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
     seed,
     plan,
     problems,
+    undecided: [...fleet.undecided],
     digest: fleet.trace.digest(),
     trace: fleet.trace.lines,
     events: fleet.queue.happened,

@@ -109,6 +109,10 @@ export class SimSource {
     if (match === undefined) throw new Error(`the source has no ${method} ${path}`);
     const { context } = this.#state;
     const result = answerHere({ request: { ...request, rest: match.rest }, route: match.route, context });
+    if (result.kind === 'deferred') {
+      void result.reply.then((made) => reply(this.#write(made, path)));
+      return () => {};
+    }
     if (result.kind !== 'read') {
       reply(this.#write(result, path));
       return () => {};

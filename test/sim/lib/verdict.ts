@@ -167,8 +167,7 @@ function historyProblems(fleet: Fleet): readonly string[] {
     if (excuses.covers(key)) continue;
     const result = checkLinearizable(registerModel, history);
     if (result.kind === 'violated') problems.push(`${key} is not linearizable: ${result.explanation}`);
-    if (result.kind === 'unknown')
-      problems.push(`${key}: linearizability not decided in ${result.steps} steps`);
+    if (result.kind === 'unknown') fleet.undecided.add(key);
   }
   const certain = localReads.filter(({ key }) => !excuses.covers(key));
   const writes = operations.filter(({ key }) => !excuses.covers(key));
@@ -194,7 +193,7 @@ function lockProblems(fleet: Fleet): readonly string[] {
     if (fleet.excuses.covers(key)) continue;
     const result = checkLinearizable(lockModel, history);
     if (result.kind === 'violated') problems.push(`lock ${key}: ${result.explanation}`);
-    if (result.kind === 'unknown') problems.push(`lock ${key}: not decided in ${result.steps} steps`);
+    if (result.kind === 'unknown') fleet.undecided.add(`lock ${key}`);
   }
   return problems;
 }

@@ -1,0 +1,47 @@
+import type { IncomingHttpHeaders } from 'node:http';
+
+// What the dispatcher uses of a request and its response. Node's classes have it, and so have those of plain connections,
+// multiplexed connections and requests inside the process.
+
+export interface ClientSocket {
+  readonly remoteAddress?: string | undefined;
+  readonly remotePort?: number | undefined;
+  readonly destroyed: boolean;
+  readonly readableEnded: boolean;
+  once(event: 'end', listener: () => void): unknown;
+  off(event: 'end', listener: () => void): unknown;
+}
+
+/** It iterates over its body. */
+export interface HttpRequest extends AsyncIterable<Uint8Array> {
+  readonly method?: string | undefined;
+  readonly url?: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: ClientSocket;
+}
+
+type ResponseEvent = 'close' | 'finish' | 'drain';
+
+export interface HttpResponse {
+  readonly destroyed: boolean;
+  readonly headersSent: boolean;
+  readonly writableFinished: boolean;
+  /** This and `flushHeaders` are left out where the response is sent in one piece. */
+  readonly writableLength?: number;
+  flushHeaders?(): void;
+  writeHead(status: number, headers: string[]): this;
+  /** Returns false if the caller has to wait for 'drain'. */
+  write(part: string | Uint8Array): boolean;
+  end(body?: string | Uint8Array): unknown;
+  destroy(): unknown;
+  on(event: ResponseEvent, listener: () => void): this;
+  once(event: ResponseEvent, listener: () => void): this;
+  off(event: ResponseEvent, listener: () => void): this;
+}
+
+export interface Exchange {
+  readonly req: HttpRequest;
+  readonly res: HttpResponse;
+}
+
+export type Serve = (req: HttpRequest, res: HttpResponse) => void;
