@@ -328,7 +328,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       gateway,
       highestIndex: () => replica.highestIndex,
       propose: agent.propose,
-      nowMs: Date.now,
+      nowMs: fleet.port.clock.fleetMs,
       view: store,
     }),
   );
@@ -342,7 +342,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       sessionTtlMsMin: config.sessionTtlMsMin,
       waits: { defaultMs: config.http.waitMsDefault, maxMs: config.http.waitMsMax },
     },
-    nowMs: () => fleet.port.nowMs(),
+    nowMs: () => fleet.port.clock.fleetMs(),
     monoMs,
     newId: randomUUID,
     freshness: freshnessCheck({

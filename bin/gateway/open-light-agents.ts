@@ -65,7 +65,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,
     newId: randomUUID,
-    wallMs: () => fleet.nowMs(),
+    wallMs: () => fleet.clock.fleetMs(),
     ports: systemPorts,
     log,
   });

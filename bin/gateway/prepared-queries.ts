@@ -54,10 +54,7 @@ export function openPreparedQueries(parts: {
         : others.ask(datacenter, path, token);
     },
     random: Math.random,
-    after: (ms, work) => {
-      const timer = setTimeout(work, ms);
-      return () => clearTimeout(timer);
-    },
+    after: fleet.clock.after,
   });
   loop.onCommit((touched) => queries.touch(touched));
   return queries;

@@ -139,6 +139,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     leaderships: () => fleet.machine.groups.leaderships().map((each) => leadershipPort(fleet, each)),
     serversOf: (ownerId) => replica.groups.get(ownerId)?.seats.map(({ name }) => name),
     fellowServers: () => fleet.machine.groups.fellowServers().map(({ name }) => name),
+    groupWaits: () => ({ callMs: fleet.machine.groups.waits.callMs, holdMs: port.holdMs }),
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: async (origin, seq, waitMs) => {
       await untilSeen(parts, origin as OriginId, seq, waitMs);

@@ -28,6 +28,7 @@ import { handOn } from '../fleet/other-datacenter.ts';
 import { rootLeaderId } from '../fleet/root-zone.ts';
 import { followOfAcls, type StoredFollow } from '../../src/state/sharing/settings.ts';
 import type { ApiRequest, Reply } from '../wire/http.ts';
+import { inTime, type Clock } from '../../src/kernel/clock.ts';
 
 /** The datacenter whose ACLs this one follows. */
 export interface AclHome {
@@ -72,8 +73,6 @@ export interface Acl {
 const completeName = 'acl-complete';
 /** A gateway that had them and reaches no other one goes on with what it has after this. */
 const aloneMsMax = 5000;
-/** How long a request waits for the first lists while the root zone's owner is reachable: Consul's `rpc_hold_timeout`. */
-const holdMs = 7000;
 const retryMs = 200;
 const expiryMs = 30_000;
 /** So many deletions fill one log entry. */
@@ -81,17 +80,6 @@ const expiredAtOnce = 128;
 const repairMs = 2000;
 
 const noServerProblem = 'only gateways with server = true handle secrets, and none of them can be reached';
-
-const monoMs = (): number => performance.now();
-/** By the global timers, which the simulator replaces. */
-const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** Resolves with `event`, or after `msMax`. */
-function within(msMax: number, event: Promise<void>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<void>((resolve) => (timer = setTimeout(resolve, msMax)));
-  return Promise.race([event, late]).finally(() => clearTimeout(timer));
-}
 
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
 export function openAcl(parts: AclParts): Acl {
@@ -120,8 +108,8 @@ export function openAcl(parts: AclParts): Acl {
       return answers.find(({ kind }) => kind === 'unconfirmed') ?? { kind: 'confirmed' };
     },
     isAlone: () => fleet.members('lan').length <= 1,
-    monoMs,
-    sleep,
+    monoMs: fleet.clock.monoMs,
+    sleep: fleet.clock.sleep,
   });
   const catchUp = catchUpWithHome(parts, catchUpHere);
   const copyAgeMs = (): number | undefined => {
@@ -129,7 +117,9 @@ export function openAcl(parts: AclParts): Acl {
     return follow && parts.home?.ageMs(follow);
   };
   const staleLimit =
-    staleMsMax > 0 ? new StaleLimit({ staleMsMax, confirm: confirmRoot, copyAgeMs, monoMs }) : undefined;
+    staleMsMax > 0
+      ? new StaleLimit({ staleMsMax, confirm: confirmRoot, copyAgeMs, monoMs: fleet.clock.monoMs })
+      : undefined;
   let complete: (() => void) | undefined;
   const completed = new Promise<void>((resolve) => (complete = resolve));
   const own = new FleetAccess({
@@ -143,11 +133,13 @@ export function openAcl(parts: AclParts): Acl {
     },
     downPolicy: config.acl.downPolicy,
     keyListPolicy: config.acl.keyListPolicy,
-    nowMs: () => fleet.nowMs(),
+    nowMs: fleet.clock.fleetMs,
     staleLimit,
     // Another server may already take a token of which this one is about to hear.
     untilComplete: () =>
-      fleet.isComplete && rootLeaderId(fleet) !== undefined ? within(holdMs, completed) : undefined,
+      fleet.isComplete && rootLeaderId(fleet) !== undefined
+        ? inTime(fleet.clock, fleet.holdMs, completed)
+        : undefined,
   });
   const stopHearing = loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
@@ -217,7 +209,7 @@ export function openAcl(parts: AclParts): Acl {
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
-    await untilComplete(store, catchUpHere, untilFounded(parts), stopped.signal);
+    await untilComplete(fleet.clock, store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     own.becameComplete();
     complete?.();
@@ -227,14 +219,14 @@ export function openAcl(parts: AclParts): Acl {
         parts,
         port,
         () => isOn,
-        () => sleep(retryMs),
+        () => fleet.clock.sleep(retryMs),
         stopped.signal,
       );
   };
   const expire = async (): Promise<void> => {
     const over =
       rootLeaderId(fleet) === gateway.nodeId
-        ? await scheduler.run('looking for expired tokens', tokensOver(store, fleet.nowMs()))
+        ? await scheduler.run('looking for expired tokens', tokensOver(store, fleet.clock.fleetMs()))
         : [];
     while (over.length > 0 && !stopped.signal.aborted)
       await propose({ kind: 'acl-expire', ids: over.splice(-expiredAtOnce) });
@@ -277,7 +269,10 @@ export function openAcl(parts: AclParts): Acl {
 }
 
 /** Where the ACLs are a copy, what is missing here may exist at their home: catching up includes one comparison with it. */
-function catchUpWithHome({ store, home }: AclParts, here: CatchUp): Pick<CatchUp, 'isAlone' | 'round'> {
+function catchUpWithHome(
+  { fleet, store, home }: AclParts,
+  here: CatchUp,
+): Pick<CatchUp, 'isAlone' | 'round'> {
   const there = new CatchUp({
     confirm: async () => {
       const follow = followOfAcls(store);
@@ -286,8 +281,8 @@ function catchUpWithHome({ store, home }: AclParts, here: CatchUp): Pick<CatchUp
       return { kind: 'unconfirmed', zone: '', owner: `datacenter ${follow.home}`, reason };
     },
     isAlone: () => followOfAcls(store) === undefined,
-    monoMs,
-    sleep,
+    monoMs: fleet.clock.monoMs,
+    sleep: fleet.clock.sleep,
   });
   return {
     get isAlone() {
@@ -304,11 +299,7 @@ async function openLoginMethods({ store, fleet }: AclParts): ReturnType<AclPort[
     import('./login/login-methods.ts'),
     import('./login/ask-json.ts'),
   ]);
-  return new LoginMethods(
-    askJson,
-    () => fleet.nowMs(),
-    (stored) => unseal(store, stored),
-  );
+  return new LoginMethods(askJson, fleet.clock.fleetMs, (stored) => unseal(store, stored));
 }
 
 /** Whether the fleet's own ACLs are in force, rather than those of a source that it is moved away from. */
@@ -349,16 +340,17 @@ function untilFounded({ fleet, loop, store }: AclParts): Promise<undefined> {
 
 /** Resolves once this replica has all ACLs that there were. */
 async function untilComplete(
+  clock: Clock,
   store: Store,
   catchUp: CatchUp,
   founded: Promise<undefined>,
   stopped: AbortSignal,
 ): Promise<void> {
   const hadAll = store.getMeta(completeName) !== undefined;
-  const startedMs = performance.now();
+  const startedMs = clock.monoMs();
   while ((await Promise.race([founded, catchUp.round()])) !== undefined) {
-    if (hadAll && performance.now() - startedMs > aloneMsMax) return;
-    await sleep(retryMs);
+    if (hadAll && clock.monoMs() - startedMs > aloneMsMax) return;
+    await clock.sleep(retryMs);
     stopped.throwIfAborted();
   }
   if (!hadAll && !stopped.aborted) store.transact(() => store.setMeta(completeName, '1'));

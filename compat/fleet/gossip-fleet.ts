@@ -99,14 +99,14 @@ export class GossipFleet implements FleetPort {
   constructor(options: GossipFleetOptions) {
     this.#options = options;
     const { machine } = options;
-    this.clock = { ...options.ownClock, fleetMs: () => this.nowMs() };
+    this.clock = { ...options.ownClock, fleetMs: () => Math.floor(this.now().wallUs / 1000) };
     this.#startedMs = wallMs(options);
     this.#leaderCatchUp = new LeaderCatchUp(machine, options.loop, () => options.now().monoMs);
     this.wanNeighbour = machine.wan === undefined ? new WanNeighbour(this) : undefined;
     this.#freshness = new ZoneFreshness({
       nodeId: machine.nodeId,
       leads: (ownerId) => machine.groups.surelyLeads(ownerId, options.now().monoMs),
-      nowMs: () => options.now().monoMs,
+      monoMs: () => options.now().monoMs,
       zones: () => machine.replica.zones,
       live: () => this.#liveIds(),
       provedAtMs: (nodeId) => {
@@ -123,7 +123,7 @@ export class GossipFleet implements FleetPort {
       replay: (ids) => replayConflicts(this.#conflictOrders, ids),
       drop: (ids) => dropConflicts(this.#conflictOrders, ids),
     };
-    this.groups = new GossipGroups(machine, (command) => this.#order(command));
+    this.groups = new GossipGroups(machine, this.clock, (command) => this.#order(command));
     this.keyring = options.encrypted
       ? { run: (order) => runKeyringOperation(this.#keyringOrders, order) }
       : undefined;
@@ -134,9 +134,9 @@ export class GossipFleet implements FleetPort {
     return machine.clock.read(now());
   }
 
-  /** The fleet's time, in milliseconds since the epoch: a wrong clock of this gateway does not show in it. */
-  nowMs(): number {
-    return Math.floor(this.now().wallUs / 1000);
+  /** `rpc_hold_timeout`. */
+  get holdMs(): number {
+    return this.#options.machine.holdMs;
   }
 
   /** Whether this server may have missed that a group has gone on without it. */

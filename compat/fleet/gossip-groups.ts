@@ -5,6 +5,7 @@ import type { Command } from '../../src/state/command.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { FleetOutcome, FleetRefusal, GroupPort, GroupRequest, GroupView } from './fleet-port.ts';
 import { groupViews } from './fleet-views.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** How long a new group may take to elect its first leader, and how often that is checked. */
 const [electionMsMax, pollMs] = [15_000, 50];
@@ -14,10 +15,12 @@ const nameForm = /^[\w.-]{1,64}$/;
 /** Lists, creates and dissolves groups. */
 export class GossipGroups implements GroupPort {
   readonly #machine: GatewayMachine;
+  readonly #clock: Clock;
   readonly #order: (command: Command) => Promise<FleetOutcome>;
 
-  constructor(machine: GatewayMachine, order: (command: Command) => Promise<FleetOutcome>) {
+  constructor(machine: GatewayMachine, clock: Clock, order: (command: Command) => Promise<FleetOutcome>) {
     this.#machine = machine;
+    this.#clock = clock;
     this.#order = order;
   }
 
@@ -44,10 +47,10 @@ export class GossipGroups implements GroupPort {
     const group = { ...plan.group, name: name || plan.group.region };
     const outcome = await this.#order({ ...plan, group });
     if (outcome.kind === 'refused') return outcome;
-    for (const dueMs = performance.now() + electionMsMax; performance.now() < dueMs;) {
+    for (const dueMs = this.#clock.monoMs() + electionMsMax; this.#clock.monoMs() < dueMs;) {
       const view = this.list().find(({ id }) => id === group.id);
       if (view?.leaderId !== undefined) return view;
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
+      await this.#clock.sleep(pollMs);
     }
     const next = 'check the links between its servers, and then use "grapevine zone delegate"';
     return refusal(500, `the group ${group.name} was created, but has no leader yet: ${next}`);

@@ -1,4 +1,3 @@
-import { leaderlessMsMax } from '../../src/group/timing.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -39,15 +38,15 @@ const againMs = 100;
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
   readonly #loop: DriveLoop;
-  readonly #nowMs: () => number;
+  readonly #monoMs: () => number;
   readonly #questions = new Map<string, Questions>();
   /** Shared by all reads that wait to ask again. */
   #pause: Promise<void> | undefined;
 
-  constructor(machine: GatewayMachine, loop: DriveLoop, nowMs: () => number) {
+  constructor(machine: GatewayMachine, loop: DriveLoop, monoMs: () => number) {
     this.#machine = machine;
     this.#loop = loop;
-    this.#nowMs = nowMs;
+    this.#monoMs = monoMs;
     loop.onStall(() => this.#questions.forEach(({ giveUp }) => giveUp?.()));
   }
 
@@ -55,7 +54,7 @@ export class LeaderCatchUp {
   of(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
     const { groups, replica } = this.#machine;
     const spareOf = groups.spareOf().filter((id) => groups.hasMajority(id));
-    const followed = spareOf.length > 0 ? spareOf : groups.followed(this.#nowMs());
+    const followed = spareOf.length > 0 ? spareOf : groups.followed(this.#monoMs());
     if (followed.length === 0) return undefined;
     const zones = scopes.flatMap((scope) => zonesInScope(replica.zones, scope));
     const owners = zones.map(({ ownerId }) => ownerId);
@@ -64,7 +63,7 @@ export class LeaderCatchUp {
     if (asked.length === 0) return undefined;
     if (spareOf.length > 0) {
       const caughtUp = Promise.all(asked.map((id) => this.#ask(id)));
-      return Promise.race([caughtUp, this.#loop.sleep(leaderlessMsMax)]).then(() => false);
+      return Promise.race([caughtUp, this.#loop.sleep(groups.waits.electionMs)]).then(() => false);
     }
     const isAll = !scopes.some(isOfEveryGateway) && owners.every((id) => asked.includes(id));
     const isCatalog = scopes.every(({ kind }) => kind === 'catalog');
@@ -78,10 +77,10 @@ export class LeaderCatchUp {
 
   async #insist(groupId: string, zone: string): Promise<LeadersWord> {
     const machine = this.#machine;
-    const dueMs = this.#nowMs() + machine.holdMs;
+    const dueMs = this.#monoMs() + machine.holdMs;
     while (!(await this.#ask(groupId))) {
       if (!machine.groups.hasMajority(groupId)) return false;
-      if (this.#nowMs() >= dueMs) {
+      if (this.#monoMs() >= dueMs) {
         const reason = this.#loop.isStalled ? stalledText : noLeaderText;
         return { kind: 'unconfirmed', zone, owner: machine.ownerName(groupId) ?? groupId, reason };
       }

@@ -56,9 +56,9 @@ export async function handOn(
   const { packRequest, unpackReply } = await import('../http/datacenter-forwarding.ts');
   const calls = watchedCalls(fleet, pool);
   const [isRepeatable, blocksMs] = [request.method === 'GET', waitOf(request)];
-  const dueMs = performance.now() + answerMsMax + blocksMs;
+  const dueMs = fleet.clock.monoMs() + answerMsMax + blocksMs;
   let problem = 'the client has left';
-  for (let untried = members; untried.length > 0 && performance.now() < dueMs;) {
+  for (let untried = members; untried.length > 0 && fleet.clock.monoMs() < dueMs;) {
     if (signal?.aborted === true) break;
     const [member, ...others] = calls.ordered(untried) as [MemberView, ...MemberView[]];
     untried = others;
@@ -74,7 +74,7 @@ export async function handOn(
     if (isRepeatable) signal?.addEventListener('abort', cancel);
     try {
       const call = { service: 'http', isRepeatable, others } as const;
-      const waitMs = Math.ceil(dueMs - performance.now());
+      const waitMs = Math.ceil(dueMs - fleet.clock.monoMs());
       const result = await calls.call(member, { ...call, body: packRequest(request, id), waitMs, onEnd });
       if (!result.ok) throw new Error(result.error);
       const { bytes, ...reply } = unpackReply(result.body);

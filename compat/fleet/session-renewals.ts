@@ -12,6 +12,7 @@ import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { Confirmation } from './fleet-port.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
 import { packRenewal, unpackRenewal } from './peer-services.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 /** How long the gateway that created a session has to answer that it renewed it. */
 const waitMsMax = renewalMsMax + 1000;
@@ -36,10 +37,12 @@ interface Change {
  */
 export class SessionRenewals {
   readonly #fleet: RunningFleet;
+  readonly #clock: Clock;
   readonly #view: ReadView;
 
   constructor(fleet: RunningFleet, view: ReadView) {
     this.#fleet = fleet;
+    this.#clock = fleet.port.clock;
     this.#view = view;
   }
 
@@ -121,11 +124,11 @@ export class SessionRenewals {
    */
   async #renewInGroup(groupId: string, id: string): Promise<Renewal> {
     const { machine } = this.#fleet;
-    const dueMs = performance.now() + machine.holdMs;
+    const dueMs = this.#clock.monoMs() + machine.holdMs;
     let problem = noLeader(
       `${machine.ownerName(groupId)}, which keeps the session, has no leader that responds`,
     );
-    while (performance.now() < dueMs && machine.groups.owner(groupId)?.reachable === true) {
+    while (this.#clock.monoMs() < dueMs && machine.groups.owner(groupId)?.reachable === true) {
       const leaderId = machine.actorOf(groupId);
       const change = this.#leaderChange(groupId, dueMs);
       if (leaderId !== undefined) {
@@ -153,13 +156,13 @@ export class SessionRenewals {
     let resolve: ((nothing: undefined) => void) | undefined;
     const happened = new Promise<undefined>((settle) => (resolve = settle));
     const cancel = (): void => {
-      for (const timer of timers) clearTimeout(timer);
+      for (const cancelTimer of timers) cancelTimer();
       stop();
       resolve?.(undefined);
     };
-    const timers = [setTimeout(cancel, dueMs - performance.now())];
+    const timers = [this.#clock.after(dueMs - this.#clock.monoMs(), cancel)];
     const stop = loop.onCommit((touched) => touched.has(topic.groups) && ballot() !== before && cancel());
-    return { happened, cancel, endWithin: (ms) => void timers.push(setTimeout(cancel, ms)) };
+    return { happened, cancel, endWithin: (ms) => void timers.push(this.#clock.after(ms, cancel)) };
   }
 
   /**
@@ -190,7 +193,7 @@ export class SessionRenewals {
 
   /** Asks the owners of these keys and, for a session of a group, that group's majority. */
   async #confirm(id: string, keys: readonly string[], groupId?: string): Promise<Unavailable | undefined> {
-    const startMs = performance.now();
+    const startMs = this.#clock.monoMs();
     // Gateways of earlier releases cannot read a question that names the session. A fleet with groups has none of them.
     const session = this.#fleet.machine.replica.groups.size > 0 ? id : undefined;
     const scopes: ConfirmScope[] = keys.map((key) => ({ kind: 'key', key }));
@@ -198,7 +201,7 @@ export class SessionRenewals {
     const confirmations = await Promise.all(scopes.map((scope) => this.#ask(scope, session)));
     const refusal = confirmations.find((each) => each.kind === 'unconfirmed');
     if (refusal !== undefined) return { problem: notOwnedText({ ...refusal, kind: 'not-owned' }) };
-    const isLate = performance.now() - startMs > renewalMsMax;
+    const isLate = this.#clock.monoMs() - startMs > renewalMsMax;
     return isLate ? noLeader('the owner of a lock of this session answered too late') : undefined;
   }
 

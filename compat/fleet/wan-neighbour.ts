@@ -187,9 +187,9 @@ export function wanRelay(fleet: CallingFleet): (body: Uint8Array) => Promise<Uin
       if (!result.ok) throw new Error(result.error);
       return result.body;
     }
-    const dueMs = performance.now() + listMsMax;
-    while (digestOf(others()) === request.known && performance.now() < dueMs) {
-      await changed.sleep(dueMs - performance.now());
+    const dueMs = fleet.clock.monoMs() + listMsMax;
+    while (digestOf(others()) === request.known && fleet.clock.monoMs() < dueMs) {
+      await changed.sleep(dueMs - fleet.clock.monoMs());
     }
     return toBytes(membersSchema, others());
   };

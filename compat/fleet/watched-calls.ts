@@ -2,11 +2,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { CallService } from '../../src/node/requests/rpc-messages.ts';
 import type { FleetPort, MemberView, Pool } from './fleet-port.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 // Membership needs most of a minute to find a dead gateway in another datacenter. So a gateway pings those that it calls, and
 // avoids any that misses a ping until it responds again. Pings also carry the ids of requests whose clients have left.
 
 export interface CallingFleet extends Pick<FleetPort, 'members' | 'self' | 'onMembersChanged'> {
+  readonly clock: Clock;
   call(
     nodeId: string,
     service: CallService,
@@ -99,7 +101,7 @@ export class WatchedCalls {
     { service, body, waitMs, isRepeatable, others, onEnd }: WatchedCall,
   ): Promise<CallResult> {
     const watched = this.#watch(member);
-    const sentMs = performance.now();
+    const sentMs = this.#fleet.clock.monoMs();
     return new Promise((resolve) => {
       const end = (result: CallResult): void => {
         watched.listeners.delete(look);
@@ -107,7 +109,7 @@ export class WatchedCalls {
       };
       const look = (): void => {
         if (!watched.isDown) return;
-        const silentMs = performance.now() - Math.max(sentMs, watched.heardMs ?? 0);
+        const silentMs = this.#fleet.clock.monoMs() - Math.max(sentMs, watched.heardMs ?? 0);
         const isOver = isRepeatable || silentMs > writeSilenceMsMax;
         if (isOver && others.some((each) => !this.isDown(each))) end({ ok: false, error: silentText });
       };
@@ -122,7 +124,7 @@ export class WatchedCalls {
   }
 
   #watch(member: MemberView): Watched {
-    const usedMs = performance.now();
+    const usedMs = this.#fleet.clock.monoMs();
     const held = this.#watched.get(member.facts.id);
     if (held !== undefined) return Object.assign(held, { member, usedMs });
     const watched = {
@@ -143,7 +145,7 @@ export class WatchedCalls {
     // A gateway that is down is watched until membership has had time to notice.
     while (
       watched.listeners.size > 0 ||
-      performance.now() - watched.usedMs < (watched.isDown ? 12 : 1) * warmMs
+      this.#fleet.clock.monoMs() - watched.usedMs < (watched.isDown ? 12 : 1) * warmMs
     ) {
       const cancel = watched.cancelled.splice(0);
       // The first ping also opens the connection.
@@ -154,7 +156,7 @@ export class WatchedCalls {
       const isHeard = result.ok || result.error.includes('invalid');
       watched.isDown = !isHeard || (result.ok && result.body.length > 0);
       if (watched.isDown) for (const each of isHeard ? [] : cancel) watched.cancelled.push(each);
-      else watched.heardMs = performance.now();
+      else watched.heardMs = this.#fleet.clock.monoMs();
       for (const listener of watched.listeners) listener();
       await delay(pingEveryMs, undefined, { ref: false });
     }

@@ -9,13 +9,13 @@ export interface FreshnessSource {
   /** Whether this gateway serves as the leader of a group. Left out: never. */
   readonly leads?: (ownerId: string) => boolean;
   /** Monotonic, milliseconds. */
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   /** The grants in force. Must be a new array after every change. */
   readonly zones: () => readonly ZoneValue[];
   /** Node ids of the live members, this gateway included. Must be a new array after every change. */
   readonly live: () => readonly string[];
   /**
-   * When this replica was last proved to have all that the gateway wrote, on the clock of `nowMs`; undefined if not
+   * When this replica was last proved to have all that the gateway wrote, on the clock of `monoMs`; undefined if not
    * since the start.
    */
   readonly provedAtMs: (nodeId: string) => number | undefined;
@@ -67,9 +67,9 @@ export class ZoneFreshness {
 
   /** Notes the proofs, for the times when the source is ahead. */
   keepProofs(): void {
-    const { nowMs, zones, live, provedAtMs, isAhead } = this.#source;
-    if (isAhead() || nowMs() - this.#keptAtMs < keptMs) return;
-    this.#keptAtMs = nowMs();
+    const { monoMs, zones, live, provedAtMs, isAhead } = this.#source;
+    if (isAhead() || monoMs() - this.#keptAtMs < keptMs) return;
+    this.#keptAtMs = monoMs();
     const writers = [...zones().map(({ ownerId }) => ownerId), ...live()];
     this.#kept = new Map(writers.map((nodeId) => [nodeId, provedAtMs(nodeId)]));
   }
@@ -83,7 +83,7 @@ export class ZoneFreshness {
     const proof = this.#proof(scope, zones, live);
     if (proof === undefined) return own;
     const { provedAtMs, knownLeader } = proof;
-    const ageMs = provedAtMs === undefined ? neverProvedMs : this.#source.nowMs() - provedAtMs;
+    const ageMs = provedAtMs === undefined ? neverProvedMs : this.#source.monoMs() - provedAtMs;
     return { knownLeader, lastContactMs: Math.max(0, Math.ceil(ageMs)), remote: true };
   }
 
@@ -107,7 +107,7 @@ export class ZoneFreshness {
     }
     const name = scope.kind === 'prefix' ? `p${scope.prefix}` : isOfEveryGateway(scope) ? 'all' : '';
     const kept = this.#proofs.get(name);
-    if (kept !== undefined && this.#source.nowMs() - kept.atMs < keptMs) return kept;
+    if (kept !== undefined && this.#source.monoMs() - kept.atMs < keptMs) return kept;
     const owners = zonesInScope(zones, scope).map(({ ownerId }) => ownerId);
     const writers = isOfEveryGateway(scope) ? live : [];
     if (owners.length > 0 && owners.every(this.#isOwn) && writers.every(this.#isOwn)) return undefined;
@@ -122,8 +122,8 @@ export class ZoneFreshness {
 
   /** The oldest proof among these gateways, and whether all owners can be reached. */
   #take(owners: readonly string[], writers: readonly string[]): Proof {
-    const { nowMs, provedAtMs, isAhead, reachable } = this.#source;
-    let oldest: number | undefined = nowMs();
+    const { monoMs, provedAtMs, isAhead, reachable } = this.#source;
+    let oldest: number | undefined = monoMs();
     for (const member of new Set([...owners, ...writers])) {
       if (this.#isOwn(member) || oldest === undefined) continue;
       const proved = isAhead() ? this.#kept.get(member) : provedAtMs(member);
@@ -131,7 +131,7 @@ export class ZoneFreshness {
     }
     const knownLeader =
       owners.length > 0 && owners.every((member) => this.#isOwn(member) || reachable(member));
-    return { atMs: nowMs(), provedAtMs: oldest, knownLeader };
+    return { atMs: monoMs(), provedAtMs: oldest, knownLeader };
   }
 }
 

@@ -27,6 +27,7 @@ import type { Phases } from '../ports/parts.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import { OnlyAgentAnswered } from './read-acl.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 export interface SourceAccessOptions {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'clock'>;
@@ -141,14 +142,11 @@ export class SourceAccess implements AccessControl {
     // After the migration, Consul is asked only once after each start.
     const everyMs = this.#askedAtMs > -Infinity && isOver(this.#options.phases) ? Infinity : askEveryMs;
     if (gateway.clock.monoMs() - this.#askedAtMs >= everyMs && hasSource() !== false) {
-      const done = new AbortController();
       const asked = this.#ask().catch(() => {});
-      if (this.#confirming === undefined) {
-        this.#confirming = Promise.race([asked, gateway.clock.sleep(confirmMsMax, done.signal)]).then(() => {
-          this.#confirming = null;
-          done.abort();
-        });
-      }
+      if (this.#confirming === undefined)
+        this.#confirming = inTime(gateway.clock, confirmMsMax, asked).then(
+          () => void (this.#confirming = null),
+        );
     }
     return this.#confirming ?? undefined;
   }

@@ -13,7 +13,7 @@ export interface Call<Request extends z.ZodType = z.ZodType, Reply extends z.Zod
   readonly request: Request;
   readonly reply: Reply;
   /** How long the caller waits for the reply. */
-  limitMs(request: z.input<Request>): number;
+  limitMs(request: z.input<Request>, gateway: CallingGateway): number;
   /** The call may take minutes, and fails early if the called gateway stops or restarts (long-call.ts). */
   readonly isLong?: true;
 }
@@ -27,7 +27,10 @@ export type Answer<Reply> = { readonly member: GatewayMember } & (
   | { readonly ok: false; readonly why: string }
 );
 
-export type CallingGateway = Pick<GatewayPort, 'call' | 'clock' | 'gateways' | 'nodeId' | 'random'>;
+export type CallingGateway = Pick<
+  GatewayPort,
+  'call' | 'clock' | 'gateways' | 'groupWaits' | 'nodeId' | 'random'
+>;
 export type ServingGateway = Pick<GatewayPort, 'serve' | 'clock' | 'random'>;
 
 /** Handles a call at this gateway. An error that the handler throws reaches the caller with its message. */
@@ -48,7 +51,7 @@ export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
   call: Call<Request, Reply>,
   request: z.input<Request>,
 ): Promise<z.output<Reply>> {
-  const limitMs = call.limitMs(request);
+  const limitMs = call.limitMs(request, gateway);
   const reply = call.isLong
     ? await callLong(gateway, nodeName, call.topic, request, limitMs)
     : await gateway.call(nodeName, call.topic, request, limitMs);
@@ -95,7 +98,7 @@ export function liveGateways(gateway: Pick<GatewayPort, 'gateways'>): readonly G
 }
 
 export function otherLiveGateways(
-  gateway: Pick<GatewayPort, 'gateways' | 'nodeId'>,
+  gateway: Pick<GatewayPort, 'gateways' | 'groupWaits' | 'nodeId'>,
 ): readonly GatewayMember[] {
   return liveGateways(gateway).filter(({ nodeId }) => nodeId !== gateway.nodeId);
 }

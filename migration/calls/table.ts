@@ -195,7 +195,7 @@ export const calls = {
     request: z.array(z.object({ key: z.string(), index: z.number() })),
     reply: z.array(z.number()),
     // Without this reply a valid `?cas=` fails, which is worse than a slow one.
-    limitMs: () => 3000,
+    limitMs: (_, { groupWaits }) => groupWaits?.().callMs ?? writtenMsMax,
   }),
 
   // Consul's ACLs

@@ -86,8 +86,6 @@ const noOwner: Outcome = {
 };
 /** Gateways of earlier releases recognise a misdirected request by this ending. */
 const takenOver = 'has taken over this task: try again';
-/** How long an order waits for a group to elect its leader, milliseconds. */
-const electionMsMax = 7000;
 const contestedShown = 1000;
 
 const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
@@ -136,7 +134,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     what: MigrationOrder | MigrationQuestion,
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
-    dueMs = gateway.clock.monoMs() + electionMsMax,
+    dueMs = gateway.clock.monoMs() + (gateway.groupWaits?.().holdMs ?? 0),
   ): Promise<Outcome> => {
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;

@@ -38,6 +38,8 @@ export interface GatewayPort {
   readonly serversOf?: (ownerId: string) => readonly string[] | undefined;
   /** The node names of the other live servers of this server's groups, with their spares. Left out: there are no groups. */
   readonly fellowServers?: () => readonly string[];
+  /** How long a call to a fellow server may take, and `rpc_hold_timeout`. Left out: there are no groups. */
+  readonly groupWaits?: () => { readonly callMs: number; readonly holdMs: number };
   /** The origin of this gateway's log, and the seq of its newest entry. */
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */

@@ -14,6 +14,19 @@ export const idleMsMax = 3000;
 /** After this long without a leader, a server reports that it is not ready, and its questions for the head end. */
 export const leaderlessMsMax = 2000;
 
+/** How long code outside the protocol waits for the other servers of a group. */
+export interface FellowWaits {
+  /** An election takes less. */
+  readonly electionMs: number;
+  /** For the reply to a call, which also waits for the other server's process. */
+  readonly callMs: number;
+}
+
+/** `responseMsMax`: `leaderlessMsMax`, as it has grown with patience and slow disks. */
+export function fellowWaits(multiplier: number, responseMsMax: number): FellowWaits {
+  return { electionMs: leaderlessMsMax * multiplier, callMs: 1.5 * responseMsMax };
+}
+
 /** Waits double with each failed election: a vote costs two flushes, so slow disks would otherwise never elect. */
 export function electionBackoff(elections: number): number {
   return 2 ** Math.min(Math.max(elections - 1, 0), 4);

@@ -17,7 +17,9 @@ test.each([-2, 2])(
     const offsetUs = must(standby.store.get(Kind.kv, 'k')).modifyIndex - epochUs - quiet.fleet.nowMs * 1000;
     expect(Math.abs(offsetUs)).toBeLessThan(1e6);
     // By this time tokens expire.
-    expect(Math.abs(leader.process.port.nowMs() - epochUs / 1000 - quiet.fleet.nowMs)).toBeLessThan(1000);
+    expect(Math.abs(leader.process.port.clock.fleetMs() - epochUs / 1000 - quiet.fleet.nowMs)).toBeLessThan(
+      1000,
+    );
     expect(standby.process.port.wrongClocks().map(({ name }) => name)).toEqual([leader.name]);
   },
 );

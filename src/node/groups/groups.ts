@@ -10,7 +10,7 @@
 
 import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
-import { leaderlessMsMax } from '../../group/timing.ts';
+import { leaderlessMsMax, fellowWaits, type FellowWaits } from '../../group/timing.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
 import { isLive } from '../../swim/member.ts';
@@ -198,6 +198,10 @@ export class Groups {
       .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
       .flatMap((nodeId) => swim.memberById(nodeId)?.facts ?? [])
       .map(({ id, name, endpoint }) => ({ name, endpoint, lane: laneOf(groups, id) }));
+  }
+
+  get waits(): FellowWaits {
+    return fellowWaits(this.#options.settings.multiplier, this.responseMsMax);
   }
 
   /** How long a slow server may take to respond. A question and its response each wait for up to two flushes. */

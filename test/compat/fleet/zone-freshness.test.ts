@@ -26,7 +26,7 @@ beforeEach(() => {
   isAhead = false;
   freshness = new ZoneFreshness({
     nodeId: 'a',
-    nowMs: () => nowMs,
+    monoMs: () => nowMs,
     zones: () => zones,
     live: () => live,
     provedAtMs: (nodeId) => {
