@@ -11,7 +11,7 @@ import { phases, type MigrationKind, type Phase, type SourceAcl } from '../../sr
 import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
 import { judgeVerdicts } from '../acl/verdicts-gate.ts';
 import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, type SourceFit } from './source-gates.ts';
-import { reportGateNames } from '../report/gate-names.ts';
+import { reportGateRules, type Remedy } from '../report/gate-names.ts';
 import type { TailProgress } from '../ports/parts.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import {
@@ -114,6 +114,7 @@ type Step = Pick<GateFacts, 'of' | 'from' | 'to'>;
 
 type GateRule = {
   readonly name: string;
+  readonly remedy: Remedy;
   /** Which forward steps have the gate. */
   readonly forward: (step: Step) => boolean;
   readonly judge: (facts: GateFacts) => GateFinding;
@@ -139,76 +140,105 @@ const outOfCutover = ({ from, to }: Step): boolean => from === 'cutover' && to =
 
 /** All gates but the report's, in the order in which they are shown. A new gate is a row here and a field of `GateFacts`. */
 const gateRules = [
-  { name: 'gateways-act-on-this-step', forward: always, rollback: always, judge: gatewaysGate },
-  { name: 'source-reachable', forward: upToCutover('mirror'), rollback: outOfCutover, judge: sourceGate },
+  {
+    name: 'gateways-act-on-this-step',
+    remedy: 'wait',
+    forward: always,
+    rollback: always,
+    judge: gatewaysGate,
+  },
+  {
+    name: 'source-reachable',
+    remedy: 'operator',
+    forward: upToCutover('mirror'),
+    rollback: outOfCutover,
+    judge: sourceGate,
+  },
   {
     name: 'source-datacenter',
+    remedy: 'operator',
     forward: always,
     passedBy: 'nothing',
     judge: ({ fit }) => judgeDatacenter(fit),
   },
   {
     name: 'source-edition',
+    remedy: 'operator',
     forward: upToCutover('mirror'),
     passedBy: 'nothing',
     judge: ({ fit }) => judgeEdition(fit),
   },
-  { name: 'mirror-complete', forward: upToCutover('dual'), judge: mirrorGate },
-  { name: 'mirror-lag', forward: upToCutover('dual'), judge: lagGate },
-  { name: 'mass-delete-breaker', forward: upToCutover('dual'), judge: breakerGate },
-  { name: 'copying-runs', forward: upToCutover('dual'), judge: pausedGate },
-  { name: 'repair-queue-empty', forward: upToCutover('shadow'), judge: repairGate },
+  { name: 'mirror-complete', remedy: 'wait', forward: upToCutover('dual'), judge: mirrorGate },
+  { name: 'mirror-lag', remedy: 'wait', forward: upToCutover('dual'), judge: lagGate },
+  { name: 'mass-delete-breaker', remedy: 'operator', forward: upToCutover('dual'), judge: breakerGate },
+  { name: 'copying-runs', remedy: 'operator', forward: upToCutover('dual'), judge: pausedGate },
+  { name: 'repair-queue-empty', remedy: 'wait', forward: upToCutover('shadow'), judge: repairGate },
   {
     name: 'all-keys-copied',
+    remedy: 'operator',
     forward: ofKind('kv', into('local-reads', 'cutover', 'final')),
     passedBy: 'skip',
     judge: ({ from, tail, reverse }) => judgeUncopiedKeys((from === 'cutover' ? reverse : tail)?.uncopied),
   },
-  { name: 'access-control', forward: upToCutover('local-reads'), judge: accessGate },
+  { name: 'access-control', remedy: 'operator', forward: upToCutover('local-reads'), judge: accessGate },
   {
     name: 'acl-verdicts',
+    remedy: 'operator',
     forward: upToCutover('local-reads'),
     passedBy: 'skip',
     judge: ({ verdicts }) => judgeVerdicts(verdicts),
   },
   {
     name: 'catalog-readable',
+    remedy: 'operator',
     forward: (step) => step.of === 'catalog' && upToCutover('local-reads')(step),
     judge: ({ unreadable }) => judgeCatalogPermissions(unreadable),
   },
-  { name: 'way-back', forward: never, rollback: outOfCutover, judge: wayBackGate },
-  { name: writesPastGateways, forward: into('final'), rollback: outOfCutover, judge: bypassGate },
+  { name: 'way-back', remedy: 'operator', forward: never, rollback: outOfCutover, judge: wayBackGate },
+  {
+    name: writesPastGateways,
+    remedy: 'operator',
+    forward: into('final'),
+    rollback: outOfCutover,
+    judge: bypassGate,
+  },
   {
     name: heldLocks,
+    remedy: 'operator',
     forward: into('local-reads', 'cutover', 'final'),
     rollback: outOfCutover,
     judge: ({ locked, to }) => judgeLostLocks(locked, to),
   },
-  { name: 'indexes-grow', forward: into('cutover'), judge: indexGate },
-  { name: 'way-back-rights', forward: into('cutover'), judge: rightsGate },
-  { name: 'rollback-rehearsed', forward: into('cutover'), judge: rehearsalGate },
+  { name: 'indexes-grow', remedy: 'operator', forward: into('cutover'), judge: indexGate },
+  { name: 'way-back-rights', remedy: 'operator', forward: into('cutover'), judge: rightsGate },
+  { name: 'rollback-rehearsed', remedy: 'rehearse', forward: into('cutover'), judge: rehearsalGate },
   {
     name: 'dns-token',
+    remedy: 'operator',
     forward: ofKind('catalog', upToCutover('mirror')),
     judge: ({ dnsTokenless = [] }) => judgeDnsToken(dnsTokenless),
   },
   {
     name: 'no-client-agents',
+    remedy: 'operator',
     forward: ofKind('catalog', into('cutover', 'final')),
     judge: ({ leftBehind }) => judgeClientAgents(leftBehind),
   },
   {
     name: 'no-service-mesh',
+    remedy: 'operator',
     forward: ofKind('catalog', into('cutover', 'final')),
     judge: ({ leftBehind }) => judgeMesh(leftBehind),
   },
   {
     name: 'no-other-datacenters',
+    remedy: 'operator',
     forward: into('cutover', 'final'),
     judge: ({ federation, to }) => judgeFederation(federation, to),
   },
   {
     name: 'consul-servers',
+    remedy: 'operator',
     forward: ofKind('catalog', into('final')),
     judge: ({ leftBehind }) => judgeServers(leftBehind),
   },
@@ -216,12 +246,20 @@ const gateRules = [
 
 export type StepGateName = (typeof gateRules)[number]['name'];
 
+const remedies = new Map<string, Remedy>([
+  ...gateRules.map(({ name, remedy }) => [name, remedy] as const),
+  ['report', 'operator'],
+  ...reportGateRules.map(({ name, remedy }) => [`report-${name}`, remedy] as const),
+]);
+
 /** Every name that a gate of some step can have. */
-export const gateNames: readonly string[] = [
-  ...gateRules.map(({ name }) => name),
-  'report',
-  ...reportGateNames.map((name) => `report-${name}`),
-];
+export const gateNames: readonly string[] = [...remedies.keys()];
+
+/** No operator is needed yet for a gate that is undecided, or that says when it will pass. */
+export function remedyOf({ name, state, passesAtMs }: Gate): Remedy {
+  const remedy = remedies.get(name) ?? 'operator';
+  return remedy === 'operator' && (state === 'unknown' || passesAtMs !== undefined) ? 'wait' : remedy;
+}
 
 /** Which gates a step has, beside those of the report. */
 export function gateRulesOf(step: Step): readonly GateRule[] {

@@ -1,6 +1,5 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { phases, rehearsalPrefix, type MigrationKind, type Phase } from '../../src/state/migration/phases.ts';
-import type { Gate } from '../gates/gates.ts';
 import type { StatusBody } from '../status.ts';
 
 // What `migrate run` does next. It keeps no state, so a run can be interrupted and repeated.
@@ -94,25 +93,6 @@ function phaseOf(rules: readonly RuleAt[], { kind, prefix }: Subject): Phase {
 export function subjectText({ kind, prefix }: Subject): string {
   if (kind === 'catalog') return 'the catalog';
   return prefix === '' ? 'all keys' : `keys below ${JSON.stringify(prefix)}`;
-}
-
-/** Gates that turn green by themselves while all is well. */
-const passing: ReadonlySet<string> = new Set([
-  'gateways-act-on-this-step',
-  'mirror-complete',
-  'mirror-lag',
-  'repair-queue-empty',
-  'report-repair-oldest',
-  'report-repair-queue',
-  'report-tail-lag',
-  'report-window',
-]);
-
-/** What turns a gate green: a command that the run gives, time, or only an operator. */
-export function remedyOf({ name, state, passesAtMs }: Gate): 'rehearse' | 'verify' | 'wait' | 'operator' {
-  if (name === 'rollback-rehearsed' || name === 'report-rehearsed') return 'rehearse';
-  if (name === 'report-sweep') return 'verify';
-  return state === 'unknown' || passesAtMs !== undefined || passing.has(name) ? 'wait' : 'operator';
 }
 
 /** Whether a status shows a migration that needs Consul no more: everything is `final`, and the ACLs are imported. */

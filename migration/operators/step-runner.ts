@@ -1,7 +1,6 @@
 import type { RehearsalReport } from './rehearse.ts';
 import {
   nextStep,
-  remedyOf,
   subjectText,
   withZones,
   type RuleAt,
@@ -10,7 +9,7 @@ import {
   subjectsOf,
 } from './run-steps.ts';
 import { isEqual, type Verification } from '../report/fleet/verification.ts';
-import type { Gate } from '../gates/gates.ts';
+import { type Gate, remedyOf } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import { indexFallsText } from '../steps/phase-order.ts';
 import { duration, terminalText } from '../../compat/cli/terminal/format.ts';
