@@ -93,6 +93,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     state: () => hostState(local.published(), (name) => tokens.get(name)),
     token: () => tokens.get('agent') || tokens.get('default'),
     violatesTls: plaintextProblem !== undefined,
+    reconnect: config.reconnect,
     generation: store.generation,
     onEvent: (event) => {
       if (events.list().every(({ id }) => id !== event.id))
@@ -199,7 +200,9 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
 
   let onLeft = (): void => undefined;
   const left = new Promise<void>((resolve) => (onLeft = resolve));
+  let isToldToLeave = false;
   const leave = (): Promise<void> => {
+    isToldToLeave = true;
     options.onLeave();
     return left;
   };
@@ -221,10 +224,12 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
   let isAttaching = false;
   const stop = async (leaving: boolean): Promise<void> => {
     serving?.watches.stop();
-    const isRemoved = await link.stop(leaving);
+    const isRemoved = await link.stop(leaving, isToldToLeave);
+    if (isRemoved) store.kept('secret').set('');
     if (leaving && isAttaching && !isRemoved)
       log.warn(
-        'no gateway could remove this node: it turns critical, and `grapevine force-leave` removes it',
+        'this node was not removed, for lack of a gateway or of node:write. It turns critical until the agent starts again; ' +
+          '`grapevine force-leave` removes it',
       );
     onLeft();
     stopMetrics();

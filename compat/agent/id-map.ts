@@ -40,7 +40,7 @@ export class IdMap<T> {
   }
 
   /** Sorted by the UTF-8 bytes of the ids, as Go renders maps. */
-  sorted(): readonly (readonly [string, T])[] {
-    return [...this.entries()].toSorted(([a], [b]) => compareUtf8(a, b));
+  sorted(keeps: (value: T) => boolean = () => true): readonly (readonly [string, T])[] {
+    return [...this.entries()].filter(([, value]) => keeps(value)).toSorted(([a], [b]) => compareUtf8(a, b));
   }
 }

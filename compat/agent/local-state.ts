@@ -196,7 +196,7 @@ export class LocalState {
   }
 
   checksOf(serviceId: string): readonly (readonly [string, LocalCheck])[] {
-    return this.checks.sorted().filter(([, { definition }]) => definition.serviceId === serviceId);
+    return this.checks.sorted(({ definition }) => definition.serviceId === serviceId);
   }
 
   shown(check: LocalCheck): CheckResult {

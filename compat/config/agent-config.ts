@@ -283,6 +283,8 @@ export interface AgentConfig {
   readonly gatewayTls: (AgentTlsConfig & { readonly serverName: string | undefined }) | undefined;
   /** Set if `verify_outgoing` requires TLS and a gateway is listed with plain HTTP: what is wrong, and what to do. */
   readonly plaintextProblem: string | undefined;
+  /** `advertise_reconnect_timeout` of a light agent, with `grapevine.region` if that is set. */
+  readonly reconnect: { readonly ms: number; readonly region: string | undefined } | undefined;
   /** More than this share of a gateway's light agents, silent at once, is a mass failure. */
   readonly massFailurePercent: number;
   readonly acl: AclSettings;

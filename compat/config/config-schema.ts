@@ -243,6 +243,7 @@ export const fragmentSchema = block({
   rejoin_after_leave: flag(),
   leave_on_terminate: flag(),
   skip_leave_on_interrupt: flag(),
+  advertise_reconnect_timeout: duration(),
   reconnect_timeout: duration(),
   reconnect_timeout_wan: duration(),
   encrypt: text('16, 24 or 32 bytes in base64; `grapevine keygen` makes one'),

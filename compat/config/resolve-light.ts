@@ -3,7 +3,10 @@ import { showValue } from './problems.ts';
 import { resolveAgentTls } from './resolve-serving.ts';
 import type { Settings } from './settings.ts';
 
-type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'plaintextProblem' | 'massFailurePercent'>;
+type Light = Pick<
+  AgentConfig,
+  'gateways' | 'gatewayTls' | 'plaintextProblem' | 'massFailurePercent' | 'reconnect'
+>;
 
 /** An agent asks all of them whenever it chooses one. */
 const gatewaysMax = 64;
@@ -35,14 +38,26 @@ export function resolveLight(settings: Settings, isServer: boolean): Light {
   }
   const unused = given.length === 0 ? [] : unusedKeys.filter((name) => set[name] !== undefined);
   if (unused.length > 0)
-    settings.warn(`a light agent does not use ${unused.join(', ')}: remove them from this host`);
+    settings.warn(
+      `a light agent does not use ${unused.join(', ')}: keep them for as long as you may go back to Consul's agent, which needs them`,
+    );
   const isTls = gateways.some((address) => address.startsWith('https:'));
   return {
     gateways,
     gatewayTls: isTls ? { ...resolveAgentTls(settings), serverName: serverName || undefined } : undefined,
     plaintextProblem: plaintextProblem(settings, gateways),
     massFailurePercent: percent,
+    reconnect: reconnect(settings, given.length > 0),
   };
+}
+
+function reconnect(settings: Settings, isLight: boolean): Light['reconnect'] {
+  const key = 'advertise_reconnect_timeout';
+  const ms = settings.durationMs(key, settings.set[key], 0);
+  if (ms === 0) return undefined;
+  if (isLight && ms > 0) return { ms: Math.ceil(ms), region: settings.set.grapevine?.region };
+  settings.warn(`${key} is ignored: ${isLight ? 'it is negative' : 'it applies only to light agents'}`);
+  return undefined;
 }
 
 /** As in Consul, `verify_server_hostname` implies `verify_outgoing`. */

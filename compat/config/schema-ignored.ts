@@ -20,7 +20,6 @@ import {
  * service mesh. Their types are still checked, so that `validate` finds the same errors as Consul.
  */
 export const ignoredKeys = {
-  advertise_reconnect_timeout: ignored(duration()),
   ae_interval: ignored(duration()),
   audit: ignored(opaqueMap()),
   auto_config: ignored(opaqueMap()),

@@ -26,9 +26,16 @@ export function writeProblem(resolution: Resolution, written: readonly Written[]
 
 /**
  * What a host may publish of its state. An entry that differs from the catalog needs the permission of its token. Without it the
- * catalog keeps what it has, as in Consul. Removing an entry needs only the permission on the node.
+ * catalog keeps what it has, as in Consul. Removing an entry needs only the permission on the node. Entries that
+ * were admitted `before`, and were not sent again, are not looked at.
  */
-export async function admittedEntries(view: RowView, state: HostState, resolve: Resolve): Promise<Admitted> {
+export async function admittedEntries(
+  view: RowView,
+  state: HostState,
+  resolve: Resolve,
+  before?: HostEntries,
+): Promise<Admitted> {
+  const known = new Set<object>([...(before?.services ?? []), ...(before?.checks ?? [])]);
   const { node } = state.node;
   const blocked: Blocked[] = [];
   let isPending = false;
@@ -48,7 +55,8 @@ export async function admittedEntries(view: RowView, state: HostState, resolve: 
     return held === undefined ? [] : [decode(held)];
   };
   const services = await Promise.all(
-    state.services.map((each) => {
+    state.services.map(async (each) => {
+      if (known.has(each.value)) return [each.value];
       const { id } = each.value;
       const held = getService(view, node, id);
       return admit(each, { what: 'service', id }, servicesOf(each.value), held, serviceValue);
@@ -60,7 +68,8 @@ export async function admittedEntries(view: RowView, state: HostState, resolve: 
   const checks = await Promise.all(
     state.checks
       .filter(({ value }) => hasService(value))
-      .map((each) => {
+      .map(async (each) => {
+        if (known.has(each.value)) return [each.value];
         const { checkId: id, serviceId } = each.value;
         const service = names.get(serviceId.toLowerCase());
         const written: Written = service === undefined ? ['node', node] : ['service', service];

@@ -6,14 +6,12 @@ import {
   highestGeneration,
   rowsOfNode,
   type AttachedNodeCommand,
-  type HostEntries,
 } from '../../src/state/catalog/attached-nodes.ts';
 import { checkValue, getNodeById, nodeValue } from '../../src/state/catalog/catalog.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
 import type { CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
-import { aliveHealth } from '../agent/own-catalog-entries.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import {
@@ -29,6 +27,7 @@ import {
   type AttachRequest,
   type HeartbeatRequest,
   type HostState,
+  type LeaveRequest,
   type Peers,
 } from './protocol.ts';
 import { RecentEvents } from './recent-events.ts';
@@ -37,6 +36,15 @@ import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
 import type { Fitness } from './fitness.ts';
 import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
 import { generationOf } from '../../src/state/catalog/own-node-version.ts';
+import {
+  isSameHost,
+  lastChange,
+  publishing,
+  retaggedServices,
+  tokenProblem,
+  type Attachment,
+} from './attachment.ts';
+import { changedState, withKeptOutputs } from './received-state.ts';
 
 export interface AttachmentsOptions {
   readonly view: RowView;
@@ -58,29 +66,6 @@ export interface AttachmentsOptions {
   readonly ports: Pick<RunnerPorts, 'nowMs' | 'setTimer'>;
   readonly wallMs: () => number;
   readonly log: Logger;
-}
-
-interface Attachment {
-  readonly id: string;
-  /** The catalog key of the node. */
-  readonly key: string;
-  readonly generation: number;
-  /** The last token of the host that had `node:write`. It is checked again at each change. */
-  token: string;
-  readonly readsDigests: boolean;
-  readonly violatesTls: boolean;
-  /** What the catalog has to show. */
-  entries: HostEntries;
-  /** Counts the states that the agent has sent. Only the newest may be published. */
-  received: number;
-  /** A comparison with the catalog is queued. */
-  isComparing: boolean;
-  eventsSent: number;
-  peersSent?: Peers;
-  readonly digest: string | undefined;
-  /** Why the token lacked `node:write` when it was last checked. */
-  tokenProblem: string | undefined;
-  isCheckingToken: boolean;
 }
 
 /** A host could otherwise use up the generations of its name with one request. */
@@ -159,16 +144,9 @@ export class Attachments {
   }
 
   async #attach(request: AttachRequest): Promise<Answer> {
-    const {
-      datacenter,
-      generation,
-      token,
-      state,
-      missedMs,
-      readsDigests = false,
-      violatesTls = false,
-    } = request;
+    const { datacenter, generation, token, missedMs, readsDigests = false, violatesTls = false } = request;
     const { view, resolve, ports, newId, coordinate } = this.#options;
+    const state = withKeptOutputs(view, request.state);
     const { node } = state.node;
     const eventsSent = this.#events.positionAt(ports.nowMs() - Math.min(missedMs, this.#memberForMs(node)));
     const problem =
@@ -197,7 +175,15 @@ export class Attachments {
         : { entries: withCheckStates(kept, state), blocked: [{ what: 'node', id: node, why }], isPending };
     const { entries } = admitted;
     const secret = isProved || request.secret === undefined ? request.secret : newId();
-    const standing = { digest: secret && secretDigest(secret), tokenProblem: isPending ? undefined : why };
+    const reconnect = request.reconnect && {
+      ms: request.reconnect.ms,
+      region: request.reconnect.region ?? this.#peers.region,
+    };
+    const standing = {
+      reconnect,
+      digest: secret && secretDigest(secret),
+      tokenProblem: isPending ? undefined : why,
+    };
     const sameId = getNodeById(view, state.node.id);
     const borrowed = coordinate();
     const outcome = await this.#propose({
@@ -217,6 +203,7 @@ export class Attachments {
       token,
       readsDigests,
       violatesTls,
+      state,
       entries,
       received: 0,
       isComparing: false,
@@ -231,7 +218,7 @@ export class Attachments {
     // Writes of the previous gateway may have been merged in the same commit.
     this.#compare(attachment);
     if (sameId !== undefined && sameId.key !== key) void this.#removeOldName(nodeValue(sameId).node, request);
-    return { ...this.#answer(attachment, admitted), secret };
+    return { ...this.#answer(attachment, admitted), secret, takesChanges: true };
   }
 
   #inTime<T>(work: T | Promise<T>): Promise<T | typeof unresolved> {
@@ -293,9 +280,12 @@ export class Attachments {
   }
 
   /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
-  heartbeat({ id, token, state }: HeartbeatRequest): Answer | Promise<Answer> {
+  heartbeat({ id, token, state: whole, changes }: HeartbeatRequest): Answer | Promise<Answer> {
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return detached;
+    const { view } = this.#options;
+    const state = changes ? changedState(attachment.state, withKeptOutputs(view, changes)) : whole;
+    if (changes !== undefined && state === undefined) return detached;
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);
     void this.#checkToken(attachment);
@@ -316,14 +306,19 @@ export class Attachments {
     }).then((result) => (this.#byId.has(id) ? this.#answer(attachment, result) : detached));
   }
 
-  async leave(id: string): Promise<boolean> {
+  /** A host without a token could not register again. So when it is only stopped, it keeps its node and its secret. */
+  async leave({ id, isExplicit = false }: LeaveRequest): Promise<boolean> {
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return false;
-    if ((await this.#nodeRefusal(attachment)) !== undefined || !this.#byId.has(id)) return false;
+    const removes = isExplicit || (await this.#nodeRefusal(attachment)) === undefined;
+    if (!this.#byId.has(id)) return false;
     this.#drop(attachment);
     const { key: node, generation } = attachment;
-    await this.#propose({ kind: 'attached-node', op: 'remove', node, generation });
-    return true;
+    const health = attachedHealth(this.#options.view, node);
+    if (removes) await this.#propose({ kind: 'attached-node', op: 'remove', node, generation });
+    else if (health !== undefined)
+      await this.#propose({ kind: 'attached-node', op: 'fail', generation, health: failedHealth(health) });
+    return removes;
   }
 
   /** Makes all agents attach elsewhere at their next heartbeat. */
@@ -401,11 +396,12 @@ export class Attachments {
 
   async #update(attachment: Attachment, state: HostState, token: string | undefined): Promise<Admitted> {
     const { view, resolve } = this.#options;
+    attachment.state = state;
     const turn = (attachment.received += 1);
     const refusal = await this.#nodeRefusal(attachment, token);
     const admitted = refusal
       ? { ...refusal, entries: withCheckStates(attachment.entries, state) }
-      : await admittedEntries(view, state, resolve);
+      : await admittedEntries(view, state, resolve, attachment.entries);
     if (turn !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
     const retagged = retaggedServices(attachment.entries, admitted.entries);
     attachment.entries = admitted.entries;
@@ -459,39 +455,4 @@ export class Attachments {
   #propose(command: AttachedNodeCommand): Promise<CommandOutcome> {
     return new Promise((resolve) => this.#options.propose(command, resolve));
   }
-}
-
-function publishing(
-  op: 'attach' | 'update',
-  generation: number,
-  entries: HostEntries,
-  standing: Pick<Attachment, 'digest' | 'tokenProblem'>,
-) {
-  const health = {
-    ...aliveHealth(entries.node.node),
-    ...(standing.digest !== undefined && { secretDigest: standing.digest }),
-    ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
-  };
-  return { kind: 'attached-node', op, generation, entries, health, retagged: [] } as const;
-}
-
-/** The index of the last write to a row of the node. */
-function lastChange(view: RowView, node: string): number {
-  return rowsOfNode(view, node).reduce((highest, row) => Math.max(highest, row.modifyIndex), 0);
-}
-
-function tokenProblem(problem: string | undefined): string | undefined {
-  return problem && `${problem}. The agent needs node:write on its own name: check acl.tokens.agent`;
-}
-
-/** What was checked at the attachment cannot change during it. */
-function isSameHost({ node: now }: HostState, { node: before }: HostEntries): boolean {
-  return now.node === before.node && now.id === before.id && now.address === before.address;
-}
-
-function retaggedServices(before: HostEntries, now: HostEntries): readonly string[] {
-  const tags = new Map(before.services.map(({ id, tags: each }) => [id, JSON.stringify(each)]));
-  return now.services
-    .filter(({ id, tags: each }) => tags.get(id) !== JSON.stringify(each))
-    .map(({ id }) => id);
 }

@@ -7,7 +7,7 @@ import { decodeServiceExtra } from '../wire/catalog-extra.ts';
 import { GoFields, isJsonObject, parseJson } from '../wire/go-json.ts';
 import { listOf, mapOf } from '../wire/first-error.ts';
 import { hasMoreValues } from '../wire/json-size.ts';
-import type { AttachRequest, HeartbeatRequest, HostState } from './protocol.ts';
+import type { AttachRequest, HeartbeatRequest, HostState, LeaveRequest } from './protocol.ts';
 
 // Hosts are not trusted: what one sends is replicated to all gateways and shown to all clients. Unknown fields are dropped.
 
@@ -72,7 +72,7 @@ const check: z.ZodMiniType<CheckValue> = z.object({
 const state = z.object({
   node,
   services: listOf(z.object({ value: service, token: text })),
-  checks: listOf(z.object({ value: check, token: text })),
+  checks: listOf(z.object({ value: check, token: text, isOutputDeferred: z.optional(z.literal(true)) })),
 });
 
 const attach = z.object({
@@ -84,21 +84,36 @@ const attach = z.object({
   secret: z.optional(text),
   readsDigests: z.optional(z.boolean()),
   violatesTls: z.optional(z.boolean()),
+  reconnect: z.optional(z.object({ ms: count, region: z.optional(text.check(z.maxLength(128))) })),
 });
 
-const heartbeat = z.object({ id: text, token: z.optional(text), state: z.optional(state) });
+const changes = z.extend(state, { removedServices: listOf(text), removedChecks: listOf(text) });
+
+const heartbeat = z.object({
+  id: text,
+  token: z.optional(text),
+  state: z.optional(state),
+  changes: z.optional(changes),
+});
+
+const leave = z.object({ id: text, isExplicit: z.optional(z.boolean()) });
 
 export function decodeAttach(body: Uint8Array): Result<AttachRequest, string> {
-  return decoded(attach, body);
+  return decoded(attach, body, (request) => request.state);
 }
 
 export function decodeHeartbeat(body: Uint8Array): Result<HeartbeatRequest, string> {
-  return decoded(heartbeat, body);
+  return decoded(heartbeat, body, (request) => request.changes ?? request.state);
 }
 
-function decoded<T extends { readonly state?: HostState | undefined }>(
+export function decodeLeave(body: Uint8Array): Result<LeaveRequest, string> {
+  return decoded(leave, body, () => undefined);
+}
+
+function decoded<T>(
   schema: z.ZodMiniType<T>,
   body: Uint8Array,
+  stateOf: (request: T) => HostState | undefined,
 ): Result<T, string> {
   let json: unknown;
   try {
@@ -110,7 +125,8 @@ function decoded<T extends { readonly state?: HostState | undefined }>(
   const parsed = schema.safeParse(json);
   if (!parsed.success)
     return err(`${parsed.error.issues[0]?.path.join('.') || 'the body'} is missing or invalid`);
-  const problem = parsed.data.state && stateProblem(parsed.data.state);
+  const sent = stateOf(parsed.data);
+  const problem = sent && stateProblem(sent);
   return problem === undefined ? ok(parsed.data) : err(problem);
 }
 

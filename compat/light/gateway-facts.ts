@@ -54,7 +54,10 @@ export function knownGateways(fleet: Pick<FleetPort, 'members'>): ReadonlyMap<st
   return new Map(
     fleet
       .members('lan')
-      .map((each) => [each.facts.id, { isLive: isLive(each), process: each.facts.tags['process'] }]),
+      .map((each) => [
+        each.facts.id,
+        { isLive: isLive(each), region: each.facts.region, process: each.facts.tags['process'] },
+      ]),
   );
 }
 

@@ -9,11 +9,13 @@ import {
   type Blocked,
   type HeartbeatRequest,
   type HostState,
+  type LeaveRequest,
   type SentEvent,
 } from './protocol.ts';
 import { GatewayChoice, type Choice, type Ready, type Trouble } from './gateway-choice.ts';
 import type { GatewayList } from './gateway-list.ts';
 import { Patience } from './patience.ts';
+import { SentState } from './sent-state.ts';
 
 /** The requests of the protocol. Each resolves within `msMax`, or else `answerMsMax`. */
 export interface GatewayCalls {
@@ -21,7 +23,7 @@ export interface GatewayCalls {
   attach(gateway: string, request: AttachRequest, msMax: number): Promise<Answer | Trouble>;
   heartbeat(gateway: string, request: HeartbeatRequest, msMax: number): Promise<Answer | Trouble>;
   /** Resolves with whether the node was removed. */
-  leave(gateway: string, id: string): Promise<boolean>;
+  leave(gateway: string, request: LeaveRequest): Promise<boolean>;
 }
 
 /** Requests go to another gateway. Undefined stands for a time in which none responds. */
@@ -42,6 +44,7 @@ export interface GatewayLinkOptions {
   readonly token: () => string;
   /** See `AttachRequest`. */
   readonly violatesTls?: boolean;
+  readonly reconnect?: AttachRequest['reconnect'];
   /** The generation that was used last. A gateway that is cut off may not know it, so it is kept on disk before its use. */
   readonly generation: { get(): number; set(generation: number): void };
   /** An event may come again after a move. */
@@ -80,6 +83,7 @@ export class GatewayLink {
   readonly #options: GatewayLinkOptions;
   readonly #choice: GatewayChoice;
   readonly #patience = new Patience();
+  readonly #state = new SentState();
   #rechooseAtMs = Infinity;
   #gateway: string | undefined;
   /** The gateway to move to. `isEscape`: the present one cannot serve. */
@@ -112,6 +116,10 @@ export class GatewayLink {
   /** Where requests go now; undefined if no gateway responds. */
   get gateway(): string | undefined {
     return this.#gateway;
+  }
+
+  get isStopping(): boolean {
+    return this.#isStopping;
   }
 
   get isAttached(): boolean {
@@ -182,8 +190,8 @@ export class GatewayLink {
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
-  /** With `leaving` the node is removed. Resolves with whether it was. */
-  async stop(leaving: boolean): Promise<boolean> {
+  /** With `leaving` the node is removed. Resolves with whether it was. See `LeaveRequest`. */
+  async stop(leaving: boolean, isExplicit = false): Promise<boolean> {
     // The gateway may have failed since the last heartbeat. The node can then be removed at the next one.
     if (leaving && this.#running !== undefined && this.#problem === undefined) {
       if ((await this.beat()).kind === 'failed') await this.beat();
@@ -194,7 +202,12 @@ export class GatewayLink {
     this.#sent.push(...this.#waiting.splice(0));
     this.#tell(stopped);
     const [gateway, id] = [this.#gateway, this.#attached?.id];
-    return leaving && gateway !== undefined && id !== undefined && this.#options.calls.leave(gateway, id);
+    return (
+      leaving &&
+      gateway !== undefined &&
+      id !== undefined &&
+      this.#options.calls.leave(gateway, { id, isExplicit })
+    );
   }
 
   async #run(): Promise<void> {
@@ -283,7 +296,7 @@ export class GatewayLink {
 
   /** Returns why it has failed. */
   async #attach(gateway: string): Promise<string | undefined> {
-    const { calls, datacenter, token, state, generation: kept, ports } = this.#options;
+    const { calls, datacenter, token, state, generation: kept, reconnect, gateways, ports } = this.#options;
     let answer: Answer | Trouble = { kind: 'generation', next: kept.get() + 1 };
     for (let tries = 0; answer.kind === 'generation' && tries < 3 && !this.#isStopping; tries++) {
       const generation: number = answer.next;
@@ -294,8 +307,9 @@ export class GatewayLink {
         datacenter,
         generation,
         token: token(),
-        state: state(),
+        state: this.#state.whole(state(), false),
         missedMs,
+        reconnect: reconnect && { ms: reconnect.ms, region: reconnect.region ?? gateways.firstRegion },
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
         readsDigests: true,
         violatesTls: this.#options.violatesTls,
@@ -311,8 +325,12 @@ export class GatewayLink {
   async #stay(gateway: string): Promise<boolean> {
     const { calls, state, token, ports, log } = this.#options;
     this.#rechooseAfter(rechooseMs);
+    const takesChanges = this.#attached?.takesChanges === true;
+    const news = (): Partial<HeartbeatRequest> =>
+      takesChanges ? { changes: this.#state.changes(state()) } : { state: this.#state.whole(state(), true) };
     for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
       const { id, isPending } = this.#attached;
+      this.#isChanged ||= this.#state.hasDeferred && !isPending;
       if (!this.#isChanged && this.#waiting.length === 0 && this.#next === undefined)
         await this.#sleep(sentMs + heartbeatMs - ports.nowMs());
       if (this.#isStopping) return true;
@@ -322,7 +340,7 @@ export class GatewayLink {
       sentMs = this.#beginRequest();
       const answer = await calls.heartbeat(
         gateway,
-        hasState ? { id, token: token(), state: state() } : { id },
+        hasState ? { id, token: token(), ...news() } : { id },
         this.#patience.ms,
       );
       this.#patience.waited(sentMs, ports.nowMs());

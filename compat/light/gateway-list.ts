@@ -1,3 +1,4 @@
+import * as z from 'zod/mini';
 import type { Peers } from './protocol.ts';
 
 export interface GatewayListOptions {
@@ -15,6 +16,17 @@ interface Learned {
   readonly byRegion: Readonly<Record<string, readonly string[]>>;
 }
 
+const learnedForm = z.object({ seeds: z.string(), byRegion: z.record(z.string(), z.array(z.url())) });
+
+/** A damaged list is learned again from the seeds. */
+function parseLearned(text: string): Learned {
+  try {
+    return learnedForm.parse(JSON.parse(text));
+  } catch {
+    return { seeds: '', byRegion: {} };
+  }
+}
+
 const schemeOf = (url: string): string => url.slice(0, url.indexOf(':'));
 const isLoopback = (url: string): boolean => /^\w+:\/\/(127\.|\[::1\]|localhost\b)/.test(url);
 
@@ -26,7 +38,12 @@ export class GatewayList {
 
   constructor(options: GatewayListOptions) {
     this.#options = options;
-    this.#learned = JSON.parse(options.kept?.get() ?? '{"seeds":"","byRegion":{}}') as Learned;
+    this.#learned = parseLearned(options.kept?.get() ?? '');
+  }
+
+  /** The region of the first gateway that the agent has attached to with these seeds. */
+  get firstRegion(): string | undefined {
+    return Object.keys(this.#learned.byRegion)[0];
   }
 
   get all(): readonly string[] {

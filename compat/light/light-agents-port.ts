@@ -1,6 +1,6 @@
 import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
-import type { Answer, AttachRequest, HeartbeatRequest, Readiness } from './protocol.ts';
+import type { Answer, AttachRequest, HeartbeatRequest, LeaveRequest, Readiness } from './protocol.ts';
 
 export type FoundName = { readonly Node: string; readonly Service?: string };
 
@@ -29,8 +29,8 @@ export interface LightAgentsPort {
     needsNames(node: string): boolean;
     attach(request: AttachRequest): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
-    /** Resolves with false if the attachment is unknown or its token lacks `node:write`. The node then stays. */
-    leave(id: string): Promise<boolean>;
+    /** Resolves with whether the node was removed. */
+    leave(request: LeaveRequest): Promise<boolean>;
   };
   readonly searchNames: NameSearch;
   /** All light agents of the datacenter, as Consul shows its clients. */

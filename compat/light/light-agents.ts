@@ -19,7 +19,7 @@ import { Fitness, type FitnessOptions } from './fitness.ts';
 import type { Readiness } from './protocol.ts';
 
 export interface LightAgentsOptions
-  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs'> {
+  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region'> {
   readonly view: ReadView;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly scheduler: Pick<Scheduler, 'run'>;
@@ -53,7 +53,11 @@ export class LightAgents implements LightAgentsPort {
     this.searchNames = options.searchNames;
     this.#fitness = new Fitness(options);
     this.attachments = new Attachments(options, this.#fitness);
-    this.#stranded = new StrandedHosts({ ...options, monoMs: () => options.ports.nowMs() });
+    this.#stranded = new StrandedHosts({
+      ...options,
+      region: options.peers().region,
+      monoMs: () => options.ports.nowMs(),
+    });
   }
 
   /** The number of light agents in the datacenter, failed ones included. */

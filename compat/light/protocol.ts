@@ -7,13 +7,15 @@ import type { UserEvent } from '../events/user-event.ts';
 //   GET ready, to all gateways                   200, or 503 with the reason
 //   PUT attach: generation, token, whole node    checks permissions, writes what differs, returns a random id
 //   PUT heartbeat: id, every 2 s                 returns new events
-//   PUT heartbeat: id, token, whole node         at a change: checks permissions, writes what differs
+//   PUT heartbeat: id, token, changes            at a change: checks permissions, writes what differs
 //   PUT leave: id                                checks the permission, removes the node
 //
 // A host whose token has lost `node:write` stays attached, and its checks keep reporting. It can change nothing else.
+// When it stops its node turns critical, unless an operator told it to leave.
 //
 // An agent has one request under way. After any failure it attaches again, under a higher generation. So a late request can only
-// concern an attachment that has been replaced, and needs no sequence number.
+// concern an attachment that has been replaced, and needs no sequence number. For the same reason both sides agree on the state to
+// which changes apply. Agents and gateways of release 0.4 or earlier exchange the whole node at each change.
 
 export const agentsPath = '/v1/grapevine/agents/';
 
@@ -26,17 +28,31 @@ export const answerMsMax = 3000;
 /** After this time without a heartbeat a node is critical. */
 export const silenceMsMax = 10_000;
 
+export const protocolBytesMax = 4 * 1024 * 1024;
+export const jsonBytes = (value: object): number => Buffer.byteLength(JSON.stringify(value));
+
 /** A service or check, with the secret that must be allowed to write it; '' for the anonymous token. */
 export interface WithToken<T> {
   readonly value: T;
   readonly token: string;
 }
 
+export interface SentCheck extends WithToken<CheckValue> {
+  /** The output is a placeholder: the real one follows in a later request. */
+  readonly isOutputDeferred?: true | undefined;
+}
+
 export interface HostState {
   readonly node: NodeValue;
   readonly services: readonly WithToken<ServiceValue>[];
   /** Without serfHealth. */
-  readonly checks: readonly WithToken<CheckValue>[];
+  readonly checks: readonly SentCheck[];
+}
+
+/** The entries that are new or different since the last request, and the ids of those that are gone. */
+export interface HostChanges extends HostState {
+  readonly removedServices: readonly string[];
+  readonly removedChecks: readonly string[];
 }
 
 /** The response to `ready`. A gateway of release 0.3 sends `true`. */
@@ -68,13 +84,22 @@ export interface AttachRequest {
   readonly readsDigests?: boolean | undefined;
   /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
   readonly violatesTls?: boolean | undefined;
+  /** `advertise_reconnect_timeout`. Without `region`, the host's region is that of this gateway. */
+  readonly reconnect?: { readonly ms: number; readonly region?: string | undefined } | undefined;
 }
 
 export interface HeartbeatRequest {
   readonly id: string;
   readonly state?: HostState | undefined;
+  readonly changes?: HostChanges | undefined;
   /** Replaces the token of the attachment, if it has `node:write`. */
   readonly token?: string | undefined;
+}
+
+export interface LeaveRequest {
+  readonly id: string;
+  /** The agent was told to leave, and not just stopped. */
+  readonly isExplicit?: boolean | undefined;
 }
 
 /** An entry whose change was not published. The catalog keeps what it had. */
@@ -101,6 +126,8 @@ export type Answer =
       readonly eventsAtSource: boolean;
       /** Sent at the attachment. */
       readonly secret?: string | undefined;
+      /** Sent at the attachment: heartbeats may have `changes`. */
+      readonly takesChanges?: true;
       /** Sent at the attachment, and after a change. */
       readonly peers?: Peers | undefined;
       /** Why the agent should look for another gateway. */

@@ -12,6 +12,7 @@ import type { CheckValue } from '../../src/state/values.ts';
 
 export interface KnownGateway {
   readonly isLive: boolean;
+  readonly region: string;
   /** Changes with each start. Undefined for a gateway of release 0.3. */
   readonly process: string | undefined;
 }
@@ -25,6 +26,8 @@ export interface StrandedHostsOptions {
   readonly gateways: () => ReadonlyMap<string, KnownGateway>;
   /** Whether this gateway owns the zone of external nodes. */
   readonly ownsCatalog: () => boolean;
+  /** This gateway's. */
+  readonly region: string;
   /** `reconnect_timeout`. */
   readonly criticalMsMax: number;
   readonly monoMs: () => number;
@@ -54,6 +57,8 @@ export class StrandedHosts {
   readonly #newcomers = new Map<string, number>();
   /** Nodes that are gone and still have rows, with the number of sweeps that found them so. */
   readonly #orphans = new Map<string, number>();
+  /** Critical hosts of this region that have `advertise_reconnect_timeout`. */
+  readonly #expiring = new Set<string>();
   #sweptMs: number;
 
   constructor(options: StrandedHostsOptions) {
@@ -85,6 +90,9 @@ export class StrandedHosts {
       this.#gatewayOf.set(key, gateway);
       this.#show(key, gateway);
     }
+    const isOfRegion = health !== undefined && checkValue(health).reconnect?.region === this.#options.region;
+    if (isOfRegion && criticalHealth(view, key) !== undefined) this.#expiring.add(key);
+    else this.#expiring.delete(key);
     if (!isOrphaned(view, key)) this.#orphans.delete(key);
     else if (!this.#orphans.has(key)) this.#orphans.set(key, 0);
   }
@@ -124,6 +132,7 @@ export class StrandedHosts {
     }
     if (nowMs - this.#sweptMs < sweepMs) return;
     this.#sweptMs = nowMs;
+    if (!isCutOff) this.#expire();
     if (this.#options.ownsCatalog()) this.#sweep();
   }
 
@@ -172,11 +181,34 @@ export class StrandedHosts {
     return failed !== undefined && !isNew;
   }
 
+  /**
+   * Applies `advertise_reconnect_timeout`. Both this gateway and the host's last one must be in the host's region: from any other
+   * region, a cut looks like the host's death.
+   */
+  #expire(): void {
+    const { view, wallMs, gateways, region, log } = this.#options;
+    const known = gateways();
+    for (const key of this.#expiring) {
+      const health = criticalHealth(view, key);
+      if (health === undefined || known.get(this.#gatewayOf.get(key) ?? '')?.region !== region) continue;
+      if (wallMs() - health.stamp / 1000 < (advertisedMs(view, key) ?? Infinity)) continue;
+      log.info(
+        { node: checkValue(health).node },
+        'Deregistered a light agent that was critical for advertise_reconnect_timeout',
+      );
+      void this.#remove(key);
+    }
+  }
+
   #sweep(): void {
     const { view, wallMs, criticalMsMax, log } = this.#options;
     for (const key of this.#gatewayOf.keys()) {
       const health = criticalHealth(view, key);
-      if (health === undefined || wallMs() - health.stamp / 1000 < criticalMsMax) continue;
+      if (
+        health === undefined ||
+        wallMs() - health.stamp / 1000 < Math.max(criticalMsMax, advertisedMs(view, key) ?? 0)
+      )
+        continue;
       log.info(
         { node: checkValue(health).node },
         'Deregistered a light agent that was critical for reconnect_timeout',
@@ -200,8 +232,17 @@ export class StrandedHosts {
 
 /** The critical form of a host's serfHealth. The host keeps its secret. */
 export function failedHealth(health: Row): CheckValue {
-  const { node, secretDigest } = checkValue(health);
-  return { ...deadHealth(node), ...(secretDigest !== undefined && { secretDigest }) };
+  const { node, secretDigest, reconnect } = checkValue(health);
+  return {
+    ...deadHealth(node),
+    ...(secretDigest !== undefined && { secretDigest }),
+    ...(reconnect && { reconnect }),
+  };
+}
+
+function advertisedMs(view: RowView, key: string): number | undefined {
+  const health = attachedHealth(view, key);
+  return health && checkValue(health).reconnect?.ms;
 }
 
 /** The serfHealth that clients see, if it is critical. */

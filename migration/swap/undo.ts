@@ -79,7 +79,9 @@ export async function undo(
 async function openStore(config: AgentConfig, waitMs: number): Promise<HostStore> {
   for (const dueMs = performance.now() + waitMs; ; await delay(retryMs)) {
     try {
-      return new HostStore(config, { debug: ignore, info: ignore, warn: ignore, error: ignore });
+      const error = (fields: object, message: string): void =>
+        console.error(`${message}: ${JSON.stringify(fields)}`);
+      return new HostStore(config, { debug: ignore, info: ignore, warn: ignore, error });
     } catch (error) {
       if (!(error instanceof UnusableDatabaseError)) throw error;
       if (performance.now() >= dueMs) throw new StartupError(error.message);

@@ -160,6 +160,8 @@ export interface CheckValue {
   /** In the serfHealth of a light agent: the digest of its secret, and whether its token has lost `node:write`. */
   readonly secretDigest?: string;
   readonly lacksToken?: true;
+  /** Also there: its `advertise_reconnect_timeout`, and the region whose gateways apply it. */
+  readonly reconnect?: { readonly ms: number; readonly region: string };
   /** The port at which a proxy exposes the check, as a client registered it. */
   readonly exposedPort?: number;
   /** See `SourceDigest`. */

@@ -9,7 +9,7 @@ import type { AgentConfig } from '../../config/agent-config.ts';
 import { readTlsFiles } from '../../config/tls-files.ts';
 import type { Ready, Trouble } from '../gateway-choice.ts';
 import type { GatewayCalls } from '../gateway-link.ts';
-import { agentsPath, answerMsMax, type Answer, type Readiness } from '../protocol.ts';
+import { agentsPath, answerMsMax, type Answer, type LeaveRequest, type Readiness } from '../protocol.ts';
 import { bodyOf, MultiplexClient, type Call, type Sent, type WholeRequest } from '../../multiplex/client.ts';
 import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../../multiplex/frames.ts';
 import { ReceivedVersions } from '../../multiplex/versions.ts';
@@ -179,8 +179,8 @@ export class GatewayClient implements GatewayCalls {
   readonly heartbeat: GatewayCalls['heartbeat'] = (gateway, request, msMax) =>
     this.#ask(gateway, 'heartbeat', request, msMax);
 
-  async leave(gateway: string, id: string): Promise<boolean> {
-    const answer = await this.#call(gateway, 'leave', { id }, answerMsMax);
+  async leave(gateway: string, request: LeaveRequest): Promise<boolean> {
+    const answer = await this.#call(gateway, 'leave', request, answerMsMax);
     return answer.kind === 'json' && answer.value === true;
   }
 

@@ -206,8 +206,15 @@ export class GatewayProxy {
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
       const sent = await journey.call.sent;
       waiting.delete(journey);
-      if (sent.kind === 'response') return sent.reply;
-      if (journey.isCancelled) return noServers;
+      // The node is being removed, and programs such as consul-template exit if their own node is missing.
+      if (
+        link.isStopping &&
+        journey.isIdempotent &&
+        request.path.split('?')[0]?.endsWith(`/${this.#encodedNode}`)
+      )
+        journey.cancel();
+      else if (sent.kind === 'response') return sent.reply;
+      if (sent.kind === 'response' || journey.isCancelled) return noServers;
       // A blocking query may follow any number of moves.
       if (link.gateway === gateway) failures += 1;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.

@@ -9,8 +9,10 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { collectTombstones } from '../../../src/state/collect-tombstones.ts';
 import { applyLocal, type LocalCommand, type LocalOutcome } from '../../../src/state/local-registers.ts';
-import type { ReadView } from '../../../src/state/store.ts';
+import type { ReadView, Row } from '../../../src/state/store.ts';
 import { WriteScope } from '../../../src/state/write-scope.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { openHostFile } from './host-file.ts';
 
 const metaNames = ['node-id', 'generation', 'secret', 'gateways'] as const;
 /** How often saving is tried again after it has failed. */
@@ -41,13 +43,10 @@ export class HostStore {
       );
     }
     if (directory !== undefined) ensureDataDir(directory);
-    // Few pages between checkpoints keep the data directory below 1 MiB.
     this.#open =
-      directory === undefined
-        ? undefined
-        : () => new SqliteStore({ file: join(directory, agentDatabaseFile), checkpointPages: 32 });
+      directory === undefined ? undefined : () => openHostFile(join(directory, agentDatabaseFile), log);
     this.#file = this.#open?.();
-    if (this.#file !== undefined) copyChanges(this.#file, this.#store);
+    if (this.#file !== undefined) copy(this.#file, this.#store, allKeys(this.#file));
     this.nodeId = loadNodeId(this.#store, directory, nodeId);
     this.#save();
   }
@@ -69,21 +68,31 @@ export class HostStore {
 
   /** See `GatewayLinkOptions.generation`. */
   readonly generation = {
-    get: (): number => Number(this.kept('generation').get() ?? 0),
+    get: (): number => Number(this.kept('generation').get()) >>> 0,
     set: (generation: number): void => this.kept('generation').set(String(generation)),
   };
 
   /** The change is on disk when this returns, unless `unsaved` is set. */
   apply(command: LocalCommand): LocalOutcome {
-    const outcome = this.#applyInMemory(command);
-    this.#save();
-    return outcome;
+    const recorders = Object.values(Kind).map((kind) => [kind, this.#store.recordKeys(kind)] as const);
+    try {
+      const outcome = this.#applyInMemory(command);
+      this.#save(recorders.flatMap(([kind, { keys }]) => Array.from(keys, (key) => ({ kind, key }))));
+      return outcome;
+    } finally {
+      for (const [, recorder] of recorders) recorder.close();
+    }
   }
 
-  #save(): void {
+  #save(changed: readonly RowKey[] = []): void {
     if (this.#open === undefined || this.#retry !== undefined) return;
     try {
-      copyChanges(this.#store, (this.#file ??= this.#open()));
+      const file = (this.#file ??= this.#open());
+      copy(
+        this.#store,
+        file,
+        this.unsaved === undefined ? changed : [...allKeys(file), ...allKeys(this.#store)],
+      );
       if (this.unsaved !== undefined)
         this.#log.info({}, 'All registrations and check states are saved again');
       this.unsaved = undefined;
@@ -146,16 +155,20 @@ export class HostStore {
   }
 }
 
-/** Makes `to` equal to `from`, and writes only what differs. */
-function copyChanges(from: SqliteStore, to: SqliteStore): void {
+type RowKey = Pick<Row, 'kind' | 'key'>;
+
+function allKeys(store: SqliteStore): readonly RowKey[] {
+  return store.kinds().flatMap((kind) => [...store.range(kind, '', undefined)]);
+}
+
+/** Makes `to` equal to `from` in these rows and in the kept texts, and writes only what differs. */
+function copy(from: SqliteStore, to: SqliteStore, keys: readonly RowKey[]): void {
   to.transact(() => {
-    for (const kind of new Set([...from.kinds(), ...to.kinds()])) {
-      const held = new Map(Array.from(to.range(kind, '', undefined), (row) => [row.key, row.modifyIndex]));
-      for (const row of from.range(kind, '', undefined)) {
-        if (held.get(row.key) !== row.modifyIndex) to.put(row);
-        held.delete(row.key);
-      }
-      for (const key of held.keys()) to.remove(kind, key);
+    for (const { kind, key } of keys) {
+      const row = from.get(kind, key);
+      if (row?.modifyIndex === to.get(kind, key)?.modifyIndex) continue;
+      if (row === undefined) to.remove(kind, key);
+      else to.put(row);
     }
     for (const name of metaNames) {
       const text = from.getMeta(name);

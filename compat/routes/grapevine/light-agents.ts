@@ -1,7 +1,7 @@
-import { decodeAttach, decodeHeartbeat } from '../../light/decode-requests.ts';
+import { decodeAttach, decodeHeartbeat, decodeLeave } from '../../light/decode-requests.ts';
 import { hostRights } from '../../light/host-rights.ts';
 import type { LightAgentsPort } from '../../light/light-agents-port.ts';
-import { agentsPath, type Answer } from '../../light/protocol.ts';
+import { agentsPath, protocolBytesMax, type Answer } from '../../light/protocol.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { askingNode } from '../asking-node.ts';
 import type { Handler, Route } from '../route.ts';
@@ -43,8 +43,8 @@ const heartbeat = withAgents(({ body }, { attachments }) => {
 });
 
 const leave = withAgents(({ body }, { attachments }) => {
-  const request = decodeHeartbeat(body);
-  return request.ok ? answered(attachments.leave(request.value.id)) : invalid(request.error);
+  const request = decodeLeave(body);
+  return request.ok ? answered(attachments.leave(request.value)) : invalid(request.error);
 });
 
 const names = withAgents(({ query, caller }, { searchNames }) => {
@@ -62,12 +62,12 @@ const rights: Handler = (request, context) => {
   return plainJson(hostRights(request.caller, { node, needsNames }, context.nowMs()));
 };
 
-/** Tokens are in the bodies. A host has some hundred services at most. */
+/** Tokens are in the bodies. */
 const protocol = {
   common: 'none',
   resolvesNoToken: true,
   short: true,
-  bodyBytesMax: () => 4 * 1024 * 1024,
+  bodyBytesMax: () => protocolBytesMax,
   state: 'differs',
 } as const;
 

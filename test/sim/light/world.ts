@@ -126,10 +126,10 @@ export class World {
         new Map(
           port.members('lan').map((each) => {
             const process = String(this.fleet.gateways.find(({ nodeId }) => nodeId === each.facts.id)?.run);
-            return [each.facts.id, { isLive: isLive(each), process }];
+            return [each.facts.id, { isLive: isLive(each), region: each.facts.region, process }];
           }),
         ),
-      peers: () => ({ region: '', urls: [] }),
+      peers: () => ({ region: port.self('lan').facts.region, urls: [] }),
       ...fleetProbes(machine.replica, loop, port),
       ownsCatalog: () => port.ownsCatalog(),
       massFailureShare: 0.9,
@@ -160,6 +160,7 @@ export class SimHost {
   /** When a request of this host last arrived anywhere. */
   heardMs = 0;
   generation = 0;
+  reconnect: { readonly ms: number } | undefined;
   readonly #world: World;
   readonly #gateways: ReadonlyMap<string, SimGateway>;
   #run = 0;
@@ -214,13 +215,14 @@ export class SimHost {
         this.#ask(ports, to, msMax, ({ attachments }) => attachments.attach(request)),
       heartbeat: (to, request, msMax) =>
         this.#ask(ports, to, msMax, ({ attachments }) => attachments.heartbeat(request)),
-      leave: async (to, id) =>
-        (await this.#ask(ports, to, answerMsMax, ({ attachments }) => attachments.leave(id))) === true,
+      leave: async (to, request) =>
+        (await this.#ask(ports, to, answerMsMax, ({ attachments }) => attachments.leave(request))) === true,
     };
     this.link = new GatewayLink({
       gateways: new GatewayList({ seeds: () => [...this.#gateways.keys()] }),
       datacenter: 'dc1',
       calls,
+      reconnect: this.reconnect,
       state: () => this.state(),
       token: () => '',
       generation: { get: () => this.generation, set: (generation) => (this.generation = generation) },

@@ -1,0 +1,68 @@
+import { rowsOfNode, type HostEntries } from '../../src/state/catalog/attached-nodes.ts';
+import type { RowView } from '../../src/state/store.ts';
+import type { CheckValue } from '../../src/state/values.ts';
+import { aliveHealth } from '../agent/own-catalog-entries.ts';
+import type { HostState, Peers } from './protocol.ts';
+
+/** What a gateway keeps of one attached host. */
+export interface Attachment {
+  readonly id: string;
+  /** The catalog key of the node. */
+  readonly key: string;
+  readonly generation: number;
+  /** The last token of the host that had `node:write`. It is checked again at each change. */
+  token: string;
+  readonly readsDigests: boolean;
+  readonly violatesTls: boolean;
+  readonly reconnect: CheckValue['reconnect'];
+  /** What the agent has sent, blocked entries included. */
+  state: HostState;
+  /** What the catalog has to show. */
+  entries: HostEntries;
+  /** Counts the states that the agent has sent. Only the newest may be published. */
+  received: number;
+  /** A comparison with the catalog is queued. */
+  isComparing: boolean;
+  eventsSent: number;
+  peersSent?: Peers;
+  readonly digest: string | undefined;
+  /** Why the token lacked `node:write` when it was last checked. */
+  tokenProblem: string | undefined;
+  isCheckingToken: boolean;
+}
+
+export function publishing(
+  op: 'attach' | 'update',
+  generation: number,
+  entries: HostEntries,
+  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'reconnect'>,
+) {
+  const health = {
+    ...aliveHealth(entries.node.node),
+    ...(standing.digest !== undefined && { secretDigest: standing.digest }),
+    ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
+    ...(standing.reconnect !== undefined && { reconnect: standing.reconnect }),
+  };
+  return { kind: 'attached-node', op, generation, entries, health, retagged: [] } as const;
+}
+
+/** The index of the last write to a row of the node. */
+export function lastChange(view: RowView, node: string): number {
+  return rowsOfNode(view, node).reduce((highest, row) => Math.max(highest, row.modifyIndex), 0);
+}
+
+export function tokenProblem(problem: string | undefined): string | undefined {
+  return problem && `${problem}. The agent needs node:write on its own name: check acl.tokens.agent`;
+}
+
+/** What was checked at the attachment cannot change during it. */
+export function isSameHost({ node: now }: HostState, { node: before }: HostEntries): boolean {
+  return now.node === before.node && now.id === before.id && now.address === before.address;
+}
+
+export function retaggedServices(before: HostEntries, now: HostEntries): readonly string[] {
+  const tags = new Map(before.services.map(({ id, tags: each }) => [id, JSON.stringify(each)]));
+  return now.services
+    .filter(({ id, tags: each }) => tags.get(id) !== JSON.stringify(each))
+    .map(({ id }) => id);
+}
