@@ -1,6 +1,5 @@
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Propose } from '../../src/state/command.ts';
-import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
 import type { CommitListener } from '../../src/runtime/drive-loop.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -20,6 +19,7 @@ import { processMetrics } from './process-metrics.ts';
 import type { AgentPort, ControlPort, LogPort } from './agent-port.ts';
 import { selfFacts, type SelfOptions } from './self-info.ts';
 import { timedWrites } from './write-metrics.ts';
+import { addressesOf } from '../../src/io/host/lookup.ts';
 
 export interface BuildAgentOptions {
   /** Returns the current configuration, which a reload may have changed. */
@@ -71,7 +71,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     gateway,
     serfLanPort,
     serfWanPort,
-    resolve: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+    resolve: addressesOf,
   });
   const metrics = new Metrics({
     prefix: telemetry.metricsPrefix,

@@ -4,6 +4,7 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import { flatMetricName } from './flat-metric-name.ts';
 import type { Measurement, MetricSink } from './metric-sink.ts';
 import type { CollectorConfig } from '../config/agent-config.ts';
+import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
 
 // The protocols of statsd, statsite and DogStatsD, as Consul speaks them. The packages for them open a lost connection no more,
 // or need a compiler.
@@ -15,6 +16,11 @@ const flushMs = 100;
 /** A lost connection is opened again after this time. What a collector does not take meanwhile is dropped. */
 const reconnectMs = 1000;
 const unsentBytesMax = 1024 * 1024;
+
+/** The name of a collector is looked up this often. Its last address serves meanwhile, also if the lookup fails. */
+const lookupMs = 10_000;
+/** So many packets may wait for the first address. */
+const waitingMax = 100;
 
 /** The log tells this often at most that a collector gets nothing. */
 const complaintMs = 60_000;
@@ -79,7 +85,26 @@ function udpSender(host: string, port: number, onError: (error: Error) => void):
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
   socket.on('error', onError);
   socket.unref();
-  return (packet) => socket.send(packet, port, host, (error) => error && onError(error));
+  const waiting: string[] = [];
+  let address: string | undefined;
+  let lookedUpMs = -Infinity;
+  const flush = (): void => {
+    if (address === undefined) return;
+    for (const packet of waiting.splice(0))
+      socket.send(packet, port, address, (error) => error && onError(error));
+  };
+  const lookUp = async (): Promise<void> => {
+    lookedUpMs = performance.now();
+    address = (await addressesOf(host)).find((each) => isIPv6(each) === isIPv6(host));
+    if (address === undefined) throw new Error(`${host} has no IPv4 address`);
+    flush();
+  };
+  return (packet) => {
+    if (performance.now() - lookedUpMs >= (address === undefined ? reconnectMs : lookupMs))
+      lookUp().catch(onError);
+    if (waiting.length < waitingMax) waiting.push(packet);
+    flush();
+  };
 }
 
 function tcpSender(host: string, port: number, onError: (error: Error) => void): (packet: string) => void {
@@ -88,7 +113,7 @@ function tcpSender(host: string, port: number, onError: (error: Error) => void):
   return (packet) => {
     if (socket === undefined && performance.now() - openedMs >= reconnectMs) {
       openedMs = performance.now();
-      socket = connect({ host, port, keepAlive: true });
+      socket = connect({ host, port, keepAlive: true, lookup });
       socket.unref();
       socket.on('error', onError);
       socket.once('close', () => (socket = undefined));

@@ -1,11 +1,16 @@
+import { once } from 'node:events';
+import { isIP } from 'node:net';
 import { createSecureContext } from 'node:tls';
 import type { ChannelCredentials, Client, ServiceError } from '@grpc/grpc-js';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import type { TlsFiles } from '../config/tls-files.ts';
 import type { CheckDefinition } from './definition.ts';
-import { withHost } from './go-errors.ts';
+import { splitHostPort, withHost } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
+import { addressesOf } from '../../src/io/host/lookup.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
+import { startDeadline } from './deadline.ts';
 
 type Grpc = typeof import('@grpc/grpc-js');
 type Protobuf = typeof import('protobufjs/minimal.js');
@@ -26,28 +31,56 @@ export function grpcProbe(definition: CheckDefinition): Probe {
       import('@grpc/grpc-js'),
       import('protobufjs/minimal.js'),
     ]);
-    if (signal.aborted)
-      return { status: 'critical', output: goStatus(grpc, grpc.status.CANCELLED, 'canceled') };
-    const client = new grpc.Client(withHost(server), credentialsOf(grpc, definition, agentTls), {
-      // Every run uses its own connection, without a proxy and without hidden retries.
-      'grpc.use_local_subchannel_pool': 1,
-      'grpc.enable_http_proxy': 0,
-      'grpc.enable_retries': 0,
-      ...(definition.tlsServerName !== '' && { 'grpc.ssl_target_name_override': definition.tlsServerName }),
-    });
-    try {
-      return await ask(
-        grpc,
-        client,
-        definition,
-        encodeHealthRequest(protobuf, service),
-        (bytes) => decodeHealthStatus(protobuf, bytes),
-        signal,
+    const dueMs = Date.now() + networkTimeoutMs(definition);
+    let result: ProbeResult = {
+      status: 'critical',
+      output: goStatus(grpc, grpc.status.CANCELLED, 'canceled'),
+    };
+    const unavailable = goStatus(grpc, grpc.status.UNAVAILABLE, '');
+    const targets = await targetsOf(server, signal, networkTimeoutMs(definition)).catch(errorText);
+    if (typeof targets === 'string') return { status: 'critical', output: unavailable + targets };
+    for (const { target, name } of targets) {
+      if (signal.aborted) break;
+      const serverName = definition.tlsServerName || name;
+      const client = new grpc.Client(target, credentialsOf(grpc, definition, agentTls), {
+        // Every run uses its own connection, without a proxy and without hidden retries.
+        'grpc.use_local_subchannel_pool': 1,
+        'grpc.enable_http_proxy': 0,
+        'grpc.enable_retries': 0,
+        ...(name !== undefined && { 'grpc.default_authority': withHost(server) }),
+        ...(serverName !== undefined && { 'grpc.ssl_target_name_override': serverName }),
+      });
+      const request = encodeHealthRequest(protobuf, service);
+      const decode = (bytes: Buffer): number => decodeHealthStatus(protobuf, bytes);
+      const tried = await ask(grpc, client, definition, request, decode, { signal, dueMs }).finally(() =>
+        client.close(),
       );
-    } finally {
-      client.close();
+      if (!tried.output.startsWith(unavailable)) return tried;
+      if (target === targets[0]?.target) result = tried;
     }
+    return result;
   };
+}
+
+/** The library would look a name up on the system's two threads, so it gets addresses. A target has those of one family. */
+async function targetsOf(
+  server: string,
+  signal: AbortSignal,
+  msMax: number,
+): Promise<readonly { readonly target: string; readonly name?: string }[]> {
+  const place = splitHostPort(server);
+  if ('problem' in place || isIP(place.host) !== 0 || signal.aborted) return [{ target: server }];
+  const deadline = startDeadline(signal, msMax);
+  const late = once(deadline.signal, 'abort').then(() =>
+    Promise.reject(new Error(`lookup ${place.host}: i/o timeout`)),
+  );
+  const addresses = await Promise.race([addressesOf(place.host), late]).finally(() => deadline.dispose());
+  return [4, 6].flatMap((family) => {
+    const own = addresses
+      .filter((each) => isIP(each) === family)
+      .map((each) => `${family === 6 ? `[${each}]` : each}:${place.port}`);
+    return own.length === 0 ? [] : { target: `ipv${family}:${own.join(',')}`, name: place.host };
+  });
 }
 
 function credentialsOf(
@@ -68,7 +101,7 @@ function ask(
   definition: CheckDefinition,
   request: Buffer,
   decode: (bytes: Buffer) => number,
-  signal: AbortSignal,
+  { signal, dueMs }: { readonly signal: AbortSignal; readonly dueMs: number },
 ): Promise<ProbeResult> {
   return new Promise((resolve) => {
     const call = client.makeUnaryRequest(
@@ -77,7 +110,7 @@ function ask(
       decode,
       request,
       new grpc.Metadata(),
-      { deadline: Date.now() + networkTimeoutMs(definition) },
+      { deadline: dueMs },
       (error: ServiceError | null, status?: number) => {
         signal.removeEventListener('abort', cancel);
         resolve(error === null ? verdict(definition.grpc, status) : failure(grpc, error));

@@ -5,6 +5,7 @@ import type { CheckDefinition } from './definition.ts';
 import { goNetworkError, splitHostPort, withHost } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
+import { lookup } from '../../src/io/host/lookup.ts';
 
 /** Passes if the server answers a ping of HTTP/2, over TLS unless the definition says otherwise. */
 export function h2pingProbe(definition: CheckDefinition): Probe {
@@ -23,6 +24,7 @@ export function h2pingProbe(definition: CheckDefinition): Probe {
       };
       const session = connect(`${h2pingPlain ? 'http' : 'https'}://${withHost(address)}`, {
         ...agentTls,
+        lookup,
         ...(tlsServerName || isIP(host) === 0 ? { servername: tlsServerName || host } : {}),
         rejectUnauthorized: !tlsSkipVerify,
       });

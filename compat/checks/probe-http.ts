@@ -20,7 +20,7 @@ import { TailBuffer } from './bounded-output.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { withLenientAnswers } from './lenient-answer.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
-import { sharedLookup } from './shared-lookup.ts';
+import { lookup } from '../../src/io/host/lookup.ts';
 
 const redirectsMax = 10;
 const headerBytesMax = 10 * 1024 * 1024;
@@ -95,7 +95,7 @@ function send(
       path: requestTarget(hop.url),
       headers: headersOf(hop),
       createConnection: () => {
-        const place = { ...placeOf(hop.url), lookup: sharedLookup };
+        const place = { ...placeOf(hop.url), lookup };
         return withLenientAnswers(
           isSecure
             ? connectTls({ ...place, ...agentTls, ...tlsOptions(definition, place.host) })

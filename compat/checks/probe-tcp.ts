@@ -7,7 +7,7 @@ import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError, splitHostPort } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
-import { sharedLookup } from './shared-lookup.ts';
+import { lookup } from '../../src/io/host/lookup.ts';
 
 /** Consul's default timeout for network checks. */
 export const networkTimeoutMsDefault = 10_000;
@@ -60,13 +60,13 @@ function open(
   target: { readonly host: string; readonly port: number },
   agentTls: TlsFiles | undefined,
 ): Socket {
-  if (!definition.tcpUseTls) return connectTcp({ ...target, lookup: sharedLookup });
+  if (!definition.tcpUseTls) return connectTcp({ ...target, lookup });
   trustMachineAuthorities();
   const servername = definition.tlsServerName || (isIP(target.host) === 0 ? target.host : '');
   return connectTls({
     ...agentTls,
     ...target,
-    lookup: sharedLookup,
+    lookup,
     servername,
     rejectUnauthorized: !definition.tlsSkipVerify,
   });

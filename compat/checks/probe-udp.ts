@@ -5,7 +5,7 @@ import type { CheckDefinition } from './definition.ts';
 import { goNetworkError, splitHostPort } from './go-errors.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
-import { sharedLookup } from './shared-lookup.ts';
+import { lookup } from '../../src/io/host/lookup.ts';
 
 /**
  * Sends an empty datagram. Passes if there is an answer, or none within the timeout, since UDP servers need not
@@ -48,7 +48,7 @@ function exchange(
       finish({ status: 'critical', output: goNetworkError(error, 'udp', address) });
     if (signal.aborted) succeed();
     else signal.addEventListener('abort', succeed, { once: true });
-    sharedLookup(target.host, { all: false }, (error, ip) => {
+    lookup(target.host, { all: false }, (error, ip) => {
       if (over) return;
       if (error !== null || typeof ip !== 'string') return fail(error);
       socket = createSocket(isIPv6(ip) ? 'udp6' : 'udp4');

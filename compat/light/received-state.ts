@@ -4,6 +4,8 @@ import { jsonBytes, protocolBytesMax, type HostChanges, type HostState, type Sen
 
 /** For all outputs of one host. */
 const outputsLengthMax = 64 * 1024 * 1024;
+/** About what stands for a deferred output in a request. */
+const placeholderLength = 100;
 const omittedText = 'The outputs of this host exceed 64 MiB: /v1/agent/checks on the host has this one';
 
 /** Until a deferred output arrives the catalog keeps the one that it has, so a move rewrites no check. */
@@ -26,7 +28,13 @@ export function changedState(before: HostState, changes: HostChanges): HostState
     ({ value }) => value.id,
   );
   const all = merged(before.checks, changes.checks, changes.removedChecks, ({ value }) => value.checkId);
-  if (jsonBytes([services, all.map((check) => withOutput(check, ''))]) > protocolBytesMax) return undefined;
+  if (
+    jsonBytes([
+      services,
+      all.map((check) => withOutput(check, check.value.output.slice(0, placeholderLength))),
+    ]) > protocolBytesMax
+  )
+    return undefined;
   let room = outputsLengthMax;
   const checks = all.map((check) => {
     if (check.value.output.length > room) return withOutput(check, omittedText);

@@ -74,7 +74,10 @@ function deferred({ value, token }: SentCheck): SentCheck {
 function cut({ value, token }: SentCheck): SentCheck {
   if (value.output.length <= outputLengthMax) return { value, token };
   return {
-    value: { ...value, output: value.output.slice(0, outputLengthMax).toWellFormed() + cutText },
+    value: {
+      ...value,
+      output: value.output.slice(0, outputLengthMax).replace(/\p{Surrogate}$/u, '') + cutText,
+    },
     token,
   };
 }

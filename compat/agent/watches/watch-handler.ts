@@ -1,9 +1,11 @@
+import { Agent as HttpAgent } from 'node:http';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Agent } from 'node:https';
 import { trustMachineAuthorities } from '../../../src/io/host/machine-authorities.ts';
 import { TailBuffer } from '../../checks/bounded-output.ts';
 import type { WatchHandler } from '../../config/resolve-watches.ts';
+import { lookup } from '../../../src/io/host/lookup.ts';
 
 /** What is kept of a handler's output for the log, in bytes. */
 const outputBytesMax = 4096;
@@ -54,7 +56,8 @@ async function sendRequest(
       'X-Consul-Index': index,
       ...Object.fromEntries(Object.entries(handler.header).map(([name, values]) => [name, [...values]])),
     },
-    httpsAgent: new Agent({ rejectUnauthorized: !handler.tlsSkipVerify }),
+    httpAgent: new HttpAgent({ lookup }),
+    httpsAgent: new Agent({ lookup, rejectUnauthorized: !handler.tlsSkipVerify }),
     responseType: 'text',
     transformRequest: (body: string) => body,
     validateStatus: () => true,

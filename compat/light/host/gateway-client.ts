@@ -1,6 +1,5 @@
 import http from 'node:http';
 import https from 'node:https';
-import { lookup } from 'node:dns/promises';
 import { isIP, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { checkServerIdentity, createSecureContext } from 'node:tls';
@@ -17,6 +16,7 @@ import { passedHeaders } from '../../proxy/replies.ts';
 import type { UpstreamRequest } from '../../proxy/upstream-request.ts';
 import { trustMachineAuthorities } from '../../../src/io/host/machine-authorities.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import { addressesOf, lookup } from '../../../src/io/host/lookup.ts';
 
 /** 256 events and the blocked entries of a host are far less. */
 const answerBytesMax = 4 * 1024 * 1024;
@@ -257,10 +257,10 @@ const lookupMsMax = 1000;
 export async function resolveSeed(seed: string): Promise<readonly string[]> {
   const [name] = seedNames([seed]);
   if (name === undefined) return [];
-  const found = lookup(name, { all: true }).catch(() => []);
+  const found = addressesOf(name).catch(() => []);
   const addresses = await Promise.race([found, delay(lookupMsMax, [], { ref: false })]);
-  return addresses.map(({ address, family }) =>
-    seed.replace(`//${name}`, `//${family === 6 ? `[${address}]` : address}`),
+  return addresses.map((address) =>
+    seed.replace(`//${name}`, `//${isIP(address) === 6 ? `[${address}]` : address}`),
   );
 }
 
@@ -287,15 +287,15 @@ type Use = 'clients' | 'protocol' | 'once';
 /** The settings of TLS belong to the pools, because Node reuses no connection of a request that has its own `checkServerIdentity`. */
 function newPools(tls: https.AgentOptions): Readonly<Record<Use, Record<'http' | 'https', http.Agent>>> {
   const pool = (options: http.AgentOptions) => ({
-    http: new http.Agent(options),
+    http: new http.Agent({ ...options, lookup }),
     // A resumed session would skip the check of the certificate.
-    https: new https.Agent({ ...options, ...tls, maxCachedSessions: 0 }),
+    https: new https.Agent({ ...options, ...tls, lookup, maxCachedSessions: 0 }),
   });
   // `keepAlive` also turns on TCP's probes. `timeout` closes free connections only: a blocking query may be silent for longer.
   const kept = { keepAlive: true, noDelay: true, timeout: 30_000 };
   return {
     clients: pool({ ...kept, maxFreeSockets: 128 }),
-    protocol: pool({ ...kept, maxFreeSockets: 1, keepAliveMsecs: keepAliveMs }),
+    protocol: pool({ ...kept, maxSockets: 1, keepAliveMsecs: keepAliveMs }),
     once: pool({ noDelay: true }),
   };
 }

@@ -1,7 +1,7 @@
-import { lookup } from 'node:dns/promises';
 import { isIP, SocketAddress } from 'node:net';
 import { err, ok, type Result } from '../../kernel/result.ts';
 import { sameEndpoint, type Endpoint } from '../../wire/endpoint.ts';
+import { addressesOf } from '../host/lookup.ts';
 
 /** Answers all addresses of a name, best first. Rejects, or answers none, when it has none. */
 export type ResolveHost = (host: string) => Promise<readonly string[]>;
@@ -25,9 +25,7 @@ export interface ResolvedEndpoints {
 const endpointsMax = 256;
 const hostLengthMax = 253;
 
-/** The system's resolver, with its hosts file: all A and AAAA records, in the system's order. */
-export const resolveHost: ResolveHost = async (host) =>
-  (await lookup(host, { all: true })).map(({ address }) => address);
+export const resolveHost: ResolveHost = addressesOf;
 
 /**
  * Resolves addresses as Consul's `join` accepts them: `host`, `host:port`, an IPv6 address with or without brackets. A
