@@ -25,7 +25,7 @@ import type { Publication } from '../../compat/light/gateway-link.ts';
 //
 //   1. The light agent takes over the registrations and the results of the checks. It opens no port.
 //   2. It publishes them, and waits until Consul shows them under grapevine-NAME.
-//   3. Consul's agent leaves. Consul removes NAME.
+//   3. Consul's agent leaves. Consul removes NAME some seconds later.
 //   4. Once its port is closed, its files are read a last time, and the light agent listens.
 //
 // During 2 and 3 programs still use Consul's agent, so its files are followed.
@@ -171,15 +171,22 @@ function unshown(
   );
 }
 
-/** Resolves when Consul's agent has closed its port. It serves for some seconds after it has left. */
+/**
+ * Resolves when Consul's agent has closed its port.
+ *
+ * An agent that leaves announces its intent in one round of gossip, and its end two or more rounds later. Consul then removes the
+ * node, while the agent serves for three more seconds: consul-template exits when it finds its own node missing. A second request
+ * to leave ends the agent at once. It is sent between the two announcements, so Consul removes the node only after the port has closed.
+ */
 async function dismissConsul(
   follower: Follower,
-  { agent, timeoutMs }: TakeOverOptions,
+  { agent, config, timeoutMs }: TakeOverOptions,
   log: Log,
 ): Promise<void> {
   log.info("telling Consul's agent to leave");
   let refusal: string | undefined;
   void agent.leave().then((why) => (refusal = why));
+  const again = setTimeout(() => refusal ?? agent.leave(), 1.25 * config.gossip.lan.gossipIntervalMs);
   let warnAtMs = performance.now() + timeoutMs;
   for (let followAtMs = 0; await agent.isListening(); await delay(portMs)) {
     if (refusal !== undefined) throw new StartupError(`it refuses to leave: ${refusal}`);
@@ -194,6 +201,8 @@ async function dismissConsul(
     );
     warnAtMs += timeoutMs;
   }
+  // It would reach the light agent.
+  clearTimeout(again);
 }
 
 /** Consul's agent closes its ports one after the other. */
