@@ -90,8 +90,10 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
     remedy: 'Set `acl.tokens.dns` at the gateways.',
   },
   'no-client-agents': {
-    requires: 'No client agent of Consul is left, because its health would be frozen.',
-    remedy: '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names.',
+    requires:
+      'No client agent of Consul is left, and no service is registered at the agent of a Consul server, because their health would be frozen.',
+    remedy:
+      '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names, and [move the services](light-agents.md#services-on-consuls-servers).',
   },
   'no-service-mesh': {
     requires: 'Consul has no sidecars, mesh gateways, intentions, config entries or peerings.',

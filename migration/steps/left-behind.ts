@@ -4,6 +4,7 @@ import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import { judgeFederation, type Federation } from './federation.ts';
 import type { GateFinding } from '../gates/gate.ts';
+import { readServerServices } from './server-services.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
@@ -11,6 +12,7 @@ import type { GateFinding } from '../gates/gate.ts';
 /** What stays at Consul of its catalog. */
 export interface LeftBehind {
   readonly agents: Result<Agents, string>;
+  readonly serverServices: Result<readonly string[], string>;
   readonly mesh: Awaited<ReturnType<typeof readMesh>>;
 }
 
@@ -18,7 +20,8 @@ const namesShown = 5;
 
 export async function readLeftBehind({ consul }: SourceContext): Promise<LeftBehind> {
   const [agents, mesh] = await Promise.all([readAgents(consul), readMesh(consul)]);
-  return { agents, mesh };
+  const serverServices = agents.ok ? await readServerServices(consul, agents.value.servers) : agents;
+  return { agents, serverServices, mesh };
 }
 
 export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
@@ -79,11 +82,20 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   if (!left.agents.ok) return notChecked('client agents', left.agents.error);
   const { clients } = left.agents.value;
-  if (clients.length === 0) return clean('no client agent reports to Consul');
-  return red(
-    `Consul's client agents on ${listed(clients)} still report to Consul. After the catalog's cutover the gateways ` +
-      'receive no updates from them, so a service that fails there stays passing. Replace each with "grapevine swap" first',
-  );
+  const services = left.serverServices.ok ? left.serverServices.value : [];
+  const frozen =
+    "After the catalog's cutover the gateways receive no updates from them, so a service that fails there stays passing";
+  const problems = [
+    clients.length > 0 &&
+      `Consul's client agents on ${listed(clients)} still report to Consul. ${frozen}. Replace each with "grapevine swap" first`,
+    services.length > 0 &&
+      `Services are registered at the agents of Consul's servers: ${listed(services)}. ${frozen}. Start a light agent beside ` +
+        'each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server',
+  ].filter((text) => text !== false);
+  if (problems.length > 0) return red(problems.join('. '));
+  return left.serverServices.ok
+    ? clean('no client agent reports to Consul')
+    : notChecked("services on Consul's servers", left.serverServices.error);
 }
 
 export function judgeServers(left: LeftBehind | undefined): GateFinding {

@@ -23,7 +23,7 @@ const datacentersAt = async (url: string): Promise<GateFinding> =>
   judgeFederation(await readAt(url, readFederation), 'cutover');
 
 describeRealConsul('what stays at Consul', () => {
-  test('another datacenter is red, and a Consul that has died only warns', async () => {
+  test('another datacenter and a service on a server are red, and a Consul that has died only warns', async () => {
     const [own, other] = await Promise.all([
       startRealConsul(),
       startRealConsul({ config: { datacenter: 'dc2' } }),
@@ -39,6 +39,12 @@ describeRealConsul('what stays at Consul', () => {
       expect(verdict).toMatchObject({ state: 'red', detail: expect.stringContaining('dc2 has no gateways') });
       const left = await readAt(own.url, readLeftBehind);
       expect(left?.agents).toEqual({ ok: true, value: { servers: [own.nodeName], clients: [] } });
+      expect(judgeClientAgents(left).state).toBe('green');
+      await fetch(`${own.url}/v1/agent/service/register`, { method: 'PUT', body: '{"Name":"exporter"}' });
+      expect(judgeClientAgents(await readAt(own.url, readLeftBehind))).toMatchObject({
+        state: 'red',
+        detail: expect.stringContaining(`servers: "exporter on ${own.nodeName}". `),
+      });
     } finally {
       await Promise.all([own.stop(), other.stop()]);
     }
@@ -56,6 +62,7 @@ test('client agents are red, and the first five are named', () => {
   const clients = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
   const left: LeftBehind = {
     agents: { ok: true, value: { servers: [], clients } },
+    serverServices: { ok: true, value: [] },
     mesh: { found: [], unread: [] },
   };
   expect(judgeClientAgents(left)).toMatchObject({
