@@ -4,10 +4,6 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { GatewayClient } from '../compat/light/host/gateway-client.ts';
-import { systemPorts } from '../compat/checks/runner-ports.ts';
-import { GatewayLink } from '../compat/light/gateway-link.ts';
-import type { HostState } from '../compat/light/protocol.ts';
 import { startAgent, type AgentProcess } from '../test/support/agent-process.ts';
 import { startConsulHost } from '../test/support/consul-host.ts';
 import { FleetClient } from '../test/support/fleet-client.ts';
@@ -16,17 +12,21 @@ import { consulVersion, startRealConsul, type RealConsul } from '../test/support
 import { until } from '../test/support/until.ts';
 import { residentMib } from './memory.ts';
 import { fill } from './migration/keys.ts';
-import { GatewayList } from '../compat/light/gateway-list.ts';
+import { manyHosts } from './many-hosts.ts';
 
-// What a light agent costs its host, beside a real Consul client agent, and what many of them cost one gateway.
+// What a light agent costs its host, beside a real Consul client agent, and what many of them cost a group.
 
 const { values } = parseArgs({
   options: {
     keys: { type: 'string', default: '50000' },
-    agents: { type: 'string', default: '2000' },
+    agents: { type: 'string', default: '5000' },
     // So many agents start at once.
     batch: { type: 'string', default: '50' },
+    // Seconds before the idle figures. Each agent looks for a better gateway once in its first two minutes.
+    settle: { type: 'string', default: '120' },
     seconds: { type: 'string', default: '20' },
+    // Leaves out the comparison of one host with Consul's agent.
+    'group-only': { type: 'boolean', default: false },
   },
 });
 const [keys, agents, seconds] = [Number(values.keys), Number(values.agents), Number(values.seconds)];
@@ -188,115 +188,32 @@ async function consulFigures(
   }
 }
 
-/** A host with two services and their checks. */
-function hostState(n: number): HostState {
-  const node = `host-${n}`;
-  const names = ['web', `app-${n % 100}`];
-  const service = {
-    node,
-    tags: [],
-    address: '',
-    taggedAddresses: null,
-    port: 80,
-    meta: null,
-    enableTagOverride: false,
-    extra: '',
-  };
-  const check = {
-    node,
-    status: 'passing',
-    notes: '',
-    output: 'OK',
-    serviceTags: [],
-    type: 'http',
-    definition: '',
-  };
-  return {
-    node: { node, id: randomUUID(), address: `10.0.${n >> 8}.${n & 255}`, taggedAddresses: null, meta: null },
-    services: names.map((id) => ({
-      token: '',
-      value: { ...service, id, service: id, weights: { passing: 1, warning: 1 } },
-    })),
-    checks: names.map((id) => ({
-      token: '',
-      value: { ...check, checkId: `service:${id}`, name: id, serviceId: id, serviceName: id },
-    })),
-  };
-}
-
-function cpuMs(pid: number): number {
-  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
-  return (Number(fields[11]) + Number(fields[12])) * 10;
-}
-
-/** The agents' own client, each with its own connection, all in this process. */
-async function loadFigures(gateway: AgentProcess): Promise<void> {
-  const quiet = (): void => undefined;
-  const log = { debug: quiet, info: quiet, warn: quiet, error: quiet };
-  const client = new FleetClient(gateway.url);
-  const beforeMib = residentMib(gateway.pid);
-  const links = Array.from({ length: agents }, (_, n) => {
-    const state = hostState(n);
-    let generation = 0;
-    return new GatewayLink({
-      gateways: new GatewayList({ seeds: () => [gateway.url] }),
-      datacenter: 'dc1',
-      calls: new GatewayClient(undefined),
-      state: () => state,
-      token: () => '',
-      generation: { get: () => generation, set: (next) => (generation = next) },
-      onEvent: quiet,
-      ports: systemPorts,
-      log,
-    });
-  });
-  const startMs = performance.now();
-  const batch = Number(values.batch);
-  for (let from = 0; from < agents; from += batch) {
-    const some = links.slice(from, from + batch);
-    for (const link of some) link.start();
-    await until(() => some.every(({ isAttached }) => isAttached), 300_000);
-  }
-  row(`attaching, ${batch} at a time`, `${((performance.now() - startMs) / 1000).toFixed(1)} s`);
-  await sleep(restMs);
-  const usedMs = cpuMs(gateway.pid);
-  await sleep(seconds * 1000);
-  row('CPU at rest', `${((cpuMs(gateway.pid) - usedMs) / (seconds * 10)).toFixed(0)} % of a core`);
-  row('more resident memory', `${(residentMib(gateway.pid) - beforeMib).toFixed(0)} MiB`);
-  row('critical hosts at the end', String((await client.json<[]>('/v1/health/state/critical')).length));
-  client.close();
-  await Promise.all(links.map((link) => link.stop(false)));
-}
-
 // Waiting for an agent's end does not keep this process alive.
 setInterval(() => undefined, 60_000);
-const server = await filled(await startRealConsul());
-const { figures, swap } = await consulFigures(server).finally(() => server.stop());
-// All agents of the load have one address.
-const gateway = await filled(
-  await startGateway({ config: { limits: { http_max_conns_per_client: 4 * agents } } }),
-);
-const { figures: light, change } = await lightFigures(gateway);
-
-console.log(`\nBeside one server with ${keys.toLocaleString('en')} keys:\n`);
-row('each host', 'light agent', `Consul ${consulVersion()}`, 'goal');
-row('---', '---', '---', '---');
-const goals = [
-  ["other hosts' secrets on its disk", 'none'],
-  ['disk', 'below 1 MiB'],
-  ['received on joining', 'below 100 kB'],
-  ['resident memory', '90 MiB'],
-  ['first right answer', '1 s'],
-  ['a swap takes', ''],
-  ['services missing during the swap', 'never'],
-  ["longest pause of the host's API in a swap", ''],
-] as const;
-for (const [at, [name, goal]] of goals.entries())
-  row(name, [...light, ...swap][at] ?? '', figures[at] ?? '', goal);
-row('received when one of 1,000 watched instances changes', change, '', '5 kB');
-
-console.log('');
-row(`${agents.toLocaleString('en')} agents with two services each`, 'one gateway');
-row('---', '---');
-await loadFigures(gateway).finally(() => gateway.stop());
+if (!values['group-only']) await oneHost();
+await manyHosts({ agents, batch: Number(values.batch), settle: Number(values.settle), seconds });
 process.exit(0);
+
+async function oneHost(): Promise<void> {
+  const server = await filled(await startRealConsul());
+  const { figures, swap } = await consulFigures(server).finally(() => server.stop());
+  const gateway = await filled(await startGateway());
+  const { figures: light, change } = await lightFigures(gateway).finally(() => gateway.stop());
+
+  console.log(`\nBeside one server with ${keys.toLocaleString('en')} keys:\n`);
+  row('each host', 'light agent', `Consul ${consulVersion()}`, 'goal');
+  row('---', '---', '---', '---');
+  const goals = [
+    ["other hosts' secrets on its disk", 'none'],
+    ['disk', 'below 1 MiB'],
+    ['received on joining', 'below 100 kB'],
+    ['resident memory', '90 MiB'],
+    ['first right answer', '1 s'],
+    ['a swap takes', ''],
+    ['services missing during the swap', 'never'],
+    ["longest pause of the host's API in a swap", ''],
+  ] as const;
+  for (const [at, [name, goal]] of goals.entries())
+    row(name, [...light, ...swap][at] ?? '', figures[at] ?? '', goal);
+  row('received when one of 1,000 watched instances changes', change, '', '5 kB');
+}

@@ -30,6 +30,15 @@ export const hostDrills: readonly Drill[] = [
     run: (scene) => die(scene.hosts.slice(-10), scene),
   },
   {
+    // The connection never returns, so an agent that keeps it needs a person.
+    name: 'host-connection-dropped',
+    isOfOneMachine: false,
+    async run(scene) {
+      scene.network.forgetConnection(thirdHost(scene));
+      await sleep(faultMs);
+    },
+  },
+  {
     name: 'host-disk-full',
     isOfOneMachine: true,
     fleet: { prepare: mountSmallDisk },

@@ -55,6 +55,18 @@ export class Network implements Site {
     this.#filter(server, `ip saddr ${host.address} tcp dport { 8300, 8501 } reject with tcp reset`);
   }
 
+  /** As a NAT that has forgotten the host's busiest connection to a server. Its other connections work, and so do new ones. */
+  forgetConnection(host: Machine): void {
+    const ss = ['ss', '-HtniO', 'state', 'established', '( dport = :8300 or dport = :8501 )'];
+    const text = execFileSync('nsenter', [`--net=/run/netns/${host.name}`, ...ss], { encoding: 'utf8' });
+    const [busiest] = [...text.matchAll(/:(\d+) .*bytes_sent:(\d+)/g)].toSorted(
+      (a, b) => Number(b[2]) - Number(a[2]),
+    );
+    if (busiest === undefined) throw new Error(`${host.name} has no connection to a server`);
+    this.#filter(host, `tcp dport ${busiest[1]} drop`, 'input');
+    this.#filter(host, `tcp sport ${busiest[1]} drop`, 'output');
+  }
+
   /** The machine no longer responds at all, as without power. */
   unplug(machine: Machine): void {
     this.#filter(machine, 'drop', 'input');

@@ -176,6 +176,23 @@ const ofAllServers: readonly Drill[] = [
   atAllServers('all-disks-slow', (server) => delayFlushes(server, 1200)),
   atAllServers('all-cpus-starved', starve),
   {
+    // Longer than an agent waits for a heartbeat, so hosts move between servers that are equally slow.
+    name: 'all-stalled',
+    isOfOneMachine: false,
+    async run(scene) {
+      const servers = serversOfEu(scene);
+      for (let round = 0; round < 4; round++) {
+        for (const server of servers) server.signal('SIGSTOP');
+        await sleep(4200);
+        for (const server of round % 2 === 0 ? servers : servers.toReversed()) {
+          server.signal('SIGCONT');
+          await sleep(300);
+        }
+        await sleep(3000);
+      }
+    },
+  },
+  {
     // One host loses power with the servers of its region, and is the last to return.
     name: 'all-power-cut',
     isOfOneMachine: false,
