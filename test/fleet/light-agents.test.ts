@@ -180,6 +180,21 @@ describe('a light agent with two gateways', () => {
     expect(await resolver.resolve4('host.node.consul')).toEqual(['127.0.0.1']);
   });
 
+  test('drops and names a damaged registration, and keeps the others', async () => {
+    await register({ Name: 'flipped', Tags: ['limit=1000'] });
+    process.kill(agent.pid, 'SIGTERM');
+    await agent.exited();
+    const file = join(agent.dataDir, 'agent.db');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('limit=1000', 'limit=9000'), 'latin1');
+    await agent.restart();
+    expect(agent.output()).toMatch(/A damaged registration was dropped.*service=flipped/);
+    expect(Object.keys(await host.json<object>('/v1/agent/services'))).toEqual([
+      'late',
+      'own-service',
+      'web',
+    ]);
+  });
+
   test('removes its node when it leaves', async () => {
     expect((await host.put('/v1/agent/leave')).status).toBe(200);
     expect(await agent.exited()).toBe(0);
@@ -271,6 +286,23 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
     ]).toEqual([403, 403, 200]);
     expect((await host.put(`/v1/agent/service/maintenance/web?enable=true&token=${token}`)).status).toBe(200);
     await gateway.untilAnswer('/v1/health/checks/web', has('_service_maintenance:web'));
+  });
+
+  test('without its token a stopped host is critical at once and returns, and a host that leaves is removed', async () => {
+    const { ID } = await gateway.json<{ ID: string }>('/v1/acl/policy/name/node');
+    await gateway.ask('DELETE', `/v1/acl/policy/${ID}`);
+    process.kill(agent.pid, 'SIGTERM');
+    await agent.exited();
+    expect(await gateway.json('/v1/health/node/host?filter=CheckID==serfHealth')).toMatchObject([
+      { Status: 'critical' },
+    ]);
+    await agent.restart();
+    await gateway.untilAnswer('/v1/health/service/configured?passing', has('"host"'));
+    await host.put('/v1/agent/leave?token=recovery');
+    await agent.exited();
+    expect(await gateway.json('/v1/health/node/host')).toEqual([]);
+    await agent.restart();
+    await until(async () => has("lacks permission 'node:write'")(await host.get('/v1/grapevine/ready')));
   });
 
   describe('the gateway does not trust a host', () => {

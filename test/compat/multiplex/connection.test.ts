@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { Readable } from 'node:stream';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { GatewayClient } from '../../../compat/light/host/gateway-client.ts';
 import { bodyOf, type Call, type GatewayReply } from '../../../compat/multiplex/client.ts';
 import { windowBytes } from '../../../compat/multiplex/frames.ts';
@@ -20,6 +20,8 @@ let client: GatewayClient;
 let relay: Server;
 let url: string;
 let received: number;
+/** Each makes the relay drop one open connection silently. */
+let drops: (() => void)[];
 let download: { madeBytes: number; isClosed: boolean };
 
 async function* endless(): AsyncGenerator<Uint8Array> {
@@ -50,6 +52,7 @@ const routes: readonly Route[] = [
 
 beforeEach(async () => {
   [received, download] = [0, { madeBytes: 0, isClosed: false }];
+  drops = [];
   gateway = await new HttpFixture({
     routes,
     server: { multiplexes: true, connectionsPerClientMax: 5 },
@@ -58,6 +61,7 @@ beforeEach(async () => {
     const far = connect(gateway.port, '127.0.0.1').on('data', ({ length }) => (received += length));
     for (const socket of [near, far]) socket.on('error', () => undefined).on('close', () => near.destroy());
     near.pipe(far).pipe(near);
+    drops.push(() => far.unpipe(near));
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   url = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
@@ -65,6 +69,7 @@ beforeEach(async () => {
   await client.ready(url);
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   client.close();
   await gateway.close();
   relay.close();
@@ -146,6 +151,20 @@ test('a client that does not read stops its own response only, and ends it by le
   let read = 0;
   for await (const chunk of body) if ((read += (chunk as Buffer).length) > 20 * windowBytes) break;
   await until(() => download.isClosed);
+});
+
+test('after 10 s of silence a dropped connection is replaced, and one that responds to its ping is kept', async () => {
+  await textOf(put('/v1/kv/a', 'one'));
+  for (const drop of drops) drop();
+  const waiting = get(`/v1/kv/a?raw&index=${(await gateway.request('/v1/kv/a')).index}`);
+  await gateway.untilWaiting(1);
+  const lost = put('/v1/kv/b', 'lost');
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 7000);
+  await client.ready(url);
+  expect(await lost.sent).toMatchObject({ kind: 'failed', unsent: false });
+  await textOf(put('/v1/kv/a', 'two'));
+  expect(await textOf(waiting)).toBe('two');
 });
 
 test('a write counts as unsent only if its connection never opened', async () => {

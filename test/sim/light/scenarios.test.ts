@@ -242,3 +242,39 @@ test('a host that died with its gateway stays critical at the others when that g
   await world.pass(20_000);
   expect(seen).toEqual(only('critical'));
 });
+
+test('advertise_reconnect_timeout removes a dead host, and no host behind a cut between regions', async () => {
+  const world = await World.start({ seed: '1', gateways: 2, regions: 2 });
+  const { gateways, network } = world.fleet;
+  const [dead, ...living] = [world.gateway(1), ...gateways].map((gateway) =>
+    Object.assign(world.addHost(gateway.region, [gateway]), { reconnect: { ms: 5000 } }).start(),
+  );
+  await world.pass(5000);
+  const repair = network.cut(() => true);
+  must(dead).die();
+  await world.pass(180_000);
+  expect(statuses(world, living)).toEqual(new Set(['passing', 'critical']));
+  expect(world.statusAt(world.gateway(1), must(dead))).toBeUndefined();
+  repair();
+  await world.pass(120_000);
+  expect([statuses(world, living), statuses(world, [must(dead)])]).toEqual([
+    only('passing'),
+    only(undefined),
+  ]);
+});
+
+test('a host stops moving while all gateways are slow, and later leaves one silent gateway in 5 s', async () => {
+  const world = await worldWith(3, 1);
+  const host = must(world.hosts[0]);
+  host.slowMs = 3200;
+  await world.pass(30_000);
+  const { generation } = host;
+  await world.pass(25_000);
+  expect([host.generation, statuses(world, [host])]).toEqual([generation, only('passing')]);
+  host.slowMs = 0;
+  await world.pass(20_000);
+  const silent = must(host.gateway);
+  host.cutFrom.add(silent);
+  await world.pass(5200);
+  expect(must(host.gateway).name).not.toBe(silent.name);
+});

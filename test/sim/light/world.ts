@@ -160,6 +160,8 @@ export class SimHost {
   /** When a request of this host last arrived anywhere. */
   heardMs = 0;
   generation = 0;
+  /** Every response takes so much longer. */
+  slowMs = 0;
   reconnect: { readonly ms: number } | undefined;
   readonly #world: World;
   readonly #gateways: ReadonlyMap<string, SimGateway>;
@@ -260,7 +262,7 @@ export class SimHost {
     return new Promise((resolve) => {
       ports.setTimer(msMax, () => resolve(trouble('no response in time')));
       const respond = (answer: T | Trouble): void => {
-        if (!this.cutFrom.has(to)) ports.setTimer(delayMs(), () => resolve(answer));
+        if (!this.cutFrom.has(to)) ports.setTimer(delayMs() + this.slowMs, () => resolve(answer));
       };
       if (this.cutFrom.has(to)) return;
       const lateMs = world.rng.chance(world.lateShare) ? world.rng.range(answerMsMax, 4 * answerMsMax) : 0;
