@@ -346,6 +346,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   rejoin_after_leave: ['At the start, look for the former members also after a leave.', '`false`'],
   leave_on_terminate: ['Leave the cluster on SIGTERM.', '`false` for servers'],
   skip_leave_on_interrupt: ['Stay a member on SIGINT.', '`true` for servers'],
+  advertise_reconnect_timeout: [
+    'At a light agent: how long its node is kept after it has failed.',
+    "the gateways' `reconnect_timeout`",
+  ],
   reconnect_timeout: ['How long a failed member is kept, `8h` or more.', '`72h`'],
   reconnect_timeout_wan: ['How long a failed member of the WAN is kept, `8h` or more.', '`72h`'],
   encrypt: [
