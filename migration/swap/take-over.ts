@@ -171,22 +171,22 @@ function unshown(
   );
 }
 
-/**
- * Resolves when Consul's agent has closed its port.
- *
- * An agent that leaves announces its intent in one round of gossip, and its end two or more rounds later. Consul then removes the
- * node, while the agent serves for three more seconds: consul-template exits when it finds its own node missing. A second request
- * to leave ends the agent at once. It is sent between the two announcements, so Consul removes the node only after the port has closed.
- */
+/** Resolves when Consul's agent has closed its port. */
 async function dismissConsul(
   follower: Follower,
   { agent, config, timeoutMs }: TakeOverOptions,
   log: Log,
 ): Promise<void> {
   log.info("telling Consul's agent to leave");
+  // The agent announces its intent to leave in the next round of gossip, and its end in a later round. Consul then removes the node,
+  // while the agent would serve for three more seconds: consul-template exits when its own node is missing. A second request to
+  // leave ends the agent at once. It is sent after the first round, so Consul removes the node only when it misses the agent.
+  // With four to nine members the end may follow in the second round already, and otherwise in the third.
+  const rounds = agent.members >= 4 && agent.members <= 9 ? 1 : 1.25;
   let refusal: string | undefined;
   void agent.leave().then((why) => (refusal = why));
-  const again = setTimeout(() => refusal ?? agent.leave(), 1.25 * config.gossip.lan.gossipIntervalMs);
+  await delay(rounds * config.gossip.lan.gossipIntervalMs);
+  if (refusal === undefined) await agent.leave();
   let warnAtMs = performance.now() + timeoutMs;
   for (let followAtMs = 0; await agent.isListening(); await delay(portMs)) {
     if (refusal !== undefined) throw new StartupError(`it refuses to leave: ${refusal}`);
@@ -201,8 +201,6 @@ async function dismissConsul(
     );
     warnAtMs += timeoutMs;
   }
-  // It would reach the light agent.
-  clearTimeout(again);
 }
 
 /** Consul's agent closes its ports one after the other. */

@@ -44,8 +44,8 @@ export async function undo(
   if (!existsSync(database)) throw new StartupError(`there is nothing to undo: ${database} does not exist`);
   const refusal = isRunning ? await agent.leave() : undefined;
   if (refusal !== undefined) throw new StartupError(`the light agent refuses to leave: ${refusal}`);
-  const store = await openStore(config, isRunning ? timeoutMs : 0);
   const lines: string[] = [];
+  const store = await openStore(config, isRunning ? timeoutMs : 0, lines);
   try {
     if (isSwapped(config)) {
       const held = registrationsIn(store, config, nodeToken(tokens));
@@ -75,12 +75,12 @@ export async function undo(
   return [...lines, "The swap is undone. Start Consul's agent now."];
 }
 
-/** A light agent that leaves keeps its database locked until it has ended. */
-async function openStore(config: AgentConfig, waitMs: number): Promise<HostStore> {
+/** A light agent that leaves keeps its database locked until it has ended. Dropped registrations are named in `lines`. */
+async function openStore(config: AgentConfig, waitMs: number, lines: string[]): Promise<HostStore> {
   for (const dueMs = performance.now() + waitMs; ; await delay(retryMs)) {
     try {
       const error = (fields: object, message: string): void =>
-        console.error(`${message}: ${JSON.stringify(fields)}`);
+        void lines.push(`${message}: ${JSON.stringify(fields)}`);
       return new HostStore(config, { debug: ignore, info: ignore, warn: ignore, error });
     } catch (error) {
       if (!(error instanceof UnusableDatabaseError)) throw error;

@@ -2,6 +2,7 @@ import { lookup as systemLookup, Resolver } from 'node:dns/promises';
 import { isIP, type LookupFunction } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { callbackify } from 'node:util';
 import { hasUsualOrder, parsedFile, parseHosts, parseResolvConf } from './resolver-files.ts';
 
 // Finds the addresses of names, so that a lookup that hangs delays no other name.
@@ -105,16 +106,13 @@ export const addressesOf = (name: string): Promise<readonly string[]> => names.a
 
 /** For the option `lookup` of Node's connections. */
 export const lookup: LookupFunction = (name, { all }, callback) => {
-  addressesOf(name).then(
-    (found) => {
-      const [first = ''] = found;
-      if (all === true)
-        callback(
-          null,
-          found.map((address) => ({ address, family: isIP(address) })),
-        );
-      else callback(null, first, isIP(first));
-    },
-    (error: NodeJS.ErrnoException) => callback(error, []),
-  );
+  callbackify(addressesOf)(name, (error, found) => {
+    if (error !== null) return callback(error, []);
+    const [first = ''] = found;
+    if (all !== true) return callback(null, first, isIP(first));
+    return callback(
+      null,
+      found.map((address) => ({ address, family: isIP(address) })),
+    );
+  });
 };
