@@ -123,7 +123,8 @@ export async function gatherGateFacts(
       unreadable: startsServing && of === 'catalog' ? await readUnreadable(own) : undefined,
       missingRights: to === 'cutover' ? await missingRights(consul, of, prefix) : [],
       federation: isLeavingConsul ? await readFederation(own) : undefined,
-      leftBehind: isLeavingConsul && of === 'catalog' ? await readLeftBehind(own) : undefined,
+      leftBehind:
+        isLeavingConsul && of === 'catalog' ? await readLeftBehind(own, own.gateway.view) : undefined,
     };
   };
   const withoutConsul: ConsulFacts = {

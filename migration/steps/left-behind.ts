@@ -1,10 +1,13 @@
-import type { Result } from '../../src/kernel/result.ts';
+import { ok, type Result } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import { judgeFederation, type Federation } from './federation.ts';
 import type { GateFinding } from '../gates/gate.ts';
 import { readServerServices } from './server-services.ts';
+import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
+import type { RowView } from '../../src/state/store.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
@@ -18,10 +21,18 @@ export interface LeftBehind {
 
 const namesShown = 5;
 
-export async function readLeftBehind({ consul }: SourceContext): Promise<LeftBehind> {
+/** With the gateway's `view`, swapped hosts are left out: Consul may count their old agents as alive for some more seconds. */
+export async function readLeftBehind({ consul }: SourceContext, view?: RowView): Promise<LeftBehind> {
   const [agents, mesh] = await Promise.all([readAgents(consul), readMesh(consul)]);
-  const serverServices = agents.ok ? await readServerServices(consul, agents.value.servers) : agents;
-  return { agents, serverServices, mesh };
+  if (!agents.ok) return { agents, serverServices: agents, mesh };
+  const { servers, clients } = agents.value;
+  const isSwapped = (node: string): boolean =>
+    view !== undefined && isAttachedNode(view, node) && serfHealth(view, node)?.status === 'passing';
+  return {
+    agents: ok({ servers, clients: clients.filter((node) => !isSwapped(node)) }),
+    serverServices: await readServerServices(consul, servers),
+    mesh,
+  };
 }
 
 export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
