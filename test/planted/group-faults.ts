@@ -1,4 +1,5 @@
 import type { PlantedFault } from './faults.ts';
+import { freshnessFaults } from './freshness-faults.ts';
 
 const group = 'src/group/group.ts';
 const leader = 'src/group/leader.ts';
@@ -23,8 +24,15 @@ function fault(
   return { name: `group: ${name}`, file, change: [text, faulty], caughtBy };
 }
 
-/** Each rule of src/group/group.ts removed, and what a migration and large commands need in a group. */
+/** Each rule of src/group/group.ts removed, and what reads, locks, a migration and large commands need in a group. */
 export const groupFaults: readonly PlantedFault[] = [
+  ...freshnessFaults,
+  {
+    name: "a region believes another region's rumour of its own server",
+    file: 'src/swim/core.ts',
+    change: ['this.#isRumour(update, current, sender)', 'false'],
+    caughtBy: ['sim/wan-cut', 'releases no lock'],
+  },
   fault(
     'rule 1: a server votes twice in one ballot',
     group,

@@ -242,6 +242,19 @@ test('a lock-delay that runs at Consul goes on after the cutover, also for a del
     expect(await lock.acquire(other, id)).toBe('true');
   }));
 
+test('a server whose clock is an hour ahead honours a lock-delay that runs at Consul', () =>
+  play(async (scene) => {
+    const { other, cutOver } = scene;
+    const lock = lockOf(scene);
+    other.clock.step(3600e6);
+    const dead = lock.sessionAtConsul({ LockDelay: '20s', Behavior: 'delete' });
+    lock.acquireAtConsul(dead);
+    const id = await lock.session(other);
+    lock.end(dead);
+    await cutOver();
+    expect(await lock.acquire(other, id)).toBe('false');
+  }));
+
 test('a lock whose gateway leaves passes on only after Consul has ended its session, and after its lock-delay', () =>
   play(async (scene) => {
     const { fleet, owner, other, cutOver, pass } = scene;

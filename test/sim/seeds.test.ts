@@ -64,6 +64,11 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
 describe('a group whose leader is the target of many faults', () => {
   test.concurrent.each([
     ['loses no write, applies none twice, and gives no lock to two', ['--seconds', '12'], 20],
+    [
+      'stays safe when a wiped disk meets a leave',
+      ['--gateways', '3', '--seconds', '10', '--faults', 'wipe,leave'],
+      5,
+    ],
     ['carries a migration through its failovers', ['--moves', '--seconds', '12'], 5],
   ])(
     '%s',

@@ -4,6 +4,8 @@ export class Excuses {
   readonly takenOver = new Set<string>();
   /** In zones of a restored gateway: writes that no other gateway had seen are lost. */
   readonly restored = new Set<string>();
+  /** Whole keys: those in the last batch of a group that has lost its majority. */
+  readonly lastWrites = new Set<string>();
 
   wasTakenOver(key: string): boolean {
     return this.takenOver.has(prefixOf(key));
@@ -11,7 +13,7 @@ export class Excuses {
 
   /** Whether writes of this key, or below this prefix, may have been lost. */
   covers(key: string): boolean {
-    return this.wasTakenOver(key) || this.restored.has(prefixOf(key));
+    return this.wasTakenOver(key) || this.restored.has(prefixOf(key)) || this.lastWrites.has(key);
   }
 }
 

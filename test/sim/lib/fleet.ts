@@ -223,6 +223,10 @@ export class Fleet {
     this.observer.follow(gateway, disk);
   }
 
+  isLeaver(gateway: SimGateway): boolean {
+    return this.#left.has(gateway);
+  }
+
   get hasLeavers(): boolean {
     return this.#left.size > 0;
   }

@@ -9,6 +9,8 @@ import { fromBytes } from '../../../src/wire/schema.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { registerName, rowText, sameVersionAndBytes } from './ledger.ts';
+import { silenceMsMax } from '../../../src/group/timing.ts';
+import type { Slot } from '../../../src/group/slot.ts';
 
 const retryMs = 300;
 /** How long a healthy majority may take no write. Servers are more patient after earlier faults, and may have logs to fetch. */
@@ -17,6 +19,9 @@ const progressMsMax = 10_000;
 /** The group of a simulated fleet: its first gateways, which are all in one region. It gets the root zone. */
 export class SimGroup {
   readonly id = '99999999-9999-4999-8999-999999999999';
+  /** A wiped disk has met a leave, so that docs/zones.md promises no majority. All checks of safety still apply. */
+  mayLackMajority = false;
+  #wipedMs = -Infinity;
   readonly #fleet: Fleet;
   /** By seq and register: the first row that any disk has had of the group's log. */
   readonly #shown = new Map<string, Row>();
@@ -95,15 +100,35 @@ export class SimGroup {
     const isKnown = ({ store }: SimGateway): boolean =>
       JSON.stringify(readGroups(store).get(this.id)?.seats) === JSON.stringify(seats);
     // The register names the old seats until a change is complete, while the slot already needs a majority of the new seats.
-    const seatings = [...(leader?.store.range(Kind.seat, '', undefined) ?? [])].flatMap(({ key, value }) =>
-      key.endsWith(' slot') && value !== null ? fromBytes(slotSchema, value, key).seating : [],
-    );
+    const seatings = (leader === undefined ? [] : slotsOf(leader)).flatMap(({ seating }) => seating);
     return (
       [seats, ...seatings].every(({ length }) => length >= 3) &&
       !this.#fleet.hasLeavers &&
       seats.every(({ seatId }) => !this.#lostSeats.has(seatId)) &&
       gateways.filter((gateway) => this.isServer(gateway)).every(isKnown)
     );
+  }
+
+  /** Whether one server of three has left, and the other two have their disks. */
+  get isTwoOfThree(): boolean {
+    const { leader } = this;
+    const seats = (leader && readGroups(leader.store).get(this.id)?.seats) ?? [];
+    const stays = (id: string): boolean =>
+      this.#fleet.gateways.some((each) => each.nodeId === id && !this.#fleet.isLeaver(each));
+    return (
+      seats.length === 2 && seats.every(({ seatId, nodeId }) => !this.#lostSeats.has(seatId) && stays(nodeId))
+    );
+  }
+
+  /** Until the leader misses a wiped server, it lets a second one go. */
+  leaving(server: SimGateway): void {
+    this.mayLackMajority ||= this.isServer(server) && this.#fleet.nowMs < this.#wipedMs + silenceMsMax;
+  }
+
+  /** To be called while the server still runs. */
+  beforeWipe(): void {
+    this.mayLackMajority ||= this.isTwoOfThree;
+    this.#wipedMs = this.#fleet.nowMs;
   }
 
   wiping({ store, nodeId }: SimGateway): void {
@@ -154,7 +179,7 @@ export class SimGroup {
 
   /** Checks that the group takes writes while most of its servers are healthy, whatever the others suffer. Call it regularly. */
   inspectProgress(): void {
-    if (!this.isOn || !this.#ownsRoot) return;
+    if (!this.isOn || !this.#ownsRoot || this.mayLackMajority) return;
     const { nowMs, observer, up } = this.#fleet;
     const names = this.#healthyMajority();
     if (names === '' || names !== this.#healthy.names) this.#healthy = { names, sinceMs: nowMs };
@@ -188,11 +213,27 @@ export class SimGroup {
     return isCalm && isMajority(healthy) ? healthy.map(({ name }) => name).join(' ') : '';
   }
 
+  /** Without a majority the last batch may be in no log. It must then be in a slot, which a takeover would lose (docs/failures.md). */
+  excuseLastBatch(): void {
+    if (!this.mayLackMajority || this.leader !== undefined) return;
+    const { up, ledger, excuses } = this.#fleet;
+    const head = Math.max(...up.map((each) => this.#fleet.seenUpTo(each, groupOrigin(this.id))));
+    const { seq } = this.#lastStamp;
+    if (
+      head >= seq ||
+      !up.flatMap(slotsOf).some(({ after, entries }) => after <= head && after + entries.length >= seq)
+    )
+      return;
+    ledger.restored(this.id, () => head);
+    for (const { nodeId, row, perhapsLost } of ledger.accepted)
+      if (nodeId === this.id && perhapsLost) excuses.lastWrites.add(row.key);
+  }
+
   /** Why the group has not recovered from all faults yet; undefined once it has. */
   difference(): string | undefined {
     if (!this.isOn) return undefined;
     const { leader } = this;
-    if (leader === undefined) return 'the group has no leader';
+    if (leader === undefined) return this.mayLackMajority ? undefined : 'the group has no leader';
     const seated = this.#fleet.up.filter(({ machine }) => machine?.groups.hasSeat(this.id));
     if (seated.length !== this.#fleet.plan.groupSize) return `the group has ${seated.length} servers`;
     const head = this.#fleet.seenUpTo(leader, groupOrigin(this.id));
@@ -200,4 +241,10 @@ export class SimGroup {
       ? `the leader has ${head} entries of ${this.#lastStamp.seq}`
       : undefined;
   }
+}
+
+function slotsOf({ store }: SimGateway): readonly Slot[] {
+  return [...store.range(Kind.seat, '', undefined)].flatMap(({ key, value }) =>
+    key.endsWith(' slot') && value !== null ? fromBytes(slotSchema, value, key) : [],
+  );
 }

@@ -1,4 +1,3 @@
-import { silenceMsMax } from '../../../src/group/timing.ts';
 import { noteLostRows } from '../../../src/node/startup/damage.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Fleet } from './fleet.ts';
@@ -15,7 +14,6 @@ export class Nemesis {
   readonly #counts = new Map<FaultKind, number>();
   #running = true;
   #hasWrongClock = false;
-  #wipedMs = -Infinity;
 
   constructor(fleet: Fleet, rng: Rng) {
     this.#fleet = fleet;
@@ -126,9 +124,9 @@ export class Nemesis {
         if (group.isServer(victim)) return undefined;
         return this.#restore(victim, lastMs);
       case 'leave':
-        // Until the leader misses a wiped server, it would let a second one go. No group of three survives the loss of two.
-        if (group.isServer(victim) && fleet.nowMs < this.#wipedMs + silenceMsMax) return undefined;
+        if (group.isServer(victim) && group.mayLackMajority) return undefined;
         if (up.length < 3 || !fleet.leave(victim)) return undefined;
+        group.leaving(victim);
         fleet.queue.after(2000 + lastMs, () => fleet.restart(victim));
         return victim.name;
       case 'join':
@@ -147,10 +145,10 @@ export class Nemesis {
         fleet.withdraw(victim, false, () => this.#crash(victim, fleet.isHealing ? 1 : lastMs));
         return victim.name;
       case 'wipe':
-        if (!group.isServer(victim) || !group.bearsWipe) return undefined;
+        if (!group.isServer(victim) || !(group.bearsWipe || group.isTwoOfThree)) return undefined;
+        group.beforeWipe();
         this.#crash(victim, lastMs / 4);
         fleet.wipe(victim, rng);
-        this.#wipedMs = fleet.nowMs;
         return victim.name;
     }
   }

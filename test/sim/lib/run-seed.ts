@@ -88,7 +88,10 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
     events: fleet.queue.happened,
     operations: [...fleet.clients.counts.values()].reduce((sum, count) => sum + count, 0),
     virtualMs: fleet.nowMs,
-    faults: Object.fromEntries(nemesis.counts),
+    faults: {
+      ...Object.fromEntries(nemesis.counts),
+      ...(fleet.group.mayLackMajority && { 'wipe beside a leave': 1 }),
+    },
     migration: Object.fromEntries(fleet.migration.counts),
     ballots: fleet.group.leader?.machine?.groups.leadership(fleet.group.id)?.ballot ?? 0,
     holders: fleet.leases.count,

@@ -86,6 +86,7 @@ function firstDifference(a: ReadonlyMap<string, Row>, b: ReadonlyMap<string, Row
 
 /** The final checks, with the problems that the observer found during the run. */
 export function verdict(fleet: Fleet): readonly string[] {
+  fleet.group.excuseLastBatch();
   const problems = [...fleet.observer.problems];
   const different = difference(fleet);
   if (different !== undefined)

@@ -1,0 +1,49 @@
+import type { PlantedFault } from './faults.ts';
+
+export const freshnessFaults: readonly PlantedFault[] = [
+  {
+    name: 'freshness: a handler decides a 404 before the check',
+    file: 'compat/routes/answer-here.ts',
+    change: ['? route.reads(request)', '? []'],
+    caughtBy: ['sim/roaming', 'no fault'],
+  },
+  {
+    name: 'freshness: a list over two phases does not ask the leader',
+    file: 'migration/routing/key-router.ts',
+    change: [
+      'await context.freshness.beforeRead(keysRead(request), options)',
+      'context.freshness.unasked(keysRead(request))',
+    ],
+    caughtBy: ['sim/roaming', 'no fault'],
+  },
+  {
+    name: 'freshness: a list over two phases claims the age 0',
+    file: 'migration/routing/merged-lists.ts',
+    change: ['fresh?.lastContactMs ?? 0,', '0,'],
+    caughtBy: ['sim/own-writes', 'has the age of the copy'],
+  },
+  {
+    name: 'freshness: a registration is not announced',
+    file: 'migration/routing/group-peers.ts',
+    change: ["phases.catalog?.phase !== 'local-reads'", 'phases.known'],
+    caughtBy: ['sim/roaming', 'no fault'],
+  },
+  {
+    name: 'freshness: the copy is trusted at once in local-reads',
+    file: 'migration/routing/group-peers.ts',
+    change: ['isOutOfTouch || this.#unsettled.length > 0', 'isOutOfTouch'],
+    caughtBy: ['sim/own-writes', 'began in shadow'],
+  },
+  {
+    name: "freshness: Consul's response counts after a cutover",
+    file: 'migration/routing/source-pass.ts',
+    change: ['!rules.every(isCutOver)', 'true'],
+    caughtBy: ['sim/own-writes', 'stalled during the cutover'],
+  },
+  {
+    name: "freshness: a migration goes by its host's wall clock",
+    file: 'bin/gateway/run-migration.ts',
+    change: ['clock: port.clock,', 'clock: { ...port.clock, fleetMs: () => Date.now() },'],
+    caughtBy: ['sim/held-locks', 'an hour ahead'],
+  },
+];
