@@ -61,6 +61,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),
     ...fleetProbes(replica, loop, fleet),
+    electionMs: fleet.electionMs,
     ownsCatalog: () => fleet.ownsCatalog(),
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,

@@ -134,6 +134,11 @@ export class GossipFleet implements FleetPort {
     return machine.clock.read(now());
   }
 
+  /** See `FellowWaits`. */
+  get electionMs(): number {
+    return this.#options.machine.groups.waits.electionMs;
+  }
+
   /** `rpc_hold_timeout`. */
   get holdMs(): number {
     return this.#options.machine.holdMs;

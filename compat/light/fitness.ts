@@ -1,7 +1,6 @@
 import type { RunnerPorts } from '../checks/runner-ports.ts';
+import { leaderlessMsMax } from '../../src/group/timing.ts';
 
-/** A gateway is hindered if its last good probe began longer ago than this. An election takes less. */
-const hinderedMs = 2000;
 /** Hosts move only to a gateway whose last good probe began within this time, so that they stay when all are slow. */
 const soundMs = 1200;
 /** Without a good probe for so long, the gateway's view of other machines is not to be trusted. */
@@ -13,6 +12,8 @@ export interface FitnessOptions {
   readonly probe: () => Promise<boolean>;
   /** What else keeps this gateway from serving writes; undefined if nothing does. */
   readonly obstacle: () => string | undefined;
+  /** A gateway is hindered if its last good probe began longer ago than an election takes. Left out: the default timing. */
+  readonly electionMs?: number;
   readonly ports: Pick<RunnerPorts, 'nowMs'>;
 }
 
@@ -30,7 +31,7 @@ export class Fitness {
 
   /** Why hosts should look for another gateway; undefined if they should stay. */
   get hindrance(): string | undefined {
-    const isLate = this.#since('beganMs') > hinderedMs;
+    const isLate = this.#since('beganMs') > (this.#options.electionMs ?? leaderlessMsMax);
     return isLate
       ? 'it cannot write: it reaches no majority of its group, or its disk hangs'
       : this.#obstacle;
