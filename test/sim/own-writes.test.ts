@@ -167,11 +167,10 @@ test('a write that began in shadow is shown in local-reads', async () => {
     step('shadow');
     await pass(1000);
     step('local-reads');
-    for (let n = 0, isLast = false; !isLast; n++) {
-      await send(scene, owner, 'PUT', url, `v${n}`);
-      isLast = fleet.migration.phaseOf(other, prefix) === 'local-reads';
-      if (isLast) expect(await send(scene, other, 'GET', url)).toContain(btoa(`v${n}`));
-    }
+    let n = 0;
+    do await send(scene, owner, 'PUT', url, `v${++n}`);
+    while (fleet.migration.phaseOf(other, prefix) !== 'local-reads');
+    expect(await send(scene, other, 'GET', url)).toContain(btoa(`v${n}`));
   });
 });
 

@@ -61,7 +61,8 @@ function txnRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (!readOnly) return write;
   return {
     ...write,
-    evaluate: (fresh = context.freshness.unasked(scopes)) => {
+    evaluate: (checked) => {
+      const fresh = checked ?? context.freshness.unasked(scopes);
       const { results, errors } = readTxn(context.view, txn);
       if (errors.length > 0) return answer({ kind: 'txn', results: [], errors }, fresh);
       return answerInSteps(context.view, request.query.has('pretty'), (snapshot) =>
