@@ -70,7 +70,7 @@ function isGone(member: MemberView | undefined): boolean {
 /** Lower-case names of all nodes with a serfHealth from membership. */
 function judgedNodes(view: ReadView): readonly string[] {
   const names: string[] = [];
-  for (const { key, value } of view.range(Kind.memberHealth, '', undefined)) {
+  for (const { key, value } of view.live(Kind.memberHealth)) {
     if (value !== null) names.push(key.split(keySeparator, 1)[0] as string);
   }
   return names;

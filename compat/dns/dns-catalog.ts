@@ -130,7 +130,7 @@ type ReadGroups<T> = (view: RowView, dependencies: Dependencies) => Groups<T>;
 
 function nodesByDots(view: RowView, dependencies: Dependencies): Groups<string> {
   dependencies.add(topic.nodes);
-  return grouped(view.range(Kind.node, '', undefined), (row) => [
+  return grouped(view.live(Kind.node), (row) => [
     row.key.includes('.') ? 'dots' : undefined,
     nodeValue(row).node,
   ]);
@@ -138,7 +138,7 @@ function nodesByDots(view: RowView, dependencies: Dependencies): Groups<string> 
 
 function nodesByAddress(view: RowView, dependencies: Dependencies): Groups<string> {
   dependencies.add(topic.nodes);
-  return grouped(view.range(Kind.node, '', undefined), (row) => {
+  return grouped(view.live(Kind.node), (row) => {
     const { address, node } = nodeValue(row);
     return [canonicalIp(address), node];
   });
@@ -146,7 +146,7 @@ function nodesByAddress(view: RowView, dependencies: Dependencies): Groups<strin
 
 function servicesByAddress(view: RowView, dependencies: Dependencies): Groups<InstanceNames> {
   dependencies.add(topic.services);
-  return grouped(view.range(Kind.service, '', undefined), (row) => {
+  return grouped(view.live(Kind.service), (row) => {
     const { address, service, node } = serviceValue(row);
     return [canonicalIp(address), { service, node }];
   });

@@ -233,7 +233,7 @@ function instancesOf(body: string | Uint8Array, translateWan: boolean): readonly
 
 function nodesByAddress(view: RowView, dependencies: Dependencies): Steps<ReadonlyMap<string, string>> {
   dependencies.add(topic.nodes);
-  return namesByAddress(view.range(Kind.node, '', undefined), (row) => {
+  return namesByAddress(view.live(Kind.node), (row) => {
     const { address, node } = nodeValue(row);
     return [address, node];
   });

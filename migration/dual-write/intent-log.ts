@@ -66,7 +66,7 @@ export class IntentLog {
 
   /** Reads what an earlier run of this gateway left behind. */
   load(): void {
-    for (const row of this.#gateway.view.range(Kind.openDualWrite, '', undefined)) {
+    for (const row of this.#gateway.view.live(Kind.openDualWrite)) {
       if (row.value === null) continue;
       const { cause, sinceMs } = decodeValue<StoredEntry>(row.value);
       this.#repairs.set(row.key, { cause: cause === 'intent' ? 'crash' : cause, sinceMs });

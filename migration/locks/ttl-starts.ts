@@ -20,8 +20,8 @@ export function withStoppedTtl(session: SessionValue, { nodeId }: GatewayPort): 
 
 /** The ids of the sessions whose TTL this gateway has to start. */
 function stoppedTtls({ view, nodeId }: GatewayPort): readonly string[] {
-  return [...view.range(Kind.session, '', undefined)]
-    .filter((row) => row.value !== null && sessionValue(row).ttlStoppedBy === nodeId)
+  return [...view.live(Kind.session)]
+    .filter((row) => sessionValue(row).ttlStoppedBy === nodeId)
     .map(({ key }) => key);
 }
 

@@ -15,9 +15,7 @@ export class Twins {
   }
 
   get ids(): ReadonlySet<string> {
-    this.#ids ??= new Set(
-      [...this.#view.range(Kind.session, '', undefined)].filter(isTwin).map(({ key }) => key),
-    );
+    this.#ids ??= new Set([...this.#view.live(Kind.session)].filter(isTwin).map(({ key }) => key));
     return this.#ids;
   }
 

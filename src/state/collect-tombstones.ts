@@ -1,5 +1,5 @@
 import { must } from '../kernel/assert.ts';
-import { isReplicated } from './kinds.ts';
+import { isReplicated, Kind } from './kinds.ts';
 import { removeEndedLockDelays } from './kv/lock-delays.ts';
 import type { Row } from './store.ts';
 import type { WriteScope } from './write-scope.ts';
@@ -41,6 +41,11 @@ export function collectTombstones(
     if (isReplicated(kind)) dropped(must(scope.view.get(kind, key)));
     scope.removeRow(kind, key);
   }
+  // Releases before 0.5 stored index floors with a value.
+  for (const { kind, key, value, modifyIndex } of [
+    ...scope.view.range(Kind.indexFloor, '', undefined, command.limit),
+  ])
+    if (value !== null && modifyIndex < belowIndex) scope.removeRow(kind, key);
   removeEndedLockDelays(scope, command.limit);
   return { kind: 'collected', count: old.length };
 }

@@ -38,14 +38,19 @@ export interface RowView {
   get(kind: Kind, key: string): Row | undefined;
   /** Rows with `from <= key < to`; without `to`, up to the end of the kind. */
   range(kind: Kind, from: string, to: string | undefined, limit?: number): Iterable<Row>;
+  /**
+   * As `range`, without tombstones; by default all of the kind. Scans use this unless they need the tombstones, which may be days'
+   * worth. Their number does not affect its cost for sessions, their locks, nodes and ACLs.
+   */
+  live(kind: Kind, from?: string, to?: string): Iterable<Row>;
   /** Rows whose secondary key is `ix`, ordered by key. */
   byIndex(kind: Kind, ix: string): Iterable<Row>;
   /** As `byIndex`, without tombstones. Their number does not affect its cost. */
-  liveByIndex(kind: NodePart, ix: string): Iterable<Row>;
+  liveByIndex(kind: NodePart | typeof Kind.session, ix: string): Iterable<Row>;
   /** As `range`, without the tombstones that have a secondary key: those of services and of their checks. */
   liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row>;
   /** The highest modify index among the tombstones with a secondary key, or in a range; 0 if there is none. */
-  deletedIndex(kind: NodePart, among: Among): number;
+  deletedIndex(kind: NodePart | typeof Kind.session, among: Among): number;
   /** Highest modify index that a kind ever had, 0 when it never had a row. It does not fall when tombstones are removed. */
   tableIndex(kind: Kind): number;
 }
@@ -96,9 +101,9 @@ export interface ReadView extends RowView {
   recordKeys(kind: Kind): KeyRecorder;
   /** Up to `limit` tombstones whose modify index is below `belowIndex`, oldest first. */
   tombstones(belowIndex: number, limit: number): readonly { readonly kind: Kind; readonly key: string }[];
-  /**
-   * All rows of a kind that have a secondary key (all locked keys, for example), tombstones included, in no order.
-   */
+  /** How many tombstones have a modify index below `belowIndex`. Default: all. */
+  tombstoneCount(belowIndex?: number): number;
+  /** The live rows of a kind that have a secondary key (all locked keys, for example), in no order. */
   indexed(kind: Kind): Iterable<Row>;
   /** The highest table index of all kinds, including kinds that only a newer version knows. */
   highestIndex(): number;

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { Message } from '../../src/node/message.ts';
@@ -380,4 +380,17 @@ test("a new leader waits the whole time again before it releases the lock of a f
   await quiet.pass(20_000);
   await killLeader();
   expect(await quiet.until(() => holder(fleet.leader, 'lock') === undefined)).toBeGreaterThan(29_900);
+});
+
+test('an election scans no ended sessions, lock-delays or intents', async () => {
+  await start();
+  const { leader, standbys } = fleet;
+  const scans = standbys.map(({ store }) => jest.spyOn(store, 'range'));
+  leader.crash('for an election');
+  await fleet.elected();
+  await quiet.pass(100);
+  const kinds = new Set(scans.flatMap(({ mock }) => mock.calls.map(([kind]) => kind)));
+  expect([Kind.session, Kind.groupLockDelay, Kind.groupLockIntent].filter((kind) => kinds.has(kind))).toEqual(
+    [],
+  );
 });

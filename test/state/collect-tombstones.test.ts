@@ -10,6 +10,7 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Store } from '../../src/state/store.ts';
 import { instantAt } from '../support/instant-at.ts';
+import { raiseIndexFloor } from '../../src/state/catalog/catalog.ts';
 
 const origin = 'ab'.repeat(16) as OriginId;
 
@@ -48,6 +49,21 @@ const stores: readonly (readonly [string, () => Store])[] = [
 ];
 
 describe.each(stores)('collecting tombstones in %s', (_name, open) => {
+  test('removes old index floors, also those of earlier releases', () => {
+    const machine = new Machine(open());
+    const { store, replica } = machine;
+    store.transact(() => {
+      replica.writeLocally(instantAt(2000), (scope) => {
+        scope.put(Kind.indexFloor, 'earlier', Uint8Array.of(1));
+        raiseIndexFloor(scope, 'old');
+      });
+      replica.writeLocally(instantAt(5000), (scope) => raiseIndexFloor(scope, 'young'));
+    });
+    machine.step({ kind: 'collect-tombstones', belowIndex: 4000, limit: 10 }, 6000);
+    expect([...store.range(Kind.indexFloor, '', undefined)].map(({ key }) => key)).toEqual(['young']);
+    store.close();
+  });
+
   test('old tombstones are removed, young ones and live keys stay', () => {
     const machine = new Machine(open());
     for (const key of ['old', 'young', 'live']) machine.put(key, 2000);

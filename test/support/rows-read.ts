@@ -10,6 +10,8 @@ export function countRows(view: ReadView): () => number {
     return rows;
   };
   jest.spyOn(view, 'range').mockImplementation((...given) => counted([...range(...given)]));
+  const live = view.live.bind(view);
+  jest.spyOn(view, 'live').mockImplementation((...given) => counted([...live(...given)]));
   jest.spyOn(view, 'byIndex').mockImplementation((...given) => counted([...byIndex(...given)]));
   jest.spyOn(view, 'get').mockImplementation((...given) => counted([get(...given)])[0]);
   return () => {

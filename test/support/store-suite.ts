@@ -417,7 +417,30 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
         ]);
         const again = under.reopen?.() ?? store;
         expect([again.kinds(), again.highestIndex()]).toEqual([[Kind.kv, 50], 9]);
-        expect(keysOf(again.indexed(Kind.kv)).toSorted()).toEqual(['a', 'c']);
+        expect(keysOf(again.indexed(Kind.kv))).toEqual(['a']);
+      });
+    });
+
+    test('live sessions are read without the ended ones, also as they were in a snapshot', () => {
+      withStore((store) => {
+        const kind = Kind.session;
+        const live = (key: string): Row => rowOf({ kind, key, ix: 'node' });
+        const ended = (key: string, modifyIndex: number): Row => ({ ...live(key), value: null, modifyIndex });
+        putAll(store, [live('a'), ended('b', 5), live('c')]);
+        const before = store.snapshot();
+        putAll(store, [ended('a', 9), live('d')]);
+        const seen = [before, store].map((view) => [
+          ...[view.live(kind), view.live(kind, 'b', 'd'), view.liveByIndex(kind, 'node')].map((rows) =>
+            keysOf(rows).join(''),
+          ),
+          view.deletedIndex(kind, 'node'),
+        ]);
+        before.close();
+        expect(seen).toEqual([
+          ['ac', 'c', 'ac', 5],
+          ['cd', 'c', 'cd', 9],
+        ]);
+        expect([store.tombstoneCount(), store.tombstoneCount(9)]).toEqual([2, 1]);
       });
     });
 

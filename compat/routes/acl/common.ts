@@ -133,7 +133,7 @@ export function tokenListing(
   const evaluate: Read['evaluate'] = (view, dependencies) =>
     answerInSteps(view, pretty, function* (snapshot) {
       dependencies.add(topic.acl);
-      const items = each(snapshot.range(Kind.acl, ...aclRange('token')), (row) => {
+      const items = each(snapshot.live(Kind.acl, ...aclRange('token')), (row) => {
         const entry = entryOf<'token'>(row);
         const shown = entry && show(view, entry);
         return shown && renderJson(shown);

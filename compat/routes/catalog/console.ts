@@ -229,7 +229,7 @@ function locksRoute(request: ApiRequest): RouteResult {
     dependencies.add(topic.sessions);
     dependencies.add(topic.keyPrefix(''));
     const visible = new Visible(request.caller);
-    const sessions = eachLive(view.range(Kind.session, '', undefined), (row) => {
+    const sessions = eachLive(view.live(Kind.session), (row) => {
       const session = sessionValue(row);
       return visible.sees('session', session.node) ? renderHolder(view, session, visible) : undefined;
     });

@@ -106,9 +106,10 @@ function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
 
 function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
   if (node === '') return failure(400, 'Missing node name');
-  return read(caller, `node:${node.toLowerCase()}`, query.has('pretty'), (view, dependencies) => {
+  return read(caller, `node:${node.toLowerCase()}`, query.has('pretty'), (view, dependencies, index) => {
     dependencies.add(topic.sessionsOfNode(node));
-    return view.byIndex(Kind.session, node.toLowerCase());
+    index.raise(view.deletedIndex(Kind.session, node.toLowerCase()));
+    return view.liveByIndex(Kind.session, node.toLowerCase());
   });
 }
 
@@ -118,23 +119,23 @@ function listRoute({ query, caller }: ApiRequest): RouteResult {
     dependencies.add(topic.sessions);
     const index = view.tableIndex(Kind.session);
     const visible = new Visible(caller);
-    yield* renderSeen(view.scan(Kind.session), visible);
+    yield* renderSeen(view.live(Kind.session), visible);
     return { index, ...visible.headers };
   });
   return { ...all, scope: { kind: 'sessions' } };
 }
 
-/** `find` answers sessions in the order of their ids, tombstones among them. */
+/** `find` answers sessions in the order of their ids. */
 function read(
   caller: Caller,
   key: string,
   pretty: boolean,
-  find: (view: RowView, dependencies: Dependencies) => Iterable<Row>,
+  find: (view: RowView, dependencies: Dependencies, index: IndexMax) => Iterable<Row>,
 ): Read {
   const readKey = `session-${pretty ? 'p' : ''}:${caller.shares}:${key}`;
   const sessions = readInSteps(readKey, pretty, function* (view, dependencies) {
     const [index, visible] = [new IndexMax(), new Visible(caller)];
-    yield* renderSeen(index.adding(find(view, dependencies)), visible);
+    yield* renderSeen(index.adding(find(view, dependencies, index)), visible);
     return { index: index.orTableIndex(view, Kind.session), ...visible.headers };
   });
   return { ...sessions, scope: { kind: 'sessions' } };

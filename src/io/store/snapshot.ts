@@ -1,16 +1,7 @@
 import { assert, must } from '../../kernel/assert.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import type { Kind } from '../../state/kinds.ts';
-import type {
-  Among,
-  KeyRange,
-  KeyRow,
-  NodePart,
-  Row,
-  Scan,
-  ScannedRow,
-  Snapshot,
-} from '../../state/store.ts';
+import type { Among, KeyRange, KeyRow, Row, Scan, ScannedRow, Snapshot } from '../../state/store.ts';
 import { BeforeImages, isWithin } from './before-images.ts';
 
 /** Reads the next rows of a range from a key on: as many as take about a millisecond, and `limit` at most. None: the range ends. */
@@ -24,9 +15,10 @@ export interface PresentRows {
   /** `isLive`, here and below: as `RowView.liveRange`, `RowView.liveByIndex` and `Snapshot.scanLive`. */
   range(kind: Kind, from: string, to: string | undefined, limit: number, isLive: boolean): readonly Row[];
   byIndex(kind: Kind, ix: string, from: string, limit: number, isLive: boolean): readonly Row[];
+  live(kind: Kind, from: string, to: string | undefined, limit: number): readonly Row[];
   rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow>;
   /** The newest first. */
-  tombstonesAmong(kind: NodePart, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[];
+  tombstonesAmong(kind: Kind, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[];
   keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow>;
 }
 
@@ -98,19 +90,24 @@ export class StoreSnapshot implements Snapshot {
     return this.#rows(kind, from, to, limit, undefined);
   }
 
+  live(kind: Kind, from = '', to?: string): Iterable<Row> {
+    const pages: PageReader<Row> = (next) => this.#present.live(kind, next, to, rowsPerPage);
+    return this.#scan(kind, from, to, pages, (row) => (row.value === null ? [] : row));
+  }
+
   byIndex(kind: Kind, ix: string): Iterable<Row> {
     return this.#rows(kind, '', undefined, Infinity, ix);
   }
 
-  liveByIndex(kind: NodePart, ix: string): Iterable<Row> {
+  liveByIndex(kind: Kind, ix: string): Iterable<Row> {
     return this.#rows(kind, '', undefined, Infinity, ix, true);
   }
 
-  liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row> {
+  liveRange(kind: Kind, from: string, to: string | undefined): Iterable<Row> {
     return this.#rows(kind, from, to, Infinity, undefined, true);
   }
 
-  deletedIndex(kind: NodePart, among: Among): number {
+  deletedIndex(kind: Kind, among: Among): number {
     const images = this.#imagesOf(kind);
     const unchanged = this.#present
       .tombstonesAmong(kind, among, (images?.size ?? 0) + 1)
@@ -126,7 +123,7 @@ export class StoreSnapshot implements Snapshot {
   /** As `ReadView.indexed`, from the rows that have a secondary key now. */
   indexed(kind: Kind, present: readonly Row[]): readonly Row[] {
     const images = this.#imagesOf(kind);
-    const old = images?.within('', undefined).filter(({ ix }) => ix !== null) ?? [];
+    const old = images?.within('', undefined).filter(({ ix, value }) => ix !== null && value !== null) ?? [];
     return images?.restore(present, old) ?? present;
   }
 

@@ -119,8 +119,8 @@ class LedSessions {
     const { ageMs, holdMs } = this.#options;
     const before = this.#intents;
     this.#intents = new Map();
-    for (const row of [...scope.view.range(Kind.groupLockIntent, '', undefined)]) {
-      if (row.value === null || !scope.isOwn(row)) continue;
+    for (const row of [...scope.view.live(Kind.groupLockIntent)]) {
+      if (!scope.isOwn(row)) continue;
       const known = before.get(row.key);
       const seen = known?.stamp === row.stamp ? known : { stamp: row.stamp, seenMs: scope.monoMs };
       const ownerId = this.leadership.writer.zones.ofKey(lockOfIntent(row).key)?.value.ownerId ?? '';

@@ -84,9 +84,7 @@ export class SeatUpkeep {
     const { replica } = this.#options;
     return (
       replica.zones.some(({ ownerId }) => ownerId === nodeId) ||
-      [...replica.view.indexed(Kind.session)].some(
-        (row) => row.value !== null && replica.writerOf(row) === nodeId,
-      )
+      [...replica.view.indexed(Kind.session)].some((row) => replica.writerOf(row) === nodeId)
     );
   }
 

@@ -167,7 +167,7 @@ export class FollowUpWrites {
     }
     this.#settleConflicts(scope, conflicts);
     for (const row of [...store.indexed(Kind.kv), ...store.indexed(Kind.preparedQuery)]) {
-      if (row.value === null || row.ix === null || zones.ofRegister(row.kind, row.key) !== zone) continue;
+      if (row.ix === null || zones.ofRegister(row.kind, row.key) !== zone) continue;
       const session = store.get(Kind.session, row.ix);
       // Only a tombstone proves that the session has ended. A session that this replica has never seen may still be in transit.
       if (session?.value === null) releaseHoldings(scope, row.ix);

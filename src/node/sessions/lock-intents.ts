@@ -63,8 +63,7 @@ export class LockIntents {
 
   constructor(options: LockIntentsOptions) {
     this.#options = options;
-    for (const { key, value } of options.replica.view.range(Kind.lockIntent, '', undefined)) {
-      if (value === null) continue;
+    for (const { key } of options.replica.view.live(Kind.lockIntent)) {
       const intent = { ...lockOfIntent({ key }), open: 0, untilMs: 0 };
       this.#intents.set(key, intent);
       this.#keep(intent, options.nowMs);

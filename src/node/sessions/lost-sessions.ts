@@ -137,9 +137,9 @@ export class LostSessions {
 function holdersOf(writer: Writer): ReadonlyMap<string, readonly ZoneValue[]> {
   const holders = new Map<string, ZoneValue[]>();
   for (const kind of [Kind.kv, Kind.preparedQuery]) {
-    for (const { key, value, ix } of writer.store.indexed(kind)) {
+    for (const { key, ix } of writer.store.indexed(kind)) {
       const zone = writer.zones.ofRegister(kind, key);
-      if (value === null || ix === null || zone === undefined || !writer.isReady(zone)) continue;
+      if (ix === null || zone === undefined || !writer.isReady(zone)) continue;
       const zones = holders.get(ix) ?? [];
       if (!zones.includes(zone.value)) holders.set(ix, [...zones, zone.value]);
     }

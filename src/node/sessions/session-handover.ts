@@ -42,7 +42,7 @@ export class SessionHandover {
     const [before, id] = [this.#groupId, this.#groups.forSessions()];
     this.#groupId = id !== undefined && this.#groups.leaderOf(id) !== undefined ? id : undefined;
     if (this.#groupId === undefined || this.#groupId === before) return;
-    for (const { key } of this.#replica.view.range(Kind.session, '', undefined)) this.#note(key, now);
+    for (const { key } of this.#replica.view.live(Kind.session)) this.#note(key, now);
   }
 
   /** To be called with all topics that change. */

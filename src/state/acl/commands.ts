@@ -380,9 +380,7 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
     return refused(`the copy of the ACLs from datacenter ${copy.home} is not complete yet`, 409);
   }
   if (part.isFirst) {
-    const left = [...view.range(Kind.acl, '', undefined)].filter(
-      (row) => row.value !== null && !isInCopy(view, row),
-    );
+    const left = [...view.live(Kind.acl)].filter((row) => !isInCopy(view, row));
     for (const { key } of left) scope.delete(Kind.acl, key);
   }
   for (const policy of part.policies) {

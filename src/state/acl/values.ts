@@ -151,7 +151,7 @@ function findByIndex<T extends AclTable>(view: ReadView, ix: string): AclEntry<T
 
 /** All of a table, ordered by id. */
 export function listAcl<T extends AclTable>(view: ReadView, table: T): readonly AclEntry<T>[] {
-  return [...view.range(Kind.acl, ...aclRange(table))].flatMap((row) => entryOf<T>(row) ?? []);
+  return [...view.live(Kind.acl, ...aclRange(table))].flatMap((row) => entryOf<T>(row) ?? []);
 }
 
 export function aclRange(table: AclTable): readonly [from: string, to: string | undefined] {

@@ -10,6 +10,7 @@ import {
   getNode,
   getNodeById,
   getService,
+  livePartsOfNode,
   nodeValue,
   servicesOfNode,
   serviceValue,
@@ -81,8 +82,8 @@ export function isAttachedNode(view: RowView, node: string): boolean {
 
 /** The nodes of all light agents of the datacenter, failed ones included, ordered by name. */
 export function* attachedNodes(view: RowView): Iterable<{ readonly node: NodeValue; readonly health: Row }> {
-  for (const row of view.range(Kind.node, '', undefined)) {
-    const health = row.value !== null && isGatewayVersion(row) ? attachedHealth(view, row.key) : undefined;
+  for (const row of view.live(Kind.node)) {
+    const health = isGatewayVersion(row) ? attachedHealth(view, row.key) : undefined;
     if (health !== undefined) yield { node: nodeValue(row), health };
   }
 }
@@ -144,7 +145,7 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
   const { view } = scope;
   const { node } = command.entries;
   const timeline = firstTimelineOf(command.generation);
-  const rows = rowsOfNode(view, node.node);
+  const rows = command.op === 'attach' ? rowsOfNode(view, node.node) : rowsToUpdate(view, command);
   const problem =
     gatewayProblem(view, node) ?? (command.op === 'attach' ? nameProblem(view, node) : undefined);
   if (problem !== undefined) return refused(problem);
@@ -164,6 +165,22 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
   // The node was shown as critical because its previous gateway had failed.
   scope.delete(Kind.memberHealth, healthKey(node.node));
   return done;
+}
+
+/** The live rows of a node, and the tombstones that an update replaces. A host may have thousands of others. */
+function rowsToUpdate(view: RowView, { entries, health }: Publish): readonly Row[] {
+  const { node } = entries.node;
+  const named = [
+    ...entries.services.map(({ id }) => view.get(Kind.service, catalogKey(node, id))),
+    ...[health, ...entries.checks].map(({ checkId }) => view.get(Kind.check, catalogKey(node, checkId))),
+  ];
+  return [
+    ...livePartsOfNode(view, Kind.service, node),
+    ...livePartsOfNode(view, Kind.check, node),
+    ...coordinatesOfNode(view, node),
+    ...named.filter((row) => row?.value === null),
+    view.get(Kind.node, catalogKey(node)),
+  ].filter((row) => row !== undefined);
 }
 
 /** Two gateways that were cut off from each other can have the same generation. Both give it up, or they would fight. */

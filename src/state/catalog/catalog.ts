@@ -232,10 +232,11 @@ export function nodeFloorKey(node: string): string {
 /**
  * Keeps an index from falling. When a row moves from one set to another (an instance to another service name, a
  * check to another service), the old set has no row left with the index of that change. This floor carries it, so
- * that watchers of the old set wake.
+ * that watchers of the old set wake. It is a tombstone, and is collected like that of a deregistration.
  */
 export function raiseIndexFloor(scope: WriteScope, key: string): void {
   scope.put(Kind.indexFloor, key, encodeValue({ index: scope.index }));
+  scope.delete(Kind.indexFloor, key);
 }
 
 export function ensureCheck(scope: WriteScope, check: CheckValue): Refusal | undefined {

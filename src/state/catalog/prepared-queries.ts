@@ -33,7 +33,7 @@ export function getPreparedQuery(view: ReadView, id: string): Row | undefined {
 
 /** Live prepared queries, ordered by id. */
 export function allPreparedQueries(view: ReadView): readonly Row[] {
-  return [...view.range(Kind.preparedQuery, '', undefined)].filter((row) => row.value !== null);
+  return [...view.live(Kind.preparedQuery)];
 }
 
 /** One gateway of a datacenter decides all prepared queries, so their names stay unique. */

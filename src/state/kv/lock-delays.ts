@@ -78,7 +78,7 @@ export function deleteEndedGroupLockDelays(scope: WriteScope): number {
 
 function groupRows({ view, groupId }: WriteScope, prefix: string): readonly Row[] {
   if (groupId === undefined) return [];
-  return [...view.range(Kind.groupLockDelay, groupId + prefix, prefixEnd(groupId + prefix))];
+  return [...view.live(Kind.groupLockDelay, groupId + prefix, prefixEnd(groupId + prefix))];
 }
 
 /**

@@ -50,5 +50,5 @@ export function intendedLocks(view: ReadView, session: string): readonly string[
 }
 
 function intentsOf(view: ReadView, kind: Kind, session: string): readonly Row[] {
-  return [...view.range(kind, session, prefixEnd(session))].filter(({ value }) => value !== null);
+  return [...view.live(kind, session, prefixEnd(session))];
 }

@@ -70,7 +70,7 @@ export function destroySession(scope: WriteScope, id: string): SessionOutcome {
  */
 export function updateSessionChecks(scope: WriteScope, { id, name, node }: SessionValue): void {
   const prefix = catalogKey(node) + keySeparator;
-  for (const row of [...scope.view.range(Kind.check, prefix, prefixEnd(prefix))]) {
+  for (const row of [...scope.view.liveRange(Kind.check, prefix, prefixEnd(prefix))]) {
     if (row.value === null) continue;
     const check = decodeValue<CheckValue>(row.value);
     if (check.type !== 'session' || sessionNameOf(check) !== name || !scope.mayWrite(Kind.check, row.key))
@@ -91,7 +91,7 @@ function sessionNameOf({ definition }: CheckValue): string | undefined {
 
 /** Live sessions of a node, ordered by id. */
 export function sessionsOfNode(view: ReadView, node: string): readonly Row[] {
-  return [...view.byIndex(Kind.session, node.toLowerCase())].filter((row) => row.value !== null);
+  return [...view.liveByIndex(Kind.session, node.toLowerCase())];
 }
 
 /**
@@ -122,7 +122,7 @@ export function invalidateSessionsOfNode(scope: WriteScope, node: string): void 
  * be on its way, and ends no session.
  */
 export function invalidateFailedSessions(scope: WriteScope): void {
-  for (const row of [...scope.view.range(Kind.session, '', undefined)]) invalidateIfFailed(scope, row);
+  for (const row of [...scope.view.live(Kind.session)]) invalidateIfFailed(scope, row);
 }
 
 /** As `invalidateFailedSessions`, for one session. */

@@ -51,7 +51,7 @@ export class SessionTimers {
 
   restore(view: ReadView, nowMs: number): void {
     this.#groupsIndex = view.tableIndex(Kind.group);
-    for (const row of view.range(Kind.session, '', undefined)) this.#follow(row.key, row, nowMs);
+    for (const row of view.live(Kind.session)) this.#follow(row.key, row, nowMs);
   }
 
   onCommit(touched: Iterable<string>, view: ReadView, nowMs: number): void {

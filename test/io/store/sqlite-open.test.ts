@@ -289,7 +289,11 @@ test('a database of version 2 keeps its rows, and its entries count as complete'
 
 test.each<readonly [string, (store: SqliteStore) => unknown]>([
   ['registers_by_ix', (store) => store.byIndex(Kind.kv, 'a session')],
-  ['registers_by_ix', (store) => store.indexed(Kind.kv)],
+  ['live_rows_by_ix', (store) => store.indexed(Kind.kv)],
+  ['live_rows', (store) => store.live(Kind.session)],
+  ['live_rows_by_ix', (store) => store.liveByIndex(Kind.session, 'node')],
+  ['deleted_rows_by_ix', (store) => store.deletedIndex(Kind.session, 'node')],
+  ['registers_tombstones', (store) => store.tombstoneCount()],
   ['live_parts', (store) => store.liveRange(Kind.check, 'a', 'b')],
   ['live_parts_by_ix', (store) => store.liveByIndex(Kind.service, 'web')],
   ['deleted_parts_by_ix', (store) => store.deletedIndex(Kind.check, 'web')],

@@ -14,6 +14,8 @@ export const readers: ReadonlySet<string> = new Set([
   'keysByIndex',
   'liveByIndex',
   'liveRange',
+  'live',
+  'tombstoneCount',
   'deletedIndex',
   'withoutFlush',
   'tombstones',

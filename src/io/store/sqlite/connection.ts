@@ -1,9 +1,10 @@
-import type { Kind } from '../../../state/kinds.ts';
+import { Kind } from '../../../state/kinds.ts';
 import type { Among, KeyRow, Row, ScannedRow } from '../../../state/store.ts';
 import type { PageReader, PresentRows } from '../snapshot.ts';
 import { Snapshots } from '../snapshots.ts';
 import { verified } from './checksum.ts';
-import { getSql, livePageByIxSql, pageByIxSql, rangeQuery, tombstonesQuery } from './rows.ts';
+import { rowsBy, type LiveIndexName } from './live-indexes.ts';
+import { columns, getSql, livePageByIxSql, pageByIxSql, rangeQuery, tombstonesQuery } from './rows.ts';
 import type { Sql, Statement } from './sql.ts';
 import { RowCache } from '../row-cache.ts';
 import { SqlitePages } from './pages.ts';
@@ -18,6 +19,7 @@ export class SqliteConnection implements PresentRows {
   readonly #pages: SqlitePages;
   readonly #rowsPerPage: number | undefined;
   readonly #statements = new Map<string, Statement>();
+  readonly #indexes: ReadonlySet<string>;
   #db: Sql;
   #tableIndexes: number[] | undefined;
   /** Set during a transaction. */
@@ -25,7 +27,8 @@ export class SqliteConnection implements PresentRows {
   /** Whether SQLite has not been told of the present transaction yet. */
   #isUnbegun = false;
 
-  constructor(db: Sql, rowsPerPage: number | undefined) {
+  constructor(db: Sql, rowsPerPage: number | undefined, indexes = indexesOf(db)) {
+    this.#indexes = indexes;
     this.#db = db;
     this.#rowsPerPage = rowsPerPage;
     this.#pages = new SqlitePages((sql) => this.statement(sql), rowsPerPage);
@@ -104,13 +107,38 @@ export class SqliteConnection implements PresentRows {
       .map(verified);
   }
 
+  live(kind: Kind, from: string, to: string | undefined, limit: number): Row[] {
+    const end = to === undefined ? '' : ' AND key < ?';
+    return this.statement(`${this.#select('live_rows', kind)} AND key >= ?${end} ORDER BY key LIMIT ?`)
+      .all(...[kind, from, to, limit].filter((each) => each !== undefined))
+      .map(verified);
+  }
+
+  /** See `ReadView.indexed`. */
+  indexed(kind: Kind): Row[] {
+    return this.statement(this.#select('live_rows_by_ix', kind)).all(kind).map(verified);
+  }
+
+  /** The beginning of a query whose first parameter is the kind. */
+  #select(index: LiveIndexName, kind: Kind): string {
+    return `SELECT ${columns} FROM ${rowsBy(index, kind, this.#indexes)} AND kind = ?`;
+  }
+
   byIndex(kind: Kind, ix: string, from: string, limit: number, isLive: boolean): Row[] {
-    return this.statement(isLive ? livePageByIxSql : pageByIxSql)
+    const liveSql =
+      kind === Kind.session
+        ? `${this.#select('live_rows_by_ix', kind)} AND ix = ? AND key >= ? ORDER BY key LIMIT ?`
+        : livePageByIxSql;
+    return this.statement(isLive ? liveSql : pageByIxSql)
       .all(kind, ix, from, limit)
       .map(verified);
   }
 
   tombstonesAmong(kind: Kind, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[] {
+    if (kind === Kind.session && typeof among === 'string') {
+      const newest = `${this.#select('deleted_rows_by_ix', kind)} AND ix = ? ORDER BY modify_index DESC LIMIT ?`;
+      return this.statement(newest).all(kind, among, limit) as Row[];
+    }
     const { sql, parameters } = tombstonesQuery(kind, among, limit);
     return this.statement(sql).all(...parameters) as Row[];
   }
@@ -137,7 +165,7 @@ export class SqliteConnection implements PresentRows {
 
   /** Another object for the same connection, without snapshots. */
   successor(): SqliteConnection {
-    const successor = new SqliteConnection(this.#db, this.#rowsPerPage);
+    const successor = new SqliteConnection(this.#db, this.#rowsPerPage, this.#indexes);
     successor.tableIndexes = this.tableIndexes.slice();
     return successor;
   }
@@ -147,6 +175,10 @@ export class SqliteConnection implements PresentRows {
     this.#db = db;
     this.#statements.clear();
   }
+}
+
+function indexesOf(db: Sql): ReadonlySet<string> {
+  return new Set(db.prepare("SELECT name FROM sqlite_schema WHERE type = 'index'").pluck().all() as string[]);
 }
 
 /**

@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 import type { Row } from '../../../state/store.ts';
 import { checksumOf, DamagedRowError } from './checksum.ts';
+import { createLiveIndexesSql } from './live-indexes.ts';
 import { columns, isInLiveRange, isNodePart } from './rows.ts';
 
 export interface SqliteOptions {
@@ -135,6 +136,7 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
     db.pragma('cache_size = -16000');
     if (options.isArchive !== true) expectWhole(db, file);
     migrate(db, version, options.isArchive === true);
+    if (options.isArchive !== true) addLiveIndexes(db);
     // A checkpoint on the other thread may take the lock of writers for a moment.
     db.pragma('busy_timeout = 5000');
     return { file, db, lock };
@@ -277,6 +279,16 @@ function migrate(db: Database.Database, version: number, isArchive: boolean): vo
     db.pragma(`application_id = ${applicationId}`);
     db.pragma(`user_version = ${schemaVersion}`);
   })();
+}
+
+function addLiveIndexes(db: Database.Database): void {
+  try {
+    db.transaction(() => db.exec(createLiveIndexesSql))();
+  } catch (error) {
+    // The disk may be full, as in `migrate`. The first write reports that, and the next start tries again.
+    const family = fatalFamily(error);
+    if (family !== 'SQLITE_FULL' && family !== 'SQLITE_IOERR') throw error;
+  }
 }
 
 /** SQLite's errors after which a gateway cannot promise durability any more, with advice for the operator. */

@@ -82,6 +82,13 @@ export class SqliteStore implements Store {
     return (reader ?? this.#connection).range(kind, from, to, limit);
   }
 
+  live(kind: Kind, from = '', to?: string): Iterable<Row> {
+    if (this.#flushed !== undefined) return [...this.#flushed.live(kind, from, to)];
+    const reader = this.#readerFrom(kind, from);
+    if (reader === undefined) this.#write();
+    return (reader ?? this.#connection).live(kind, from, to, -1);
+  }
+
   snapshot(range?: KeyRange): Snapshot {
     return this.#connection.snapshots.take(range);
   }
@@ -102,7 +109,7 @@ export class SqliteStore implements Store {
     return this.#afterWrites(sql).all(kind, ix).map(verified);
   }
 
-  liveByIndex(kind: NodePart, ix: string): Iterable<Row> {
+  liveByIndex(kind: NodePart | typeof Kind.session, ix: string): Iterable<Row> {
     if (this.#flushed !== undefined) return [...this.#flushed.liveByIndex(kind, ix)];
     this.#write();
     return this.#connection.byIndex(kind, ix, '', -1, true);
@@ -115,7 +122,7 @@ export class SqliteStore implements Store {
     return (reader ?? this.#connection).range(kind, from, to, undefined, true);
   }
 
-  deletedIndex(kind: NodePart, among: Among): number {
+  deletedIndex(kind: NodePart | typeof Kind.session, among: Among): number {
     if (this.#flushed !== undefined) return this.#flushed.deletedIndex(kind, among);
     this.#write();
     return this.#connection.tombstonesAmong(kind, among, 1)[0]?.modifyIndex ?? 0;
@@ -133,9 +140,14 @@ export class SqliteStore implements Store {
     return this.#afterWrites(sql).all(belowIndex, limit) as { kind: Kind; key: string }[];
   }
 
+  tombstoneCount(belowIndex = Number.MAX_SAFE_INTEGER): number {
+    const sql = 'SELECT count(*) FROM registers WHERE value IS NULL AND modify_index < ?';
+    return this.#afterWrites(sql).pluck().get(belowIndex) as number;
+  }
+
   indexed(kind: Kind): Iterable<Row> {
-    const sql = `SELECT ${columns} FROM ${byIx} WHERE kind = ? AND ix IS NOT NULL`;
-    const present = this.#afterWrites(sql).all(kind).map(verified);
+    this.#write();
+    const present = this.#connection.indexed(kind);
     return this.#flushed?.indexed(kind, present) ?? present;
   }
 

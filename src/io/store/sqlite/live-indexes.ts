@@ -1,0 +1,50 @@
+import { Kind } from '../../../state/kinds.ts';
+
+// Partial indexes that let reads pass the tombstones of sessions and their like. They belong to no version of the schema: earlier
+// releases keep them up to date without knowing them, and a database without them, such as an archive, is only slower.
+
+interface LiveIndex {
+  readonly columns: string;
+  readonly kinds: readonly Kind[];
+  readonly condition: string;
+}
+
+const indexes = {
+  live_rows: {
+    columns: 'kind, key',
+    kinds: [Kind.session, Kind.node, Kind.acl, Kind.groupLockDelay, Kind.groupLockIntent],
+    condition: 'value IS NOT NULL',
+  },
+  live_rows_by_ix: {
+    columns: 'kind, ix, key',
+    kinds: [Kind.kv, Kind.session],
+    condition: 'ix IS NOT NULL AND value IS NOT NULL',
+  },
+  deleted_rows_by_ix: {
+    columns: 'kind, ix, modify_index',
+    kinds: [Kind.session],
+    condition: 'ix IS NOT NULL AND value IS NULL',
+  },
+} satisfies Record<string, LiveIndex>;
+
+export type LiveIndexName = keyof typeof indexes;
+
+export const createLiveIndexesSql = Object.entries(indexes)
+  .map(
+    ([name, index]) =>
+      `CREATE INDEX IF NOT EXISTS ${name} ON registers (${index.columns}) WHERE ${whereOf(index)};`,
+  )
+  .join('\n');
+
+/** What follows FROM in a query for the rows of a kind that meet an index's condition. `present`: the indexes of the database. */
+export function rowsBy(name: LiveIndexName, kind: Kind, present: ReadonlySet<string>): string {
+  const index: LiveIndex = indexes[name];
+  return present.has(name) && index.kinds.includes(kind)
+    ? `registers INDEXED BY ${name} WHERE ${whereOf(index)}`
+    : `registers WHERE ${index.condition}`;
+}
+
+/** With `IN` and more than two kinds, SQLite would build a table of them for every row that is written. */
+function whereOf({ kinds, condition }: LiveIndex): string {
+  return `(${kinds.map((kind) => `+kind = ${kind}`).join(' OR ')}) AND ${condition}`;
+}
