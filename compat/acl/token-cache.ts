@@ -30,6 +30,8 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
   readonly store: Omit<TokenStore, 'token'> & {
     token(secret: string): Promise<TokenRecord | Resolution | null>;
   };
+  /** Distinct tokens in memory at most; the one that was resolved first goes first. Default: 50,000. */
+  readonly tokensMax?: number;
   /** Monotonic milliseconds, for ages. */
   readonly monoMs: () => number;
   /** Wall clock, for the expiry of tokens. */
@@ -51,8 +53,7 @@ const unknownMs = 1000;
 /** How long a request waits for the store where it is known what its token could do last. Guess. */
 const patienceMs = 5000;
 
-/** Distinct tokens in memory at most; the one that was resolved first goes first. */
-const tokensMax = 50_000;
+const defaultTokensMax = 50_000;
 /** Distinct policies, and as many roles. The one that was read first goes first. */
 const lastingMax = 50_000;
 
@@ -187,7 +188,7 @@ export class TokenCache {
   }
 
   #keep(secret: string, resolved: Resolved): void {
-    keepNewest(this.#tokens, flat(keyOf(secret)), resolved, tokensMax);
+    keepNewest(this.#tokens, flat(keyOf(secret)), resolved, this.#options.tokensMax ?? defaultTokensMax);
   }
 }
 

@@ -1,4 +1,5 @@
 import { eventReaches, type EventPlace, type UserEvent } from './user-event.ts';
+import { unpooled } from '../wire/unpooled.ts';
 
 /** Topic that reads of the event list depend on. */
 export const eventsTopic = 'events';
@@ -36,7 +37,8 @@ export class EventLog {
   }
 
   /** Takes an event in. If its filters exclude this gateway, it only advances the clock. */
-  receive(event: UserEvent): void {
+  receive(given: UserEvent): void {
+    const event = { ...given, payload: unpooled(given.payload) };
     this.#clock = Math.max(this.#clock, event.lTime);
     this.#options.onReceived?.(event);
     if (!eventReaches(event, this.#options.here())) return;

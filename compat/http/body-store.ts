@@ -8,6 +8,7 @@ import type { MakeAnswer, SharedAnswer } from '../watch/live-queries.ts';
 import type { AnswerSteps, Piece, StoredBody } from '../wire/http.ts';
 import { abandon, joined, take, type Taken } from '../wire/take-answer.ts';
 import { NamelessFile } from './nameless-file.ts';
+import { unpooled } from '../wire/unpooled.ts';
 
 export interface BodyStoreOptions {
   /** Where bodies go for which memory has no room. It is created with the first of them. */
@@ -77,7 +78,7 @@ export class BodyStore {
           if (problem !== undefined) return err(problem);
         }
       }
-      if (bytes <= this.#shortBytesMax) return ok({ body: Buffer.concat(waiting) });
+      if (bytes <= this.#shortBytesMax) return ok({ body: unpooled(Buffer.concat(waiting)) });
       const problem = await problemOf(stored.end());
       if (problem !== undefined) return err(problem);
       stored.hold();
@@ -172,7 +173,7 @@ class Body implements StoredBody {
       if (!this.#store.takeMemory(text.length)) return this.#appendToFile(text);
       this.#memoryBytes += text.length;
     }
-    this.#inMemory.push(text);
+    this.#inMemory.push(isShared ? text : unpooled(text));
     this.#inMemoryBytes += text.length;
     return undefined;
   }

@@ -5,6 +5,7 @@ import { gzip } from 'node:zlib';
 import { MultiplexedResponse } from '../multiplex/response.ts';
 import { headerOf, withoutHeaders } from '../proxy/replies.ts';
 import type { Reply, StoredBody } from '../wire/http.ts';
+import { unpooled } from '../wire/unpooled.ts';
 import type { ProxiedReply } from './interceptor.ts';
 import { paceOf } from './pace.ts';
 import { PlainResponse } from './plain-response.ts';
@@ -60,7 +61,7 @@ export function writeShared(
     return;
   }
   // Long text is encoded once for all clients. Short text is sent as a string, in one packet with its headers.
-  sendBytes(req, res, answer.status, headers, (shared.bytes ??= bytesOf(answer.body)));
+  sendBytes(req, res, answer.status, headers, (shared.bytes ??= unpooled(bytesOf(answer.body))));
 }
 
 /** The compressed form of bodies. Undefined: it could not be made. */
@@ -70,7 +71,7 @@ export function gzipped(body: Uint8Array): Promise<Buffer | undefined> {
   const made =
     gzips.get(body) ??
     new Promise((resolve) =>
-      gzip(body, { level: 1 }, (error, bytes) => resolve(error === null ? bytes : undefined)),
+      gzip(body, { level: 1 }, (error, bytes) => resolve(error === null ? unpooled(bytes) : undefined)),
     );
   gzips.set(body, made);
   return made;

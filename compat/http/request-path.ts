@@ -1,3 +1,5 @@
+import { flat } from '../../src/kernel/flat-text.ts';
+
 /**
  * What Go's ServeMux and Consul's handlers make of a request path before any route sees it.
  *
@@ -16,8 +18,8 @@ const plainPath = /^(?:\/(?![/.])[\w\-~!$&'()*+,;=:@. ]*){1,64}$/;
 const unprintable = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
 
 export function cleanPath(rawPath: string): CleanPath {
-  // A shortcut for nearly all paths, which need neither decoding nor cleaning.
-  if (plainPath.test(rawPath)) return { kind: 'path', path: rawPath };
+  // A shortcut for nearly all paths, which need neither decoding nor cleaning. Caches keep the key in a path, but must not keep the request.
+  if (plainPath.test(rawPath)) return { kind: 'path', path: flat(rawPath) };
   let path: string;
   try {
     path = decodeURIComponent(rawPath);

@@ -7,6 +7,7 @@ import type { Steps } from '../../src/kernel/steps.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { StoredBody } from '../wire/http.ts';
 import { applyDifference, difference } from './difference.ts';
+import { unpooled } from '../wire/unpooled.ts';
 
 // A gateway sends a long response as its difference against the last response that the agent got for the same query. It names each
 // body by a tag, and the agent sends that tag with its next request. If the gateway does not have that body, the base is empty.
@@ -75,7 +76,8 @@ export class SentVersions {
     return making;
   }
 
-  #keep(name: string, bytes: Buffer): Buffer {
+  #keep(name: string, given: Buffer): Buffer {
+    const bytes = unpooled(given);
     this.#kept.set(name, bytes, bytes.length + overheadBytes);
     return bytes;
   }
@@ -98,7 +100,7 @@ export class ReceivedVersions {
     // All watchers of one query share the body that the first of them has made.
     const latest = this.baseOf(query);
     if (latest?.tag === tag) return latest.bytes;
-    const whole = applyDifference(base?.bytes ?? noBase, instructions, versionBytesMax);
+    const whole = unpooled(applyDifference(base?.bytes ?? noBase, instructions, versionBytesMax));
     this.#byQuery.set(query, { tag, bytes: whole }, whole.length + 2 * query.length + overheadBytes);
     return whole;
   }

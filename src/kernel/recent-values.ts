@@ -1,6 +1,8 @@
+import { flat } from './flat-text.ts';
+
 /** A map with a limit in bytes. The value that was used longest ago is dropped first. */
 export class RecentValues<T> {
-  readonly #entries = new Map<string, { readonly value: T; readonly bytes: number }>();
+  readonly #entries = new Map<string, { readonly key: string; readonly value: T; readonly bytes: number }>();
   readonly #bytesMax: number;
   #bytes = 0;
 
@@ -12,14 +14,15 @@ export class RecentValues<T> {
     const entry = this.#entries.get(key);
     if (entry === undefined) return undefined;
     this.#entries.delete(key);
-    this.#entries.set(key, entry);
+    this.#entries.set(entry.key, entry);
     return entry.value;
   }
 
   /** `bytes`: the memory that the key and the value take. */
   set(key: string, value: T, bytes: number): void {
     this.delete(key);
-    this.#entries.set(key, { value, bytes });
+    const entry = { key: flat(key), value, bytes };
+    this.#entries.set(entry.key, entry);
     this.#bytes += bytes;
     for (const oldest of this.#entries.keys()) {
       if (this.#bytes <= this.#bytesMax) return;

@@ -5,6 +5,7 @@ import { bodyOf, type GatewayReply } from '../../multiplex/client.ts';
 import { RecentValues } from '../../../src/kernel/recent-values.ts';
 import { headerOf, withoutHeaders } from '../../proxy/replies.ts';
 import { without } from '../../proxy/upstream-request.ts';
+import { unpooled } from '../../wire/unpooled.ts';
 
 /** What one request with `?cached` does with the cache. */
 export interface CacheEntry {
@@ -54,8 +55,7 @@ export class CachedAnswers {
           Number(header('content-length')) <= answerBytesMax;
         this.#kept.delete(key);
         if (!isKept) return reply;
-        // The copy does not keep what was received with the body in memory.
-        const body = Buffer.from(await bodyOf(reply, answerBytesMax));
+        const body = unpooled(await bodyOf(reply, answerBytesMax));
         const headers = withoutHeaders(reply.headers, ofOneResponse);
         const kept = { status: 200, headers, body, index: header('x-consul-index'), atMs: this.#monoMs() };
         this.#kept.set(key, kept, body.length + 2 * key.length + overheadBytes);

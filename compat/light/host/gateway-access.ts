@@ -36,6 +36,8 @@ export function gatewayAccess(config: AgentConfig, proxy: GatewayProxy): AccessC
     ...acl,
     datacenter,
     defaultPolicy,
+    // As at a client of Consul. The agent never hears that a token was deleted, so only this limit removes it.
+    tokensMax: 1024,
     store: { token: ask, policy: unused, role: unused, keyListPolicy: () => Promise.resolve(false) },
     monoMs: () => performance.now(),
     nowMs: Date.now,

@@ -4,6 +4,7 @@ import type { Gap, Page } from '../../wire/list-pages.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ItemLimit } from './list-window.ts';
 import { Visible } from '../rights.ts';
+import { unpooled } from '../../wire/unpooled.ts';
 
 /** The pages of a list in order. */
 export interface ListPages {
@@ -81,7 +82,7 @@ export class RowPages<T extends ListedRow> implements ListPages {
       from,
       to,
       index,
-      text: arrayPart(items.join(','), pretty),
+      text: unpooled(arrayPart(items.join(','), pretty)),
       headers: visible.headers.headers ?? {},
     };
   }
