@@ -30,6 +30,7 @@ export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void 
   metrics.gauge('grapevine.index', () => replica.highestIndex);
   metrics.gauge('grapevine.head_seq', () => replica.headSeq);
   metrics.gauge('grapevine.zones', () => replica.zones.length);
+  metrics.gauge('grapevine.tombstones', tombstoneCounter(replica));
   metrics.follow('grapevine.commits', () => loop.stats.commits);
   metrics.follow('grapevine.commands', () => loop.stats.commands);
   metrics.gauge('grapevine.commands_per_commit', () => loop.stats.commands / Math.max(loop.stats.commits, 1));
@@ -54,6 +55,16 @@ export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void 
     clearInterval(timer);
     stopBeats();
     stopPushing?.();
+  };
+}
+
+/** Counting reads an index of all tombstones, and collectors ask every second. So a count lasts a second for each 10,000. */
+function tombstoneCounter({ view }: Replica): () => number {
+  let [count, countedMs] = [0, 0];
+  return () => {
+    if (performance.now() >= countedMs + count / 10)
+      [count, countedMs] = [view.tombstoneCount(), performance.now()];
+    return count;
   };
 }
 

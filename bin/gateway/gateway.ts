@@ -2,6 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { standingBy } from '../../compat/acl/registration-rights.ts';
 import { buildAgent, type BuiltAgent } from '../../compat/agent/build-agent.ts';
+import { CertificateExpiry } from '../../compat/agent/certificate-expiry.ts';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
 import { Watches } from '../../compat/agent/watches/watches.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -212,6 +213,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
     if (tls.value !== undefined) await http.renewTls(tls.value);
     renewMachineAuthorities();
+    certificates.read(next);
     watches.replace(next.watches);
     const waiting = keysForRestart(options.config.given, loaded.value.given, loaded.value.ignoredKeys);
     if (waiting.length > 0)
@@ -251,6 +253,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       kept_results: live.stats.entries,
     }),
   });
+  const certificates = new CertificateExpiry(config, agent.metrics, log, Date.now);
   const renewals = agent.metrics.counter('session.renew');
   renewals.isSampled = true;
   const events = new EventLog({
@@ -353,6 +356,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     isComplete: () => fleet.port.isComplete,
     untilComplete: () => fleet.port.untilComplete(config.rpcHoldMs),
     keyChanges,
+    tombstonesNeededFrom: () => migration.tombstonesNeededFrom(),
+    certificateWarnings: () => certificates.warnings(),
     sessionSearch: sessionRenewals,
     sessions: {
       renew: (id) => {

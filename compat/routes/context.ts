@@ -65,6 +65,10 @@ export interface RouteContext {
   readonly isComplete?: () => boolean;
   /** Resolves when it has, or after a time limit. Undefined while there is no gateway to fetch from. */
   readonly untilComplete?: () => Promise<void> | undefined;
+  /** The index from which reverse replication needs tombstones; undefined: it needs none. */
+  readonly tombstonesNeededFrom?: () => number | undefined;
+  /** See `CertificateExpiry.warnings`. */
+  readonly certificateWarnings?: () => readonly string[];
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
   /** Left out: there is no other gateway. */

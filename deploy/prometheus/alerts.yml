@@ -44,6 +44,12 @@ groups:
         annotations:
           summary: 'Gateways in {{ $labels.region }} are gone'
           description: 'Start them again, or let what will not be back leave: `grapevine force-leave`.'
+      - alert: GrapevineCertificateExpires
+        expr: grapevine_tls_expires_soon > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The certificate in {{ $labels.file }} at {{ $labels.instance }} expires soon, or has expired'
+          description: 'Replace it, and run `grapevine reload`.'
       - alert: GrapevineClockWrong
         expr: max by (node) (abs(grapevine_clock_offset_ms)) / 1000 > 0
         for: 1m

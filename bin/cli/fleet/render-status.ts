@@ -7,6 +7,7 @@ import { copiesTable } from './render-copies.ts';
 import {
   policyWarnings,
   statusProblems,
+  tombstoneNotes,
   type StatusView,
   zoneName,
 } from '../../../compat/routes/grapevine/status-problems.ts';
@@ -27,6 +28,7 @@ export function renderStatus(
     ...standbyNote(status.Zones, status.Members),
     ...groups.flatMap(groupWarnings),
     ...policyWarnings(status, false),
+    ...tombstoneNotes(status),
   ];
   const parts = [
     gateway(status, problems.length > 0),

@@ -7,6 +7,7 @@ export const consulTexts: MetricTexts = {
     'method',
     'path',
   ),
+  'agent.tls.cert.expiry': gauge("Seconds until the agent's TLS certificate expires, if it uses one."),
   'kvs.apply': sample('Writes and deletes of keys: from the request until they are on disk.'),
   'txn.apply': sample('Transactions: from the request until they are on disk.'),
   'session.apply': sample('Sessions made and destroyed by clients.'),

@@ -5,6 +5,13 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.index': gauge('The highest index that was shown to anybody.'),
   'grapevine.head_seq': gauge("Entries of this gateway's log."),
   'grapevine.zones': gauge('Zones that are known.'),
+  'grapevine.tombstones': gauge(
+    'Deleted rows that are still stored. `grapevine status` names who holds their collection up.',
+  ),
+  'grapevine.tls.expires_soon': gauge(
+    '1 in the last 40% of the lifetime of a certificate in use, or its last 28 days if that is less.',
+    'file',
+  ),
   'grapevine.commits': counter(
     'Steps that were committed. In a fleet timers and messages are steps as well.',
   ),

@@ -27,6 +27,15 @@ function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResu
   );
 }
 
+/** Reverse replication normally confirms a deletion well within this time. */
+const reverseLagMs = 60_000;
+
+/** How many tombstones are older than that, and still needed by it. */
+function keptForConsul({ view, nowMs, tombstonesNeededFrom }: RouteContext): number {
+  const [from = Infinity, to] = [tombstonesNeededFrom?.(), (nowMs() - reverseLagMs) * 1000];
+  return from < to ? view.tombstoneCount(to) - view.tombstoneCount(from + 1) : 0;
+}
+
 /** GET /v1/grapevine/status — the state of the fleet as this gateway sees it. */
 function statusRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const { agent, gateway, view } = context;
@@ -62,6 +71,8 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
       Last: divergence.lastMs === 0 ? null : goTimeMs(divergence.lastMs),
     },
     Totals: totals,
+    Tombstones: { Count: view.tombstoneCount(), KeptForConsul: keptForConsul(context) },
+    CertificateWarnings: context.certificateWarnings?.() ?? [],
     Copies: copyRows(view, context.sharing),
     MassFailureHosts: context.lightAgents?.attachments.inMassFailure ?? 0,
     PlaintextHosts: (context.lightAgents?.attachments.violatingTls ?? []).map((node) =>

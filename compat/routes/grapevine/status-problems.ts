@@ -34,6 +34,8 @@ export interface StatusView {
   /** Gateways of earlier releases do not send these. */
   readonly Copies?: readonly CopyRow[];
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
+  readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };
+  readonly CertificateWarnings?: readonly string[];
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
   readonly HostsLackingToken?: readonly string[];
@@ -48,6 +50,9 @@ const ageMsWorrying = 10_000;
 
 /** An older copy needs attention even if no call has failed: its home writes faster than the budget allows, or nobody copies. */
 const copyAgeMsWorrying = 10_000;
+
+/** Tombstones are kept so long in any case. */
+const silentMs = 15 * 60_000;
 
 export function copyName({ Of, Prefix }: Pick<CopyRow, 'Of' | 'Prefix'>): string {
   return Of === 'keys' ? `keys ${printable(Prefix)}` : Of === 'acl' ? 'ACLs' : 'services';
@@ -66,6 +71,7 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
         ? `a restore in the group ${Name} was cut short, and its data is a mixture: repeat the restore`
         : [],
     ),
+    ...(status.CertificateWarnings ?? []),
     ...massFailure(status),
     ...plaintextHosts(status),
     ...hostsLackingToken(status),
@@ -76,6 +82,46 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
 
 export function policyWarnings({ PolicyWarnings = [] }: StatusView, isInvalid: boolean): readonly string[] {
   return [...new Set(PolicyWarnings.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text))];
+}
+
+/** Who holds the collection of tombstones up, and what ends that. */
+export function tombstoneNotes({
+  Tombstones,
+  Members,
+  Groups = [],
+  Zones,
+  Origins,
+}: StatusView): readonly string[] {
+  if (Tombstones === undefined || Tombstones.Count === 0) return [];
+  const silent = new Set(
+    Origins.filter(({ Active, AgeMs }) => Active && (AgeMs ?? 0) > silentMs).map(({ NodeID }) => NodeID),
+  );
+  const holders = [
+    ...Groups.filter(
+      ({ ID, FailureTolerance }) => FailureTolerance < 0 && Zones.some(({ OwnerID }) => OwnerID === ID),
+    ).map(
+      ({ Name }) =>
+        `the group ${printable(Name)}: start its servers or, if they are lost, run \`grapevine zone takeover\` for each of its zones`,
+    ),
+    ...(Tombstones.KeptForConsul > 0
+      ? [
+          'reverse replication: `grapevine migrate status` says why Consul lacks deletions, and `grapevine migrate finish` ends it',
+        ]
+      : []),
+    ...Members.filter(({ State }) => State === 'failed').map(
+      ({ Name }) => `${Name}: start it or, if it is lost, run \`grapevine force-leave ${Name}\``,
+    ),
+    ...Members.filter(({ State, ID }) => State === 'alive' && silent.has(ID)).map(
+      ({ Name }) => `${Name}, whose log does not arrive: check its links, or run \`grapevine leave\` there`,
+    ),
+  ];
+  const shown =
+    holders.length > namesMax
+      ? [...holders.slice(0, namesMax), `${holders.length - namesMax} more`]
+      : holders;
+  return shown.map(
+    (holder) => `the collection of ${count(Tombstones.Count, 'tombstone')} waits for ${holder}`,
+  );
 }
 
 export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'ExternalNodes'>): string {

@@ -32,6 +32,31 @@ const get = async (path: string): Promise<unknown> =>
 const status = async (): Promise<ReturnType<typeof renderStatus>> =>
   renderStatus((await get('grapevine/status')) as StatusView, 0);
 
+test('the status names who holds the collection of tombstones up, once there are any', async () => {
+  withGroup({ tolerates: -1 }, ['b', 'c']);
+  expect((await status()).text).not.toContain('tombstone');
+  for (const method of ['PUT', 'DELETE'] as const) await ask(fixture, method, '/v1/kv/a');
+  const { text } = await status();
+  expect(text).toMatch(/1 tombstone waits for the group eu: .*grapevine zone takeover/);
+  expect(text).toMatch(/1 tombstone waits for c: .*grapevine force-leave c/);
+  expect(text).not.toMatch(/waits for (d|reverse)/);
+});
+
+test('the status names reverse replication while it needs an old tombstone', async () => {
+  let neededFrom = 0;
+  const nowMs = (): number => fixture.store.highestIndex() / 1000 + 3_600_000;
+  Object.assign(fixture.context, { nowMs, tombstonesNeededFrom: () => neededFrom });
+  for (const method of ['PUT', 'DELETE'] as const) await ask(fixture, method, '/v1/kv/a');
+  expect((await status()).text).toContain('1 tombstone waits for reverse replication');
+  neededFrom = fixture.store.highestIndex();
+  expect((await status()).text).not.toContain('tombstone');
+});
+
+test('a certificate that expires soon needs attention', async () => {
+  Object.assign(fixture.context, { certificateWarnings: () => ['it expires'] });
+  expect(await status()).toEqual({ attention: true, text: expect.stringContaining('! it expires') });
+});
+
 describe("Consul's endpoints", () => {
   test("name the leader of the root zone's group, and its servers as the only voters", async () => {
     withGroup({ tolerates: 0 }, ['c']);
