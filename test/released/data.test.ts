@@ -35,7 +35,7 @@ interface Rule {
   readonly term: number;
 }
 
-describe.each(['de4e47c', '64beaa3b', 'f88db4f2'])('what gateways of %s stored', (commit) => {
+describe.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90'])('what gateways of %s stored', (commit) => {
   const stored = join(import.meta.dirname, commit);
   const read = async <T>(file: string): Promise<T> =>
     JSON.parse(await readFile(join(stored, file), 'utf8')) as T;

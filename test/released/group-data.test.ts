@@ -8,10 +8,9 @@ import { gatewayCommand } from '../support/gateway-process.ts';
 import { startLightAgent } from '../support/light-agent-process.ts';
 import { eventually } from '../support/reference/fleet.ts';
 
-// `f88db4f2/group` has the data directories of a group of three with ACLs and of a light agent, and what they responded.
+// The folder `group` of a release has the data directories of a group of three with ACLs and of a light agent, and what they responded.
 
-const stored = join(import.meta.dirname, 'f88db4f2/group');
-const answers = JSON.parse(readFileSync(join(stored, 'answers.json'), 'utf8')) as {
+interface Answers {
   readonly keys: readonly [
     key: string,
     value: string,
@@ -21,12 +20,14 @@ const answers = JSON.parse(readFileSync(join(stored, 'answers.json'), 'utf8')) a
   ][];
   readonly sessions: readonly [id: string, name: string, behavior: string][];
   readonly tokens: readonly [accessor: string, secret: string][];
-};
+}
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const appToken = '22222222-aaaa-bbbb-cccc-222222222222';
 const acl = { enabled: true, default_policy: 'deny', tokens: { agent: root } };
 
-describe('what a group and a light agent of f88db4f2 stored', () => {
+describe.each(['f88db4f2', '3bf09e90'])('what a group and a light agent of %s stored', (commit) => {
+  const stored = join(import.meta.dirname, commit, 'group');
+  const answers = JSON.parse(readFileSync(join(stored, 'answers.json'), 'utf8')) as Answers;
   const place = mkdtempSync(join(tmpdir(), 'grapevine-test-released-'));
   const agents: AgentProcess[] = [];
   const clients: FleetClient[] = [];

@@ -2,6 +2,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { lanProfile } from '../../../src/swim/profile.ts';
 import { put } from '../../node/machine.ts';
 import type { SimGateway } from './gateway.ts';
 import { QuietFleet } from './quiet-fleet.ts';
@@ -38,7 +39,18 @@ const tokenId = '11111111-1111-4111-8111-111111111111';
 /** Two sides of a fleet part, write and delete in their own zones, collect tombstones for a long time, and meet again. */
 export async function playAbsence(plan: AbsencePlan): Promise<readonly string[]> {
   const { home, away } = layouts[plan.layout];
-  return new Absence(plan, await QuietFleet.start(home.length + away.length, 2, plan.seed)).play();
+  // Membership does not count skipped time, so its limits are cut short where the absence exceeds them.
+  const profile = isForgotten(plan)
+    ? { ...lanProfile, reconnectTimeoutMs: 5000, tombstoneMs: 5000 }
+    : lanProfile;
+  return new Absence(
+    plan,
+    await QuietFleet.start(home.length + away.length, 2, plan.seed, { profile }),
+  ).play();
+}
+
+function isForgotten({ hours }: AbsencePlan): boolean {
+  return hours * hourMs > lanProfile.reconnectTimeoutMs;
 }
 
 class Absence {
@@ -80,6 +92,8 @@ class Absence {
     await this.#do({ kind: 'catalog-deregister', node: 'db-1', serviceId: '', checkId: '' });
     await this.#do({ kind: 'acl-delete', table: 'token', id: tokenId });
     await this.#write(0.5);
+    const { swim } = quiet.at(0).process.machine;
+    if (isForgotten(this.#plan)) await quiet.until(() => swim.members().length === this.#sides.home.length);
     await this.#skip(this.#plan.hours * hourMs);
     await this.#write(0.2);
 
