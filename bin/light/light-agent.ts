@@ -1,6 +1,7 @@
 import { agentTokens, type AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
 import { hostFacts } from '../../compat/agent/host-description.ts';
+import { CertificateExpiry } from '../../compat/agent/certificate-expiry.ts';
 import { LocalAgent } from '../../compat/agent/local-agent.ts';
 import { Watches } from '../../compat/agent/watches/watches.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -152,6 +153,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     onChange: () => live.touch([eventsTopic]),
   });
   const { metrics, stop: stopMetrics } = openLightMetrics(() => config, link, log);
+  const certificates = new CertificateExpiry(config, metrics, log, Date.now);
   const access = gatewayAccess(config, proxy);
   let serving:
     | { readonly http: HttpServer; readonly dns: DnsServer | undefined; readonly watches: Watches }
@@ -177,14 +179,14 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
       return failed((error as Error).message);
     }
     config = next;
-    const outcome = await local.reload(next);
+    const outcome = await local.reload(next, () => tokens.reload(loaded.value));
     if (outcome.kind === 'refused') return failed(outcome.message);
-    tokens.reload(loaded.value);
     if (next.gateways.join() !== before.gateways.join()) link.rechoose();
     // Tokens may be all that has changed.
     await link.changed();
     logging.level = next.log.level;
     renewMachineAuthorities();
+    certificates.read(next);
     if (serving !== undefined) {
       serving.dns?.reconfigure(next.dns);
       serving.http.connectionsPerClientMax = next.limits.httpConnsPerClientMax;
