@@ -184,6 +184,8 @@ export async function manyHosts({
       row('all restart in turn: done after', secondsSince(beganMs));
     });
     row('all restart in turn: hosts shown as critical (goal: 0)', afterRestarts);
+  } catch (cause) {
+    throw new Error(`the benchmark failed:\n${fleet.output(10)}`, { cause });
   } finally {
     await Promise.all(links.map((link) => link.stop(false)));
     await fleet.close();
