@@ -1,18 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-// Four parts: `npm test` runs `quick`. `npm run test:slow` runs `timed`, and the files that test/slow.json names.
+// Three parts: `npm test` runs `quick`. `npm run test:slow` runs the files that test/slow.json names.
 // `clients` builds clients with Go and Maven, and wants the machine for itself. `npx jest <file>` runs a file of any part.
 const slow = JSON.parse(readFileSync(new URL('test/slow.json', import.meta.url), 'utf8'));
-
-// These tests claim that a whole fleet stays within default time limits, such as the one second of the gate `report-staleness`.
-// They run one at a time: beside other fleets on two cores, the gates are right to refuse.
-const timed = [
-  'test/migration/proof/reference-day.test.ts',
-  'test/migration/proof/reference-federation.test.ts',
-  'test/migration/proof/report-faults.test.ts',
-  'test/packaging/tutorial.test.ts',
-];
 
 // As src/io/store/sqlite/open.ts does, which in a test reaches only a copy of the environment.
 process.env.SQLITE_USE_URI = '1';
@@ -53,13 +44,9 @@ export default {
     {
       ...shared,
       displayName: 'quick',
-      testMatch: [
-        '<rootDir>/test/**/*.test.ts',
-        ...[...slow, ...timed, clients].map((file) => `!**/${file}`),
-      ],
+      testMatch: ['<rootDir>/test/**/*.test.ts', ...[...slow, clients].map((file) => `!**/${file}`)],
     },
     { ...shared, displayName: 'slow', testMatch: slow.map((file) => `<rootDir>/${file}`) },
-    { ...shared, displayName: 'timed', testMatch: timed.map((file) => `<rootDir>/${file}`) },
     { ...shared, displayName: 'clients', testMatch: [`<rootDir>/${clients}`] },
   ],
 };

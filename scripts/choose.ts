@@ -14,7 +14,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   chaos: {
     '': 'scripts/chaos.ts',
     migration: 'scripts/migration-chaos.ts',
-    'migration-day': 'bench/migration/leaders.ts',
+    'migration-day': 'scripts/migration-day.ts',
     endurance: 'scripts/endurance.ts',
   },
   bench: {

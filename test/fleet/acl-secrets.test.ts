@@ -69,7 +69,7 @@ describe('a fleet with servers and a gateway that is none', () => {
   let host: FleetGateway;
   let token: Token;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'us'], config: { acl } });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us'], config: { acl } });
     host = await fleet.add({ name: 'host', region: 'us', config: { server: false } });
     await fleet.untilTogether();
     token = await host.json<Token>('/v1/acl/token', reader);
@@ -131,7 +131,11 @@ describe('a fleet with servers and a gateway that is none', () => {
     "brings its secrets to all servers of another fleet by a server's snapshot",
     async () => {
       const archive = await (await fetch(`${fleet.gateway('g2').agent.url}/v1/snapshot`)).arrayBuffer();
-      const other = await FleetProcess.start({ regions: ['eu', 'us'], config: { acl } });
+      const other = await FleetProcess.start({
+        detectsFailures: true,
+        regions: ['eu', 'us'],
+        config: { acl },
+      });
       try {
         const restored = await fetch(`${other.gateway('g1').agent.url}/v1/snapshot`, {
           method: 'PUT',
@@ -184,7 +188,12 @@ describe('a fleet with servers and a gateway that is none', () => {
   async () => {
     const place = await mkdtemp(join(tmpdir(), 'grapevine-test-acl-'));
     const program = releasedProgram('c53e2d5', place);
-    const fleet = await FleetProcess.start({ regions: ['eu', 'us'], config: { acl }, program });
+    const fleet = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['eu', 'us'],
+      config: { acl },
+      program,
+    });
     try {
       const tokens = [await fleet.gateway('g1').json<Token>('/v1/acl/token', reader)];
       await fleet.gateway('g1').json('/v1/acl/auth-method', kubernetes);

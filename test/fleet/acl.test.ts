@@ -30,7 +30,7 @@ interface Token {
 describe('a fleet with access control lists of its own', () => {
   let fleet: FleetProcess;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'us', 'ap'], config: { acl } });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us', 'ap'], config: { acl } });
     await fleet.gateway('g1').json('/v1/acl/policy', {
       Name: 'app',
       Rules: 'key_prefix "app/" { policy = "write" }',
@@ -128,6 +128,7 @@ describe('a fleet with access control lists of its own', () => {
 
 test('a login gets the role that another region bound a moment ago', async () => {
   const fleet = await FleetProcess.start({
+    detectsFailures: true,
     regions: ['eu', 'us'],
     config: { acl },
     links: { delayMs: () => 50 },
@@ -146,7 +147,7 @@ test('a login gets the role that another region bound a moment ago', async () =>
 }, 180_000);
 
 test('with acl.max_stale a gateway takes no token while the owner of the lists is away, and goes on after it', async () => {
-  const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl } });
+  const fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], config: { acl } });
   try {
     const g2 = await fleet.add({ name: 'g2', region: 'us', config: { acl: { ...acl, max_stale: '2s' } } });
     await fleet.gateway('g1').kill();
@@ -164,7 +165,11 @@ test('with acl.max_stale a gateway takes no token while the owner of the lists i
 
 describe('access control lists are not written', () => {
   test('through a gateway that would not enforce them', async () => {
-    const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl: { enabled: false } } });
+    const fleet = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['eu'],
+      config: { acl: { enabled: false } },
+    });
     try {
       const answer = await fleet.gateway('g1').put('/v1/grapevine/acl/take-over', '{"Last":true}');
       expect([answer.status, answer.text]).toEqual([
@@ -187,6 +192,7 @@ describe('access control lists are not written', () => {
     '%s',
     async (_, encrypt, more) => {
       const fleet = await FleetProcess.start({
+        detectsFailures: true,
         regions: ['eu', 'us'],
         encrypt,
         config: { acl: { enabled: true }, ...more },
@@ -202,7 +208,11 @@ describe('access control lists are not written', () => {
   );
 
   test('by a bootstrap after a takeover, while the former owner may have done one', async () => {
-    const fleet = await FleetProcess.start({ regions: ['eu', 'us'], config: { acl: { enabled: true } } });
+    const fleet = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['eu', 'us'],
+      config: { acl: { enabled: true } },
+    });
     try {
       const g2 = fleet.gateway('g2');
       await fleet.gateway('g1').kill();
@@ -225,7 +235,11 @@ describe('access control lists are not written', () => {
     'before every gateway enforces them, and one that does not cannot join afterwards',
     async () => {
       const place = await mkdtemp(join(tmpdir(), 'grapevine-test-acl-'));
-      const fleet = await FleetProcess.start({ regions: ['eu'], config: { acl: { enabled: true } } });
+      const fleet = await FleetProcess.start({
+        detectsFailures: true,
+        regions: ['eu'],
+        config: { acl: { enabled: true } },
+      });
       try {
         const program = releasedProgram('de4e47c', place);
         const older = await fleet.add({

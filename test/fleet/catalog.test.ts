@@ -17,6 +17,7 @@ describe('nodes, services and sessions of a fleet', () => {
   let g3: FleetGateway;
   beforeAll(async () => {
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us', 'ap'],
       config: { session_ttl_min: '1s' },
     });

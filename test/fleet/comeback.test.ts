@@ -11,6 +11,7 @@ describe('gateways that come, go and come back', () => {
   let g3: FleetGateway;
   beforeAll(async () => {
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us', 'ap'],
       config: { performance: { leave_drain_time: '200ms' } },
     });

@@ -11,6 +11,7 @@ describeRealConsul('a consistent list over Consul and the gateways', () => {
     consul = await startRealConsul();
     await fetch(`${consul.url}/v1/kv/app/there`, { method: 'PUT', body: '1' });
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us'],
       links: { delayMs: () => 1 },
       config: { migration: { source: consul.url }, performance: { rpc_hold_timeout: '2s' } },

@@ -16,13 +16,21 @@ describe('two datacenters', () => {
     const encrypt = newKey();
     const config = { performance: { rpc_hold_timeout: '2s' } };
     one = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us'],
       datacenter: 'dc1',
       namePrefix: 'a',
       encrypt,
       config,
     });
-    two = await FleetProcess.start({ regions: ['ap'], datacenter: 'dc2', namePrefix: 'b', encrypt, config });
+    two = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['ap'],
+      datacenter: 'dc2',
+      namePrefix: 'b',
+      encrypt,
+      config,
+    });
     [a1, a2, b1] = [one.gateway('a1'), one.gateway('a2'), two.gateway('b1')];
   }, testMsMax);
   afterAll(() => Promise.all([one?.close(), two?.close()]), testMsMax);

@@ -12,7 +12,7 @@ describe('encrypted gossip', () => {
   let fleet: FleetProcess;
   let g1: FleetGateway;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'us', 'ap'] });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us', 'ap'] });
     g1 = fleet.gateway('g1');
   }, testMsMax);
   afterAll(() => fleet?.close(), testMsMax);

@@ -1,9 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import { type CommandResult, runCommand } from '../support/agent-process.ts';
-import { newKey } from '../support/fleet-process.ts';
+import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
-import { type ClusterAgent, ServerCluster } from '../support/server-cluster.ts';
 import { until } from '../support/until.ts';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
@@ -13,40 +12,40 @@ interface Token {
   readonly SecretID: string;
 }
 
-const listens = async (url: string): Promise<boolean> => (await fetch(`${url}/v1/status/leader`)).ok;
+const untilManaged = (server: FleetGateway): Promise<void> =>
+  until(async () => (await server.get(`/v1/acl/token/self?token=${master}`)).status === 200);
 
 describe('three new servers with ACLs', () => {
-  let cluster: ServerCluster;
-  let survivors: readonly ClusterAgent[];
-  let session: string;
+  let cluster: FleetProcess;
 
   beforeAll(async () => {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: master } };
-    // A machine under load may stall the servers for longer than the default of 7 s.
-    const performance = { rpc_hold_timeout: '60s', raft_multiplier: 3 };
-    cluster = await ServerCluster.start({
-      config: { acl, encrypt: newKey(), performance },
-      isServing: listens,
+    cluster = await FleetProcess.start({
+      isGroup: true,
+      namePrefix: 's',
+      regions: ['dc1', 'dc1', 'dc1'],
+      config: { acl },
     });
   }, 180_000);
   afterAll(() => cluster?.close(), 60_000);
 
-  const cli = (server: ClusterAgent, token: string, ...args: readonly string[]): Promise<CommandResult> => {
+  const cli = (server: FleetGateway, token: string, ...args: readonly string[]): Promise<CommandResult> => {
     const [command, ...before] = gatewayCommand();
     return runCommand(command, [...before, ...args, `-http-addr=${server.agent.url}`, `-token=${token}`]);
   };
 
   test('have a leader that takes the management token as soon as any of them has', async () => {
-    const write = async (server: ClusterAgent): Promise<string> =>
+    const write = async (server: FleetGateway): Promise<string> =>
       (await server.put(`/v1/kv/${server.name}?token=${master}`)).text;
-    const writing = cluster.servers.map((server) => until(async () => (await write(server)) === 'true'));
+    const writing = cluster.gateways.map((server) => until(async () => (await write(server)) === 'true'));
     await Promise.any(writing);
     expect(await write(await cluster.leader())).toBe('true');
     await Promise.all(writing);
   });
 
   test('let operator:read list their group, but not create or dissolve one', async () => {
-    const server = must(cluster.servers[0]);
+    const server = must(cluster.gateways[0]);
+    await untilManaged(server);
     const reader = await server.json<Token>(`/v1/acl/token?token=${master}`, {
       Policies: [{ Name: 'builtin/global-read-only' }],
     });
@@ -66,16 +65,18 @@ describe('three new servers with ACLs', () => {
       );
   });
 
-  test("keep secrets, sessions, locks and prepared queries when the leader's disk is lost", async () => {
+  test("keep secrets, sessions, locks and prepared queries when the leader's disk is lost, and the session when their group is dissolved", async () => {
     const leader = await cluster.leader();
+    await Promise.all(cluster.gateways.map(untilManaged));
     const request = { TTL: '600s', NodeChecks: [] };
-    session = (await leader.json<{ ID: string }>(`/v1/session/create?token=${master}`, request)).ID;
+    const session = (await leader.json<{ ID: string }>(`/v1/session/create?token=${master}`, request)).ID;
     expect((await leader.put(`/v1/kv/lock?acquire=${session}&token=${master}`)).text).toBe('true');
     const query = JSON.stringify({ Name: 'web', Session: session, Service: { Service: 'web' } });
     expect((await leader.ask('POST', `/v1/query?token=${master}`, query)).status).toBe(200);
     const token = await leader.json<Token>(`/v1/acl/token?token=${master}`, {});
-    await leader.loseDisk();
-    survivors = cluster.servers.filter((each) => each !== leader);
+    await leader.kill();
+    await leader.loseData();
+    const survivors = cluster.gateways.filter((each) => each !== leader);
     for (const server of survivors) {
       expect((await server.put(`/v1/session/renew/${session}?token=${master}`)).status).toBe(200);
       expect((await server.key('lock', `consistent&token=${master}`))?.session).toBe(session);
@@ -83,9 +84,7 @@ describe('three new servers with ACLs', () => {
       const path = `/v1/acl/token/${token.AccessorID}?token=${master}`;
       await until(async () => (await server.get(path)).text.includes(token.SecretID));
     }
-  });
 
-  test('keep the session when their group is dissolved', async () => {
     const [heir, other] = survivors;
     const dissolved = await cli(must(other), master, 'group', 'dissolve', 'dc1', must(heir).name);
     expect([dissolved.code, dissolved.stderr]).toEqual([0, '']);

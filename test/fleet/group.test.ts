@@ -2,18 +2,15 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '../../src/kernel/assert.ts';
-import { type ClusterAgent, ServerCluster } from '../support/server-cluster.ts';
 import { until } from '../support/until.ts';
+import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
 
 describe('three servers with bootstrap_expect = 3', () => {
-  let cluster: ServerCluster;
-  const others = (server: ClusterAgent): ClusterAgent[] => cluster.servers.filter((each) => each !== server);
+  let cluster: FleetProcess;
+  const others = (server: FleetGateway): FleetGateway[] => cluster.gateways.filter((each) => each !== server);
 
   beforeAll(async () => {
-    // A machine under load may stall the servers for longer than the default of 7 s.
-    cluster = await ServerCluster.start({
-      config: { performance: { rpc_hold_timeout: '60s', raft_multiplier: 3 } },
-    });
+    cluster = await FleetProcess.start({ isGroup: true, namePrefix: 's', regions: ['dc1', 'dc1', 'dc1'] });
     await cluster.untilTolerant();
   }, 180_000);
   afterAll(() => cluster?.close(), 60_000);
@@ -22,8 +19,8 @@ describe('three servers with bootstrap_expect = 3', () => {
     const leader = await cluster.leader();
     const standby = must(others(leader)[0]);
     await standby.key('frozen');
-    standby.signal('SIGSTOP');
-    await leader.putKey('frozen', 'new').finally(() => standby.signal('SIGCONT'));
+    standby.pause();
+    await leader.putKey('frozen', 'new').finally(() => standby.resume());
     let text = '';
     await until(async () => {
       const answer = await standby.get('/v1/kv/frozen?raw');
@@ -70,7 +67,8 @@ describe('three servers with bootstrap_expect = 3', () => {
   test('keep a write that the leader acknowledged just before it lost its disk, and give it a seat again', async () => {
     const leader = await cluster.leader();
     await leader.putKey('last', 'kept');
-    await leader.loseDisk();
+    await leader.kill();
+    await leader.loseData();
     for (const server of others(leader)) expect((await server.key('last', 'consistent'))?.value).toBe('kept');
     await leader.restart();
     await cluster.untilTolerant();
@@ -82,13 +80,13 @@ describe('three servers with bootstrap_expect = 3', () => {
 });
 
 test('five servers with bootstrap_expect = 5 keep a lock and take writes after two leaders were killed, but not three', async () => {
-  const cluster = await ServerCluster.start({ names: ['s1', 's2', 's3', 's4', 's5'] });
+  const cluster = await FleetProcess.start({ isGroup: true, regions: ['dc1', 'dc1', 'dc1', 'dc1', 'dc1'] });
   try {
     await cluster.untilTolerant();
-    let living = cluster.servers;
-    const killLeader = async (): Promise<ClusterAgent> => {
+    let living = cluster.gateways;
+    const killLeader = async (): Promise<FleetGateway> => {
       const leader = await cluster.leader(living);
-      await leader.agent.kill();
+      await leader.kill();
       living = living.filter((each) => each !== leader);
       return must(living[0]);
     };

@@ -8,7 +8,7 @@ const testMsMax = 120_000;
 describe('a zone that moves while clients write', () => {
   let fleet: FleetProcess;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'us', 'ap'] });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us', 'ap'] });
     await fleet.delegate('moving/', 'g2');
   }, testMsMax);
   afterAll(() => fleet?.close(), testMsMax);
@@ -79,6 +79,7 @@ describe('a zone that is taken over from an owner that cannot be reached', () =>
   let g3: FleetGateway;
   beforeAll(async () => {
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us', 'eu'],
       links: { delayMs: (from, to) => (from === to ? 0 : 10) },
     });

@@ -14,6 +14,7 @@ describe('keys of several owners, through any gateway', () => {
   let g3: FleetGateway;
   beforeAll(async () => {
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us', 'ap'],
     });
     g1 = fleet.gateway('g1');

@@ -44,7 +44,7 @@ describe('a light agent with two gateways', () => {
     host.put('/v1/agent/service/register', JSON.stringify(service));
 
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'eu'] });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'eu'] });
     g1 = fleet.gateway('g1');
     const watches = [{ type: 'key', key: 'watched', args: ['sh', '-c', `cat >> ${watched}`] }];
     agent = await startLightAgent(urls(), { config: { node_name: 'host', watches } });

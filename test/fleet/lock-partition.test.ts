@@ -8,6 +8,7 @@ test(
   'a lock has one holder in a partition: it is free for others only after its holder could not renew for a TTL',
   async () => {
     const fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us'],
       links: { delayMs: () => 1 },
       config: { session_ttl_min: '2s' },

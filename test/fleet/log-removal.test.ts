@@ -25,7 +25,7 @@ function inDatabase<T>(gateway: FleetGateway, work: (database: Database.Database
 
 /** Three gateways, of which the first two hurry. */
 async function start(): Promise<readonly [FleetGateway, FleetGateway, FleetGateway]> {
-  fleet = await FleetProcess.start({ regions: ['eu', 'eu', 'eu'] });
+  fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'eu', 'eu'] });
   const [g1, g2, g3] = [fleet.gateway('g1'), fleet.gateway('g2'), fleet.gateway('g3')];
   const preload = join(fleet.place, 'hurry.cjs');
   await writeFile(preload, hurry);

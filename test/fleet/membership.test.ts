@@ -22,6 +22,7 @@ describe('the members of a fleet', () => {
   let g3: FleetGateway;
   beforeAll(async () => {
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us', 'ap'],
       config: { performance: { leave_drain_time: '200ms' } },
     });
@@ -131,6 +132,7 @@ describe('the members of a fleet', () => {
     'another cluster is not merged, even with the same key',
     async () => {
       const other = await FleetProcess.start({
+        detectsFailures: true,
         regions: ['eu'],
         namePrefix: 'other',
         encrypt: fleet.encrypt,

@@ -25,7 +25,14 @@ beforeAll(async () => {
   });
   const encrypt = newKey();
   const start = (namePrefix: string, ...regions: readonly string[]): Promise<FleetProcess> =>
-    FleetProcess.start({ regions, namePrefix, datacenter: `dc-${namePrefix}`, encrypt, links });
+    FleetProcess.start({
+      detectsFailures: true,
+      regions,
+      namePrefix,
+      datacenter: `dc-${namePrefix}`,
+      encrypt,
+      links,
+    });
   fleets = await Promise.all([start('a', 'a', 'a'), start('b', 'b'), start('c', 'c')]);
   const [fleet] = fleets;
   for (const other of ['b1', 'c1']) {

@@ -10,7 +10,7 @@ describe('a new gateway', () => {
   let founder: FleetGateway;
   let late: FleetGateway;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu'] });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'] });
     founder = fleet.gateway('g1');
     await founder.putKey('app/config', 'value');
     founder.pause();

@@ -10,10 +10,7 @@ test("a group's next leader goes on with its copies, and its followers go on wit
   const encrypt = newKey();
   const one = await FleetProcess.start({ regions: ['a'], namePrefix: 'a', encrypt });
   fleets.push(one);
-  const config = {
-    retry_join_wan: [one.endpoint('a1', 'wan')],
-    performance: { rpc_hold_timeout: '60s', raft_multiplier: 3 },
-  };
+  const config = { retry_join_wan: [one.endpoint('a1', 'wan')] };
   const two = await FleetProcess.start({
     regions: ['b', 'b', 'b'],
     datacenter: 'dc2',

@@ -44,13 +44,20 @@ describe('a datacenter that follows another one', () => {
     const plan = { encrypt: newKey(), links };
     const tokens = { initial_management: master, default: master };
     one = await FleetProcess.start({
+      detectsFailures: true,
       ...plan,
       regions: ['a'],
       namePrefix: 'a',
       config: { acl: { enabled: true, default_policy: 'deny', tokens } },
     });
     const config = { primary_datacenter: 'dc1', acl: { enabled: true, default_policy: 'allow' } };
-    two = await FleetProcess.start({ ...plan, regions: [], datacenter: 'dc2', config });
+    two = await FleetProcess.start({
+      detectsFailures: true,
+      ...plan,
+      regions: [],
+      datacenter: 'dc2',
+      config,
+    });
     a1 = one.gateway('a1');
     b1 = await two.add({ name: 'b1', region: 'b', config: { bootstrap: true, ports: { serf_wan: -1 } } });
     b2 = await two.add({

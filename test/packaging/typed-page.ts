@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot } from '../support/agent-process.ts';
+import { isPatient, patientFlags, patientMigrationConfig } from '../support/patience.ts';
 
 /** A block of shell commands, with the output that the page shows below it. */
 export interface Step {
@@ -20,10 +21,18 @@ export function stepsOf(page: string): readonly Step[] {
 
 const separator = '\n--- next step ---\n';
 
+function patiently(commands: string): string {
+  if (!isPatient) return commands;
+  return commands
+    .replaceAll('grapevine migrate run ', `$&${patientFlags.join(' ')} `)
+    .replaceAll('grapevine agent ', '$&-config-file="$TMPDIR/patient.json" ');
+}
+
 /** Types the steps into one shell in the project's directory, which stops at the first command that fails. Returns what each printed. */
 export async function typeSteps(steps: readonly Step[], msMax: number): Promise<readonly string[]> {
   const scratch = mkdtempSync(join(tmpdir(), 'grapevine-test-page-'));
-  const script = `set -e; exec 2>&1\n${steps.map(({ commands }) => commands).join(`printf '%s' '${separator}'\n`)}`;
+  writeFileSync(join(scratch, 'patient.json'), JSON.stringify(patientMigrationConfig));
+  const script = `set -e; exec 2>&1\n${steps.map(({ commands }) => patiently(commands)).join(`printf '%s' '${separator}'\n`)}`;
   const shell = spawn('bash', ['-c', script], {
     cwd: projectRoot(),
     env: { ...process.env, TMPDIR: scratch },

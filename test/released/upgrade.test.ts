@@ -32,7 +32,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   beforeAll(async () => {
     place = await mkdtemp(join(tmpdir(), 'grapevine-test-upgrade-'));
     old = releasedProgram(commit, place);
-    fleet = await FleetProcess.start({ regions: ['eu', 'us'], program: old });
+    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us'], program: old });
     await fleet.delegate('us/', 'g2');
     const g1 = fleet.gateway('g1');
     session = (await g1.json<{ ID: string }>('/v1/session/create', { Name: 'holder', TTL: '3600s' })).ID;
@@ -145,7 +145,11 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     ['a new', 'an old'],
   ])('%s gateway fetches the whole state of %s one, in many pages', async (newcomer) => {
     const programs = newcomer === 'an old' ? [gatewayCommand(), old] : [old, gatewayCommand()];
-    const pair = await FleetProcess.start({ regions: ['eu'], program: must(programs[0]) });
+    const pair = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['eu'],
+      program: must(programs[0]),
+    });
     try {
       const first = pair.gateway('g1');
       for (let from = 0; from < 5000; from += 50) {
@@ -225,7 +229,7 @@ describeMigration(`a fleet with a gateway of ${lastRelease} and one of today`, (
       consul = await startRealConsul();
       source = new FleetClient(consul.url);
       const config = { migration: { source: consul.url, limits: { lag: '30s', hold: '10s' } } };
-      fleet = await FleetProcess.start({ regions: ['eu'], program: first, config });
+      fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], program: first, config });
       const g2 = await fleet.add({ name: 'g2', region: 'eu', program: second });
       await fleet.untilTogether();
       const { ID: session } = await g2.json<{ ID: string }>('/v1/session/create', { TTL: '3600s' });

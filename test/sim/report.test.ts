@@ -13,7 +13,7 @@ import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { Rng } from './lib/rng.ts';
-import { play, prefix, type Scene } from './lib/scene.ts';
+import { play, prefix, type Scene, loseEntries } from './lib/scene.ts';
 
 // The report of a group of three in `local-reads`, which compares every read.
 
@@ -183,6 +183,17 @@ test("the report counts the errors that gateways made, and not Consul's own", as
     expect(reportText(await site.report())).toContain('2 requests of clients got an error from a gateway');
   });
 }, 120_000);
+
+test('the gate of staleness passes for a healthy group, and not while the copy is seconds behind', async () => {
+  await atSite(async (site) => {
+    const gate = (): Promise<Gate> => site.gate('report-staleness', 'cutover', { evidence: '1s' });
+    await site.work(300);
+    expect(await gate()).toMatchObject({ state: 'green' });
+    loseEntries(site.scene.fleet, site.scene.other, 4000);
+    await site.work(400);
+    expect(await gate()).toMatchObject({ state: 'red' });
+  });
+});
 
 test('lag counts only while reads are compared, and its gate passes by the time that it names', async () => {
   await atSite(async (site) => {

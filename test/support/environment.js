@@ -14,6 +14,7 @@ setFlagsFromString('--invocation-count-for-osr=5000');
 // oxlint-disable-next-line import/no-default-export -- as Jest requires
 export default class Environment extends TestEnvironment {
   #timeoutMsMin;
+  #sharesFleets;
 
   constructor(config, context) {
     const { createContext } = vm;
@@ -21,11 +22,34 @@ export default class Environment extends TestEnvironment {
     super(config, context);
     vm.createContext = createContext;
     this.#timeoutMsMin = config.globalConfig.testTimeout;
+    this.#sharesFleets = /\/test\/(fleet|released|migration\/(proof|steps|operators))\//.test(
+      context.testPath,
+    );
   }
 
   /** A timeout only ends a test that hangs. So a test or hook can ask for more time than `testTimeout`, but not for less. */
   handleTestEvent(event, state) {
+    if (event.name === 'run_start' && this.#sharesFleets && state.testNamePattern) selectEarlierSteps(state);
     const timed = event.hook ?? event.test;
     if (timed !== undefined) timed.timeout = Math.max(timed.timeout ?? state.testTimeout, this.#timeoutMsMin);
   }
+}
+
+/** The tests below one `beforeAll` share its fleet, and are steps of one test. So `-t` runs a step after those before it. */
+function selectEarlierSteps(state) {
+  const titlesIn = (node, path) =>
+    node.children.flatMap((child) =>
+      child.type === 'test' ? [[...path, child.name].join(' ')] : titlesIn(child, [...path, child.name]),
+    );
+  const pattern = state.testNamePattern;
+  const earlier = new Set();
+  const visit = (block, path) => {
+    if (block.hooks.some(({ type }) => type === 'beforeAll')) {
+      const titles = titlesIn(block, path);
+      const last = titles.findLastIndex((title) => pattern.test(title));
+      for (const title of titles.slice(0, last + 1)) earlier.add(title);
+    } else for (const child of block.children) if (child.type !== 'test') visit(child, [...path, child.name]);
+  };
+  visit(state.rootDescribeBlock, []);
+  state.testNamePattern = { test: (title) => earlier.has(title) || pattern.test(title) };
 }

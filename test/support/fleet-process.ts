@@ -6,6 +6,8 @@ import { type AgentProcess, type CommandResult, runCommand, startAgent } from '.
 import { FleetClient } from './fleet-client.ts';
 import { type FleetLinks, type FleetLinksPlan, openFleetLinks } from './fleet-links.ts';
 import { gatewayCommand } from './gateway-process.ts';
+import { patientConfig } from './patience.ts';
+import { must } from '../../src/kernel/assert.ts';
 
 /** How a gateway is started: what is different from all others. */
 export interface GatewayPlan {
@@ -20,6 +22,10 @@ export interface GatewayPlan {
 export interface FleetPlan {
   /** In this order g1, g2, …; the first one founds the datacenter. */
   readonly regions: readonly string[];
+  /** In place of a founder, all start with `bootstrap_expect`, and form a group. `start` then waits only until they listen. */
+  readonly isGroup?: true;
+  /** For tests that wait until a gateway counts as failed, or a request is refused: quick probes, and no patience. */
+  readonly detectsFailures?: true;
   readonly datacenter?: string;
   /** Base64; made at random where it is not said. Null: gossip in plain text. */
   readonly encrypt?: string | null;
@@ -37,7 +43,7 @@ const startMsMax = 60_000;
 const waitMsMax = 90_000;
 
 /** Quicker than in production, slower than what a busy machine of two cores could not keep up with. */
-const gossipOfTests = {
+const quickProbes = {
   probe_interval: '300ms',
   probe_timeout: '250ms',
   gossip_interval: '60ms',
@@ -219,10 +225,10 @@ export class FleetProcess {
     const fleet = new FleetProcess(plan, encrypt, links, place);
     try {
       const [founder, ...others] = places;
-      if (founder !== undefined) await fleet.add({ ...founder, config: { bootstrap: true } });
+      if (founder !== undefined) await fleet.add({ ...founder, config: { bootstrap: !plan.isGroup } });
       await Promise.all(others.map((each) => fleet.add(each)));
       fleet.#gateways.sort((a, b) => (a.name < b.name ? -1 : 1));
-      await fleet.untilTogether();
+      if (!plan.isGroup) await fleet.untilTogether();
       return fleet;
     } catch (error) {
       await fleet.close();
@@ -248,13 +254,20 @@ export class FleetProcess {
   async add(plan: GatewayPlan): Promise<FleetGateway> {
     const program = plan.program ?? this.#plan.program ?? gatewayCommand();
     const wrapper: Wrapper = { fileKibMax: undefined, retryJoin: true, program };
-    const joins = this.#gateways.slice(0, 1).map(({ name }) => `-retry-join=${this.endpoint(name)}`);
+    const { isGroup, regions } = this.#plan;
+    const joinsOf = (some: readonly FleetGateway[]): readonly string[] =>
+      some.map(({ name }) => `-retry-join=${this.endpoint(name)}`);
+    const first = joinsOf(this.#gateways.slice(0, 1));
+    // Any server of a group may lose its disk, also the first.
+    const joins = (): readonly string[] =>
+      isGroup ? joinsOf(this.#gateways.filter(({ name }) => name !== plan.name)) : first;
     const agent = await startAgent(
       {
         command: 'bash',
         namePrefix: 'fleet',
         startMsMax,
         ...('migration' in { ...this.#plan.config, ...plan.config } ? { isServing: knowsItsPhases } : {}),
+        ...(isGroup && { isServing: listens }),
         args: (configFile) => [
           '-c',
           // As the same process, so that signals to it are signals to the gateway.
@@ -263,7 +276,7 @@ export class FleetProcess {
           ...wrapper.program,
           'agent',
           `-config-file=${configFile}`,
-          ...(wrapper.retryJoin ? joins : []),
+          ...(wrapper.retryJoin ? joins() : []),
         ],
         config: ({ ports, dataDir, nodeName }) => ({
           node_name: nodeName,
@@ -276,8 +289,10 @@ export class FleetProcess {
           ...(this.encrypt === null ? {} : { encrypt: this.encrypt }),
           retry_interval: '1s',
           limits: { http_max_conns_per_client: 15_000 },
-          gossip_lan: gossipOfTests,
-          gossip_wan: gossipOfTests,
+          ...(this.#plan.detectsFailures
+            ? { gossip_lan: quickProbes, gossip_wan: quickProbes }
+            : patientConfig),
+          ...(isGroup && { bootstrap_expect: regions.length }),
           grapevine: { region: plan.region },
         }),
       },
@@ -330,6 +345,32 @@ export class FleetProcess {
         });
       }),
     );
+  }
+
+  /** The server that `/v1/status/leader` names, as soon as one of these servers names one of them. */
+  async leader(among = this.gateways): Promise<FleetGateway> {
+    let found: FleetGateway | undefined;
+    await this.until('there is a leader', async () => {
+      const { text } = await Promise.any(
+        among.map((server) => server.get('/v1/status/leader', AbortSignal.timeout(5000))),
+      );
+      found = among.find(({ agent }) => text.endsWith(`:${agent.ports.server}"`));
+      return found !== undefined;
+    });
+    return must(found);
+  }
+
+  /** Waits until every server of a group serves, and says that a minority of them may fail. */
+  async untilTolerant(): Promise<void> {
+    const minority = Math.floor((this.gateways.length - 1) / 2);
+    for (const server of this.gateways) {
+      await this.until(`${server.name} tolerates ${minority} failures`, async () => {
+        const health = await server.json<{ FailureTolerance: number }>('/v1/operator/autopilot/health');
+        return (
+          health.FailureTolerance === minority && (await server.get('/v1/kv/none?consistent')).status === 404
+        );
+      });
+    }
   }
 
   /** Gives a zone to a gateway, and waits until all know it as the one that serves. */
@@ -388,6 +429,11 @@ export class FleetProcess {
       ? { serf_lan: own.serfLan, serf_wan: own.serfWan }
       : { serf_lan: links.serfLanPort, serf_wan: links.serfWanPort };
   }
+}
+
+async function listens(url: string, signal: AbortSignal): Promise<boolean> {
+  await (await fetch(`${url}/v1/grapevine/ready`, { signal })).arrayBuffer();
+  return true;
 }
 
 /** A new key for gossip. */

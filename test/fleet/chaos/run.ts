@@ -36,6 +36,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const rng = new Rng(seed);
   const chance = rng.split('links');
   const fleet = await FleetProcess.start({
+    detectsFailures: true,
     regions,
     links: {
       delayMs: (from, to) => (from === to ? delayInRegionMs : delayMs) * (1 + chance.float() / 2),

@@ -81,6 +81,7 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
     [host, fleet] = await Promise.all([
       startHostAgent('web1', consul),
       FleetProcess.start({
+        detectsFailures: true,
         regions: ['eu', 'us'],
         config: { migration: { source: consul.url, limits: { lag: '30s', hold: '8s' } } },
       }),

@@ -22,6 +22,7 @@ describeRealConsul('the migration of two federated datacenters', () => {
     const config = { migration: { source: consul.url, token: 'root', limits } };
     const namePrefix = `${datacenter}-g`;
     const fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu'],
       datacenter,
       namePrefix,

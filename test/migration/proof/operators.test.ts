@@ -67,6 +67,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
     gate = await openTcpGate(source.first.agent.httpPort);
     await putMany(there, 'app/', 20);
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'eu', 'us'],
       config: { migration: { source: `http://127.0.0.1:${gate.port}`, limits: { lag: '30s' } } },
     });

@@ -178,6 +178,7 @@ describeRealConsul('the prepared queries of a Consul that is moved', () => {
     }
     await source.untilAnswer('/v1/query/far/execute', ({ text }) => text.includes('10.0.0.2'));
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us'],
       config: { migration: { source: consul.url, limits: { lag: '30s', hold: '8s' } } },
     });

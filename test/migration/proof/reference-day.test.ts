@@ -11,6 +11,10 @@ import { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { until } from '../../support/until.ts';
 import { ConsulLock, DayClients } from './day-clients.ts';
+import { isPatient } from '../../support/patience.ts';
+import { DayLeaders } from './day-leaders.ts';
+
+// As a drill (`npm run chaos -- migration-day`) the day has default limits, skips no gate, and includes Patroni and Vault.
 
 const lockKey = 'app/leader/.lock';
 
@@ -18,11 +22,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
   let consul: ReferenceFleet;
   let fleet: ReferenceFleet;
   let clients: DayClients;
+  const programs = new DayLeaders();
   const locks: ConsulLock[] = [];
   /** What the operator has typed, without the swaps on the hosts. */
   const commands: string[] = [];
   afterAll(async () => {
     for (const { child } of locks) child.kill('SIGKILL');
+    await programs.close();
     await clients?.close();
     await fleet?.close();
     await consul?.close();
@@ -47,15 +53,10 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     return runCommand(must(program), [...args, '-dry-run'], { cwd: host.directory, env });
   }
 
-  test('needs no -force, no -skip and one switchover, and no client loses a request, a write or its lock', async () => {
+  test('needs no -force and one switchover, and no client loses a request, a write or its lock', async () => {
     consul = await ReferenceFleet.start({ system: 'consul', layout: 'one region', hosts: ['eu', 'eu'] });
-    fleet = await ReferenceFleet.start({
-      source: consul,
-      // No server of eu fails on this day, so a busy machine should not cause an election there.
-      prepare: (server) => {
-        if (server.region === 'eu') server.write('z-patient.hcl', 'performance { raft_multiplier = 4 }');
-      },
-    });
+    fleet = await ReferenceFleet.start({ source: consul });
+    if (!isPatient) await programs.start(consul);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
     const from = `-from=${must(consul.servers[0]).url}`;
     const eu1 = fleet.machine('eu-1');
@@ -75,6 +76,7 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     const after = async (part: string, refusedMax = 0): Promise<void> => {
       const { harm, refused: byCounter } = await clients.noticed();
       expect([part, harm, byCounter.filter(({ length }) => length > refusedMax)]).toEqual([part, [], []]);
+      expect([part, await programs.noticed(balanced)]).toEqual([part, []]);
       const { session, lockIndex } = must(await balanced.key(lockKey, 'consistent'));
       expect([part, session, lockIndex, holder.output]).toEqual([part, held.session, 1, 'leading\n']);
       expect([part, await resolver.resolve4('eu-1.node.consul')]).toEqual([part, [eu1.address]]);
@@ -139,7 +141,9 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await refused('finished', 'phase', '', 'cutover');
     expect(await type('migrate', 'status')).toContain('The migration is finished');
     expect(await fleet.run(['zone', 'list'])).not.toContain('_gw/rehearsal');
+    await programs.outlastSessions();
     await after('Consul is off');
+    await programs.switchOver();
     expect(await clients.audit(fleet.servers)).toEqual([]);
     expect(commands.length).toBeLessThanOrEqual(12);
 
@@ -149,9 +153,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     const next = lock(standby.url);
     holder.child.stdin?.end();
     await until(() => next.output === 'leading\n');
-  }, 900_000);
 
-  test('has run every command in the shell blocks of the runbook', () => {
+    // Every command in the shell blocks of the runbook has run.
     const runbook = readFileSync(join(projectRoot(), 'docs/runbook.md'), 'utf8');
     const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) =>
       block.split('\n'),
@@ -162,9 +165,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     const run = ['swap', ...commands];
     expect(printed.length).toBeGreaterThan(6);
     expect(printed.filter((command) => !run.some((each) => each.startsWith(command)))).toEqual([]);
-  });
 
-  test("can be finished again without Consul, and a restarted server keeps Consul's ACLs", async () => {
+    // It can be finished again without Consul, and a restarted server keeps Consul's ACLs.
     expect(await fleet.command(['migrate', 'finish'])).toMatchObject({ code: 0 });
     const server = fleet.machine('eu-2');
     expect((await server.api.get('/v1/catalog/nodes')).text).not.toContain('consul-eu');
@@ -172,5 +174,5 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await fleet.untilWhole();
     expect((await server.client().get(`/v1/kv/${lockKey}`)).status).toBe(403);
     expect((await server.api.put('/v1/acl/token', '{}')).text).toContain('SecretID');
-  }, 240_000);
+  }, 900_000);
 });

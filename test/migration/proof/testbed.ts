@@ -74,6 +74,7 @@ export class Testbed {
     const gates = await Promise.all(cluster.servers.map(({ agent }) => openTcpGate(agent.httpPort)));
     try {
       const fleet = await FleetProcess.start({
+        detectsFailures: true,
         regions: ['eu', 'eu', 'us'],
         config: {
           migration: {

@@ -105,6 +105,7 @@ describeRealConsul('a prefix of a live Consul', () => {
     for (let i = 0; i < 100; i += 1) await source.putKey(`app/before/${i}`, `${i}`);
     await source.putKey('other/key', 'stays');
     fleet = await FleetProcess.start({
+      detectsFailures: true,
       regions: ['eu', 'us'],
       config: { migration: { source: consul.url, limits: { lag: '30s', hold: '10s' } } },
     });

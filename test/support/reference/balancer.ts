@@ -3,9 +3,11 @@ import { type ClientRequest, createServer, type IncomingMessage, type ServerResp
 import { Agent, request } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Machine } from './machine.ts';
+import { isPatient } from '../patience.ts';
 
 const checkEveryMs = 1000;
 const failuresUntilDown = 2;
+const checkMsMax = isPatient ? 10_000 : checkEveryMs;
 
 interface Backend {
   readonly server: Machine;
@@ -56,7 +58,7 @@ export class Balancer {
   #check(): void {
     for (const backend of this.#backends) {
       void backend
-        .isHealthy(backend.server, AbortSignal.timeout(checkEveryMs))
+        .isHealthy(backend.server, AbortSignal.timeout(checkMsMax))
         .then((isHealthy) => (isHealthy ? undefined : 'not ready'), String)
         .then((problem) => {
           backend.problem = problem;

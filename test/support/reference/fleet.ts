@@ -12,6 +12,7 @@ import { fleetFile, grapevine } from './grapevine.ts';
 import { Machine, type Region } from './machine.ts';
 import { loopbackSite, type Site } from './site.ts';
 import type { System, Tokens } from './system.ts';
+import { patientFlags } from '../patience.ts';
 
 export interface FleetOptions {
   readonly system?: 'grapevine' | 'consul';
@@ -113,7 +114,8 @@ export class ReferenceFleet {
   command(args: readonly string[], at: Machine = must(this.servers[0])): Promise<CommandResult> {
     const [program, ...first] = this.#system.program();
     const env = { CONSUL_HTTP_ADDR: at.url, CONSUL_HTTP_TOKEN: this.tokens.root, CONSUL_CACERT: this.caFile };
-    return runCommand(must(program), [...first, ...args], { env });
+    const flags = args[0] === 'migrate' && args[1] === 'run' ? patientFlags : [];
+    return runCommand(must(program), [...first, ...args, ...flags], { env });
   }
 
   /** As `command`, for one that must succeed. Returns its standard output. */

@@ -4,6 +4,7 @@ import { projectRoot } from '../agent-process.ts';
 import { gatewayCommand } from '../gateway-process.ts';
 import type { Machine } from './machine.ts';
 import { joinAddresses, type Surroundings, type System, webService } from './system.ts';
+import { patientConfig, patientMigrationConfig } from '../patience.ts';
 
 /** The content of a file in deploy/fleet. */
 export function fleetFile(path: string): string {
@@ -59,6 +60,11 @@ export const grapevine: System = {
   configure(machine, surroundings) {
     for (const file of sharedFiles(machine, surroundings)) machine.write(file, fleetFile(file));
     // Files are read in the order of their names, and later ones win.
+    if (machine.isServer)
+      machine.write(
+        'w-patient.json',
+        JSON.stringify(surroundings.source === undefined ? patientConfig : patientMigrationConfig),
+      );
     machine.write('x-site.json', JSON.stringify(siteFile(machine, surroundings)));
     if (surroundings.source !== undefined) machine.write('migration.token', surroundings.tokens.migration);
   },
