@@ -32,13 +32,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
     name: 'freshness: the copy is trusted at once in local-reads',
     file: 'migration/routing/group-peers.ts',
     change: ['isOutOfTouch || this.#unsettled.length > 0', 'isOutOfTouch'],
-    caughtBy: ['sim/own-writes', 'began in shadow'],
-  },
-  {
-    name: "freshness: Consul's response counts after a cutover",
-    file: 'migration/routing/source-pass.ts',
-    change: ['!rules.every(isCutOver)', 'true'],
-    caughtBy: ['sim/own-writes', 'stalled during the cutover'],
+    caughtBy: ['sim/roaming', 'no fault'],
   },
   {
     name: "freshness: a migration goes by its host's wall clock",

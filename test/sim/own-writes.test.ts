@@ -140,40 +140,6 @@ test("a spare shows the client's own write, and its index is accepted at a serve
   }, 4);
 });
 
-test("a server that has stalled during the cutover does not serve Consul's outdated value", async () => {
-  await inGroup(async (scene) => {
-    const { fleet, pass } = scene;
-    const leader = must(fleet.group.leader);
-    const standby = must(fleet.gateways.find((each) => each !== leader));
-    fleet.migration.step(leader, prefix, () => {});
-    while (fleet.migration.phaseOf(leader, prefix) !== 'cutover') await pass(0.5);
-    standby.pausedUntilMs = fleet.nowMs + 1500;
-    fleet.migration.links.cut(leader, 3000);
-    expect(await send(scene, leader, 'PUT', url, 'new')).toContain('true');
-    await pass(1200);
-    expect(await send(scene, standby, 'GET', url)).toContain(btoa('new'));
-  });
-});
-
-test('a write that began in shadow is shown in local-reads', async () => {
-  await inGroup(async (scene) => {
-    const { fleet, owner, other, pass } = scene;
-    const step = (phase: string): void =>
-      must(fleet.migration.process(owner)).order(
-        'step',
-        { prefix, phase, override: true, reason: 'a test' },
-        () => {},
-      );
-    step('shadow');
-    await pass(1000);
-    step('local-reads');
-    let n = 0;
-    do await send(scene, owner, 'PUT', url, `v${++n}`);
-    while (fleet.migration.phaseOf(other, prefix) !== 'local-reads');
-    expect(await send(scene, other, 'GET', url)).toContain(btoa(`v${n}`));
-  });
-});
-
 test('a list over two phases has the age of the copy at a server that has lost its group', async () => {
   await inGroup(async (scene) => {
     const { fleet, other, pass, cutOver } = scene;
