@@ -22,6 +22,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     deployed: 'bench/deployed.ts',
     agents: 'bench/agents.ts',
     migration: 'bench/migration/run.ts',
+    soak: 'bench/soak.ts',
     start: 'bench/start.ts',
     wan: 'bench/wan/run.ts',
   },
