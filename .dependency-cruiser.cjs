@@ -150,8 +150,8 @@ module.exports = {
       from: { path: '^migration/(?!swap/)' },
       to: {
         path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|bin|test)/',
-        // The commands among them run on the clock of their own process.
-        pathNot: [scheduler, '^src/io/host/clock\\.ts$'],
+        // The commands among them run on the clock of their own process, and connections to Consul look up names as all others do.
+        pathNot: [scheduler, '^src/io/host/(clock|lookup)\\.ts$'],
       },
     },
     {

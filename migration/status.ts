@@ -1,5 +1,6 @@
 import type { MigrationKind, Phase } from '../src/state/migration/phases.ts';
 import type { UncopiedKeys } from './consul/rules/uncopied-keys.ts';
+import type { ReadRate } from './consul/read-meter.ts';
 
 // The response of `GET /v1/grapevine/migration/status`. Gateways build it with these types, and the commands and the UI read it
 // with them. A fleet may mix releases, so a field is optional if an earlier release leaves it out. Fields that no program reads
@@ -94,6 +95,9 @@ export interface RuleStatus {
     readonly bytes?: number;
     readonly itemsPerSecond: number;
     readonly lagMs: number | null;
+    readonly healthLagMs?: number | null | undefined;
+    readonly auditAgeMs?: number | null | undefined;
+    readonly parts?: { readonly all: number; readonly read: number; readonly polled: number } | undefined;
     readonly etaMs?: number | null | undefined;
     readonly throttledBy: readonly string[];
     readonly breaker?: string | null | undefined;
@@ -118,6 +122,8 @@ export interface RuleStatus {
 
 /** By the names of the parts in migrator.ts. A gateway has only the parts of its role. */
 export interface PartsStatus {
+  /** `reads`: all requests of the migration itself to Consul. */
+  readonly tail: { readonly reads?: ReadRate };
   readonly sessions: {
     readonly mode: string;
     /** The number of twins, whose sessions still need Consul. */

@@ -104,6 +104,7 @@ export const ownGateFactsSchema = z.object({
       breaker: maybe(text),
       problem: maybe(text),
       verifiedThroughIndex: z.number(),
+      parts: z.object({ all: z.number(), read: z.number(), polled: z.number() }).optional(),
       uncopied: maybe(uncopied).optional(),
     }),
   ),

@@ -107,11 +107,38 @@ export const calls = {
     reply: nothing,
     limitMs: waitAndMargin,
   }),
-  /** The copier compares a rule with Consul, and stores what differs. `isHeld`: writes are paused. */
+  /**
+   * The copier compares a rule with Consul, and stores what differs. `isHeld`: writes are paused. The other fields are
+   * those of `CompareOptions` and `Compared`.
+   */
   compare: call({
     topic: 'compare',
-    request: rule.extend({ waitMs, isHeld: z.boolean().default(false) }),
-    reply: z.object({ entries: count, changed: count, head: logPosition }),
+    request: rule.extend({
+      waitMs,
+      isHeld: z.boolean().default(false),
+      gateways: z.array(label).readonly().optional(),
+    }),
+    reply: z.object({
+      entries: count,
+      changed: count,
+      isWhole: z.boolean().default(true),
+      head: logPosition,
+    }),
+    limitMs: waitAndMargin,
+    isLong: true,
+  }),
+  /** What the gateway's clients have written under a rule since the last call with this id. Null: it does not know. */
+  recordedWrites: call({
+    topic: 'recorded-writes',
+    request: rule.extend({ id: pauseId, isFirst: z.boolean() }),
+    reply: z.array(z.string()).nullable(),
+    limitMs: () => 5000,
+  }),
+  /** The copier adopts the direct changes of the catalog that its cutover has missed, and replies with their number. */
+  closeCatalog: call({
+    topic: 'close-catalog',
+    request: z.object({ waitMs }),
+    reply: count,
     limitMs: waitAndMargin,
     isLong: true,
   }),

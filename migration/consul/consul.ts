@@ -25,6 +25,7 @@ import { UrlNames } from './read/url-names.ts';
 import { RequestBudget, type BudgetQueue } from './request-budget.ts';
 import { gatewayKey } from './rules/gateway-keys.ts';
 import { entryOf, isDenied, putOp, readTxnAnswer, txnBody, type TxnAnswer } from './write/consul-txn.ts';
+import { ReadMeter, type ReadRate } from './read-meter.ts';
 
 /** `token`: left out, the migration token. `onSend` is called when the request has its turn in the budget. */
 export type ConsulQuestion = Omit<SourceQuestion, 'token' | 'isOwn' | 'staysAtAddress'> & {
@@ -61,6 +62,7 @@ interface Shared {
   readonly settings: Pick<SourceSettings, 'token'>;
   readonly budget: RequestBudget;
   readonly names: UrlNames;
+  readonly meter: ReadMeter;
 }
 
 /** A shorter wait for the budget is not shown in the status. */
@@ -74,7 +76,10 @@ export function openConsul(
 ): Consul {
   const budget = new RequestBudget(gateway, settings.requestsPerSecondMax);
   link.onClientLimited?.(() => budget.yieldToClients());
-  return new Consul({ gateway, link, settings, budget, names: new UrlNames() }, {});
+  return new Consul(
+    { gateway, link, settings, budget, names: new UrlNames(), meter: new ReadMeter(gateway.clock.monoMs) },
+    {},
+  );
 }
 
 export class Consul implements Requester {
@@ -108,6 +113,15 @@ export class Consul implements Requester {
     return this.#shared.names;
   }
 
+  /** How many watches the connections can carry. */
+  get watchesMax(): number {
+    return this.#shared.link.watchesMax ?? 0;
+  }
+
+  get readRate(): ReadRate {
+    return this.#shared.meter.rate;
+  }
+
   /** The same Consul, with the same budget and connections. */
   with(manner: Manner): Consul {
     return new Consul(this.#shared, { ...this.#manner, ...manner });
@@ -128,7 +142,9 @@ export class Consul implements Requester {
       if (before !== undefined) await before();
       await this.#turn(question.blocksMs === undefined ? priority : 'background', signal);
       onSend?.();
+      question.watch?.onSend();
       const answer = await link.ask({ ...question, isOwn: true, staysAtAddress });
+      this.#shared.meter.add(answer.kind === 'answer' ? answer.body.length : 0);
       if (answer.kind !== 'answer') return answer;
       const retry = judgeAttempt(answer);
       if (!retry.retry || retry.limited !== true) return answer;

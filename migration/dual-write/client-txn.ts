@@ -4,7 +4,7 @@ import { jsonType, type Reply } from '../../compat/wire/http.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { entryOf, type TxnError } from '../consul/write/consul-txn.ts';
-import { keyTarget, treeTarget, type WriteTarget } from './write-target.ts';
+import { keyTarget, treeTarget, type WriteTarget } from '../consul/rules/write-target.ts';
 
 /** What a transaction of a client changes among keys. */
 export function changesOf(ops: readonly TxnOp[]): {

@@ -32,7 +32,14 @@ import { SharedCommits } from './shared-commits.ts';
 import { TermCheckedTxns, type NotAcknowledged } from './term-checked-txns.ts';
 import { TxnBatches } from './txn-batches.ts';
 import { planWrite, type PlanContext, type WritePlan, type Written } from './write-plans.ts';
-import { isTree, keyTarget, mayChangeBelow, pathOf, treesOf, type WriteTarget } from './write-target.ts';
+import {
+  isTree,
+  keyTarget,
+  mayChangeBelow,
+  pathOf,
+  treesOf,
+  type WriteTarget,
+} from '../consul/rules/write-target.ts';
 
 /** In `local-reads`, how long a client's response waits for the write to be stored at this gateway, milliseconds. */
 const storeMsMax = 250;

@@ -3,7 +3,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import { decodeValue, encodeValue } from '../../src/state/values.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { isTree, keyTarget, mayChangeBelow, pathOf, type WriteTarget } from './write-target.ts';
+import { isTree, keyTarget, mayChangeBelow, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 
 /**
  * Why a key is to be read at Consul again, and stored here:

@@ -1,4 +1,4 @@
-import type { WriteTarget } from './write-target.ts';
+import type { WriteTarget } from '../consul/rules/write-target.ts';
 
 /** Writes of one target that may wait for each other. Guess. */
 const waitingMax = 256;

@@ -1,5 +1,5 @@
 import { countLeading } from '../../src/kernel/binary-search.ts';
-import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
+import { isTree, keyTarget, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 
 /** How long a write is remembered. The copier is never later than this, unless it is paused. */
 const rememberedMs = 120_000;

@@ -12,7 +12,7 @@ import { kvAbsence, kvRecord } from '../consul/rules/kv-record.ts';
 import { repairCauses, type IntentLog, type RepairCause } from './intent-log.ts';
 import type { KeyMutexes } from './key-mutexes.ts';
 import { deleteInParts, relay } from './relay.ts';
-import { isTree, keyTarget, pathOf, type WriteTarget } from './write-target.ts';
+import { isTree, keyTarget, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 import type { Consul } from '../consul/consul.ts';
 import { readNames } from '../consul/read/key-reading.ts';
 import { Task } from '../../src/kernel/task.ts';

@@ -16,7 +16,7 @@ import {
 } from '../consul/write/consul-txn.ts';
 import type { TermKeys } from '../consul/write/term-keys.ts';
 import type { RefuseMissedStep } from './missed-step.ts';
-import { treesOf } from './write-target.ts';
+import { treesOf } from '../consul/rules/write-target.ts';
 import type { TxnPlan } from './write-plans.ts';
 import type { Consul } from '../consul/consul.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';

@@ -29,7 +29,7 @@ import {
 } from '../consul/write/consul-txn.ts';
 import { changesOf, effectsOf, txnFailure, txnReply, withSourceIndexes } from './client-txn.ts';
 import type { DeletedTrees } from './relay.ts';
-import { keyTarget, treesOf, treeTarget, type WriteTarget } from './write-target.ts';
+import { keyTarget, treesOf, treeTarget, type WriteTarget } from '../consul/rules/write-target.ts';
 
 // Plans a dual write: the request to Consul, and how its response becomes the client's reply and the records to store.
 

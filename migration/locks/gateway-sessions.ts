@@ -157,7 +157,7 @@ export class GatewaySessions {
     const wanted =
       member === undefined ? lightAgentNode(gateway.view, nodeName) : gatewayNode(gateway.view, member);
     if (wanted === undefined) return false;
-    this.#entries.verify();
+    this.#entries.forget();
     try {
       await this.#entries.registerNode(wanted);
       return true;

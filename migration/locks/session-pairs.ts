@@ -245,7 +245,8 @@ class Pairs implements SessionPairs {
     }
     const work = this.#mode === 'here' ? this.#move() : this.#pair(this.#index, woken);
     this.#index = await work.catch((error: unknown) => this.#troubled(errorText(error)));
-    return this.#index === 0 ? pauseMs : 0;
+    // Consul sends all sessions for each change, so a long list is read less often.
+    return this.#index === 0 ? pauseMs : Math.min(pauseMs, 50 * Math.floor(this.#source.listed / 100));
   }
 
   async #destroyCanary(): Promise<void> {

@@ -43,20 +43,30 @@ export type SessionList =
   /** The response does not prove that other sessions are gone. */
   | { readonly kind: 'untrusted'; readonly why: string };
 
-const waitMs = 20_000;
+/** A blocking query that times out sends the whole list, so that of a long list waits longer. Many proxies cut it at a minute. */
+const [shortWaitMs, longWaitMs, longList] = [20_000, 45_000, 500];
 
 /** Reads and writes sessions of Consul with this gateway's token. */
 export class SourceSessions {
   readonly #consul: Consul;
+  /** How many sessions the last list had. */
+  listed = 0;
 
   constructor(consul: Consul) {
     this.#consul = consul;
   }
 
   /** All sessions. With an index above 0 it waits for a change, but not for ever. */
-  list(index: number, signal?: AbortSignal): Promise<SessionList> {
+  async list(index: number, signal?: AbortSignal): Promise<SessionList> {
+    const waitMs = this.listed > longList ? longWaitMs : shortWaitMs;
     const blocks = index > 0 ? `&index=${index}&wait=${waitMs / 1000}s` : '';
-    return this.#read(`/v1/session/list?consistent${blocks}`, index > 0 ? waitMs : undefined, signal);
+    const list = await this.#read(
+      `/v1/session/list?consistent${blocks}`,
+      index > 0 ? waitMs : undefined,
+      signal,
+    );
+    if (list.kind === 'sessions') this.listed = list.sessions.length;
+    return list;
   }
 
   /** One session, or none. */

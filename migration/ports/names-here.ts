@@ -21,7 +21,6 @@ export async function namesHere(
   prefix: string,
   separator?: string,
   isWanted: (name: string) => boolean = () => true,
-  withTombstones = false,
 ): Promise<readonly string[]> {
   const names: string[] = [];
   const range = keysBelow(prefix);
@@ -31,11 +30,10 @@ export async function namesHere(
     for (let page = scan.nextPage(); page !== undefined; page = scan.nextPage()) {
       let directory: string | undefined;
       for (const { key, live } of page) {
-        const counts = live || withTombstones;
-        const cut = counts && separator !== undefined ? key.indexOf(separator, prefix.length) : -1;
+        const cut = live && separator !== undefined ? key.indexOf(separator, prefix.length) : -1;
         directory = cut < 0 ? undefined : key.slice(0, cut + (separator?.length ?? 0));
         const name = directory ?? key;
-        if (counts && name !== names.at(-1) && isWanted(name)) names.push(name);
+        if (live && name !== names.at(-1) && isWanted(name)) names.push(name);
       }
       snapshot.forgetBefore(must(page.at(-1)).key);
       if (directory !== undefined) scan.skipTo(prefixEnd(directory));

@@ -110,7 +110,9 @@ export interface SourceContext {
   readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'clock' | 'wan'>;
   readonly phases: Pick<Phases, 'rules' | 'source'>;
   readonly settings: {
-    readonly source: Pick<SourceSettings, 'isReadOnly'> | undefined;
+    readonly source:
+      | Partial<Pick<SourceSettings, 'isReadOnly' | 'requestsPerSecondMax' | 'connectionsMax'>>
+      | undefined;
     readonly acl: Pick<AclSettings, 'dnsToken'>;
   };
   readonly consul: Consul;
@@ -131,16 +133,25 @@ export interface TailControl {
   readonly paused: string | undefined;
   /** Allows or forbids the deletions that the breaker holds back below a prefix. False: there are none. */
   answerBreaker(prefix: string, allow: boolean): boolean;
-  /**
-   * Reads everything below a prefix consistently, stores what differs, and returns the counts. `isPaused`: writes are paused, so
-   * keys are skipped that are proved unchanged on both sides since the last call.
-   */
-  compareNow(
-    of: MigrationKind,
-    prefix: string,
-    waitMs: number,
-    isPaused?: boolean,
-  ): Promise<{ readonly entries: number; readonly changed: number }>;
+  /** Makes the copy of a prefix's rule equal to Consul, for a cutover (replication/cutover/comparison.ts). */
+  compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared>;
+  /** Adopts the direct changes of the catalog that its cutover has missed, and returns their number. */
+  closeCatalog(waitMs: number): Promise<number>;
+}
+
+export interface CompareOptions {
+  readonly waitMs: number;
+  /** Writes are paused, so only what has changed since the last call is read. */
+  readonly isPaused?: boolean;
+  /** The names of all gateways, which record their clients' writes from this call on. Left out: some do not take part. */
+  readonly gateways?: readonly string[] | undefined;
+}
+
+export interface Compared {
+  readonly entries: number;
+  readonly changed: number;
+  /** False: a write that bypassed the gateways may have been missed. */
+  readonly isWhole: boolean;
 }
 
 export interface TailProgress {
@@ -153,6 +164,12 @@ export interface TailProgress {
   readonly itemsPerSecond: number;
   /** How far this replica may be behind Consul. Infinity: that is not known. */
   readonly lagMs: number;
+  /** The same for the status of checks alone. This and the next two are left out by a copier of release 0.4. */
+  readonly healthLagMs?: number | undefined;
+  /** The age of the last search for changes that wake no watch. */
+  readonly auditAgeMs?: number | undefined;
+  /** Services and leaves of keys. `read`: their initial copy is over. `polled`: no connection is left to watch them. */
+  readonly parts?: { readonly all: number; readonly read: number; readonly polled: number } | undefined;
   readonly etaMs: number | undefined;
   /** Why replication is slowed down, in words. Empty: it is not. */
   readonly throttledBy: readonly string[];

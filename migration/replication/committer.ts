@@ -1,68 +1,56 @@
-import type { MirrorApplied, MirrorRecord } from '../../src/state/migration/mirror.ts';
-import type { CommandOutcome, Command } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import { decodeKv } from '../../src/state/values.ts';
+import type { TailDeps } from './deps.ts';
+import { untilOthersCaughtUp } from './replication-backlog.ts';
 
-/** A batch was decided in a timeline that is over. Consul must be asked again. */
-export class Outdated extends Error {
-  override readonly name = 'Outdated';
+/** What was done under a rule since its replication began. */
+export interface TailCounts {
+  /** Entries that were new to this replica, or had another content. */
+  readonly copied: number;
+  readonly deleted: number;
+  /** Size of the values of the copied keys. */
+  readonly copiedBytes: number;
 }
 
-/** What one comparison found. Its records are committed in order. */
-export interface Job {
-  readonly timeline: number;
-  readonly records: readonly MirrorRecord[];
-  /** Adds the records of a batch to the counts. With `undo` it subtracts them, because the batch has failed. */
-  readonly count: (records: readonly MirrorRecord[], undo: boolean) => void;
-  /**
-   * Advances the cursor. It is called before the batch with the job's last record, which also commits the cursor. Returns a
-   * function that undoes the change.
-   */
-  readonly complete: () => () => void;
+export const noCounts: TailCounts = { copied: 0, deleted: 0, copiedBytes: 0 };
+
+interface Job {
+  /** The records that are not committed yet. */
+  left: readonly MirrorRecord[];
+  readonly resolve: () => void;
+  readonly reject: (error: unknown) => void;
 }
 
 export interface CommitterOptions {
-  readonly propose: (command: Command) => Promise<CommandOutcome>;
-  readonly sourceId: () => string;
-  readonly timeline: () => number;
-  /** The cursors to commit with the next batch. */
-  readonly cursors: () => Readonly<Record<string, string>>;
-  readonly recordsMax: number;
-  readonly bytesMax: number;
-  /** Resolves when the next batch may be committed. Undefined: it may now. */
-  readonly ready: () => Promise<void> | undefined;
+  /** The timeline in which all records were read. */
+  readonly timeline: number;
+  readonly counts: TailCounts;
+  /** The cursors to commit with a batch, so that the counts are exact after a crash. */
+  readonly cursors: (counts: TailCounts) => Readonly<Record<string, string>>;
+  readonly signal: AbortSignal;
 }
 
-interface Waiting {
-  readonly job: Job;
-  /** How many of its records are committed. */
-  done: number;
-  readonly end: (error?: unknown) => void;
-  readonly total: { applied: number; unchanged: number; older: number; conflicts: number };
-}
-
-/**
- * Commits what comparisons found, several in one batch. A cursor is committed with the records that it covers, so that it
- * is never ahead of them after a crash.
- */
+/** Stores what the parts of a rule have found, in order, and the records of several parts in one batch. */
 export class Committer {
+  counts: TailCounts;
+  readonly #deps: TailDeps;
   readonly #options: CommitterOptions;
-  readonly #queue: Waiting[] = [];
+  #queue: Job[] = [];
   #running: Promise<void> | undefined;
 
-  constructor(options: CommitterOptions) {
+  constructor(deps: TailDeps, options: CommitterOptions) {
+    this.counts = options.counts;
+    this.#deps = deps;
     this.#options = options;
   }
 
-  /** Resolves when all records are durable. Rejects with `Outdated`, or with an Error for people. */
-  add(job: Job): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const total = { applied: 0, unchanged: 0, older: 0, conflicts: 0 };
-      this.#queue.push({
-        job,
-        done: 0,
-        total,
-        end: (error) => (error === undefined ? resolve() : reject(error)),
-      });
-      this.#running ??= this.#run().finally(() => (this.#running = undefined));
+  /** Resolves when all records are durable. */
+  async store(records: readonly MirrorRecord[]): Promise<void> {
+    if (records.length === 0) return;
+    await new Promise<void>((resolve, reject) => {
+      this.#queue.push({ left: records, resolve, reject });
+      this.#running ??= this.#run();
     });
   }
 
@@ -72,79 +60,70 @@ export class Committer {
   }
 
   async #run(): Promise<void> {
-    for (;;) {
-      await this.#options.ready();
-      const timeline = this.#options.timeline();
-      for (const stale of this.#take((waiting) => waiting.job.timeline !== timeline))
-        stale.end(new Outdated());
-      if (this.#queue.length === 0) return;
-      await this.#batch(timeline);
+    const { gateway, throttles } = this.#deps;
+    while (this.#queue.length > 0) {
+      await untilOthersCaughtUp(gateway, throttles, this.#options.signal);
+      try {
+        await this.#apply(this.#nextBatch());
+        for (const job of this.#queue) if (job.left.length === 0) job.resolve();
+        this.#queue = this.#queue.filter(({ left }) => left.length > 0);
+      } catch (error) {
+        for (const job of this.#queue.splice(0)) job.reject(error);
+      }
     }
+    this.#running = undefined;
   }
 
-  async #batch(timeline: number): Promise<void> {
-    const { recordsMax, bytesMax } = this.#options;
-    const records: MirrorRecord[] = [];
-    const undo: (() => void)[] = [];
-    const full: Waiting[] = [];
-    const begun: Waiting[] = [];
+  #nextBatch(): readonly MirrorRecord[] {
+    const { batchRecordsMax, batchBytesMax } = this.#deps.limits;
+    const batch: MirrorRecord[] = [];
     let bytes = 0;
-    for (const waiting of this.#queue) {
-      const { job } = waiting;
-      const from = waiting.done;
-      let to = from;
-      while (
-        to < job.records.length &&
-        records.length < recordsMax &&
-        (bytes < bytesMax || records.length === 0)
-      ) {
-        const record = job.records[to] as MirrorRecord;
-        records.push(record);
+    for (const job of this.#queue) {
+      const before = batch.length;
+      for (const record of job.left) {
+        if (batch.length >= batchRecordsMax || bytes >= batchBytesMax) break;
+        batch.push(record);
         bytes += 100 + record.key.length + (record.value?.length ?? 0);
-        to += 1;
       }
-      if (to > from) {
-        const part = job.records.slice(from, to);
-        job.count(part, false);
-        undo.push(
-          () => job.count(part, true),
-          () => (waiting.done = from),
-        );
-        begun.push(waiting);
-      }
-      waiting.done = to;
-      if (to < job.records.length) break;
-      undo.push(job.complete());
-      full.push(waiting);
+      job.left = job.left.slice(batch.length - before);
+      if (job.left.length > 0) break;
     }
-    try {
-      await this.#apply(timeline, records);
-    } catch (error) {
-      for (const step of undo.toReversed()) step();
-      const failed = new Set([...full, ...begun]);
-      for (const waiting of this.#take((each) => failed.has(each))) waiting.end(error);
-      return;
-    }
-    const done = new Set(full);
-    for (const waiting of this.#take((each) => done.has(each))) waiting.end();
+    return batch;
   }
 
-  #take(isWanted: (waiting: Waiting) => boolean): readonly Waiting[] {
-    const taken = this.#queue.filter(isWanted);
-    if (taken.length > 0) {
-      const rest = this.#queue.filter((waiting) => !taken.includes(waiting));
-      this.#queue.splice(0, this.#queue.length, ...rest);
-    }
-    return taken;
+  async #apply(records: readonly MirrorRecord[]): Promise<void> {
+    const { gateway, source, paused, applying } = this.#deps;
+    const { timeline, cursors, signal } = this.#options;
+    signal.throwIfAborted();
+    // The records are dropped, because they may come from another cluster. Consul is asked again when replication goes on.
+    if (paused() !== undefined) throw new Error('replication is paused');
+    if (timeline !== this.#deps.timeline()) throw new Error("Consul's history was replaced");
+    const counts = this.#countsAfter(records);
+    applying(records);
+    const outcome = await gateway.propose({
+      kind: 'mirror-apply',
+      source: source().id,
+      timeline,
+      records,
+      cursors: cursors(counts),
+    });
+    if (outcome.kind !== 'mirror')
+      throw new Error('message' in outcome ? outcome.message : `not stored: ${outcome.kind}`);
+    this.counts = counts;
   }
 
-  async #apply(timeline: number, records: readonly MirrorRecord[]): Promise<MirrorApplied> {
-    const source = this.#options.sourceId();
-    const cursors = this.#options.cursors();
-    const outcome = await this.#options.propose({ kind: 'mirror-apply', source, timeline, records, cursors });
-    if (outcome.kind === 'mirror') return outcome;
-    if (outcome.kind === 'refused' && outcome.message.includes('timeline'))
-      throw new Outdated(outcome.message);
-    throw new Error('message' in outcome ? outcome.message : `not taken: ${outcome.kind}`);
+  /** Two parts may find the same change, so what counts is the difference from the replica. */
+  #countsAfter(records: readonly MirrorRecord[]): TailCounts {
+    let { copied, deleted, copiedBytes } = this.counts;
+    const distinct = new Map(records.map((record) => [`${record.kind} ${record.key}`, record]));
+    for (const { kind, key, value } of distinct.values()) {
+      const before = this.#deps.gateway.view.get(kind, key)?.value ?? null;
+      if (value === null) deleted += before === null ? 0 : 1;
+      else if (before === null || Buffer.compare(before, value) !== 0) {
+        copied += 1;
+        if (kind === Kind.kv) copiedBytes += decodeKv(value).value.length;
+      }
+    }
+    return { copied, deleted, copiedBytes };
   }
 }

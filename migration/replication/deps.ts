@@ -1,13 +1,12 @@
 import type { Slots } from '../../src/kernel/slots.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import type { Zones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../ports/parts.ts';
-import type { CatalogSource } from './rules/catalog-decision.ts';
-import type { SourceTermOf } from './rules/stored.ts';
-import type { ForkEvidence } from './rules/leaf-decision.ts';
-import type { RequestCounter } from './keys/stored-cache.ts';
 import type { TailLimits } from './limits.ts';
 import type { TailReader } from './reader/tail-reader.ts';
+import type { CatalogSource } from './rules/catalog-decision.ts';
+import type { ForkEvidence } from './rules/leaf-decision.ts';
 import type { Throttles } from './throttles.ts';
 
 /** Consul as the fleet agreed on it. */
@@ -20,35 +19,26 @@ export interface TailDeps {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
   readonly reader: TailReader;
+  /** Its requests get the budget first, because writes may be paused. */
+  readonly stepReader: TailReader;
+  readonly requestsPerSecondMax: number;
   readonly limits: TailLimits;
   readonly evidence: EvidenceSink;
   readonly throttles: Throttles;
-  readonly requests: RequestCounter;
   /** Aborted when this gateway is no longer the copier. */
   readonly signal: AbortSignal;
   readonly source: () => SourceFacts;
   readonly timeline: () => number;
-  readonly termOf: SourceTermOf;
-  /** `termOf` for the catalog. */
-  readonly catalogTerm: () => number;
-  /** Changes whenever the responses of `termOf` may have changed. */
-  readonly termsVersion: () => number;
+  readonly zones: () => Zones;
   /** To be called when Consul contradicts what it said in `timeline`. Resolves when the next timeline is agreed on. */
   readonly fork: (timeline: number, evidence: readonly ForkEvidence[]) => Promise<void>;
   /** Resolves when replication may go on. Undefined: it may now. */
   readonly paused: () => Promise<void> | undefined;
   /** To be called when Consul does not respond. Replication pauses until Consul is known to be the same cluster. */
   readonly recheckSource: () => void;
-  /** How many blocking queries each rule may have. */
-  readonly hotMax: () => number;
-  /** Bounds how many leaves are listed at once. */
-  readonly listSlots: Slots;
-  /**
-   * The same bound for leaves in which a change was seen. It is separate, so that they do not wait behind the initial copy of
-   * another rule.
-   */
-  readonly changeSlots: Slots;
-  /** To be called with the time that a change took from Consul to this replica. */
+  /** Bounds how many leaves and services are in memory at once. Thousands of watches may wake together. */
+  readonly readSlots: Slots;
+  /** To be called with the longest time that a change can have taken from Consul to this replica. */
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */
   readonly isOpen: (key: string) => boolean;

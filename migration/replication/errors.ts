@@ -20,11 +20,6 @@ export function describe(error: unknown): string {
   return text.slice(0, 300);
 }
 
-/** Whether the request was aborted by this process. */
-export function wasInterrupted(error: unknown): boolean {
-  return error instanceof ConnectionError && error.kind === 'aborted';
-}
-
 /** Whether Consul did not respond. Another cluster may be at its address when it answers again. */
 export function isUnreachable(error: unknown): boolean {
   return error instanceof ConnectionError && error.kind === 'unreachable';

@@ -48,6 +48,7 @@ export class SourceAgreement {
   #failures = 0;
   readonly #task: Task;
   readonly #waiting: (() => void)[] = [];
+  #reached = Promise.resolve();
 
   constructor(options: SourceAgreementOptions) {
     this.#options = options;
@@ -56,6 +57,11 @@ export class SourceAgreement {
 
   get isReached(): boolean {
     return this.#facts !== undefined && this.other === undefined && !this.#isInDoubt;
+  }
+
+  /** Whether Consul was reached at least once. */
+  get isKnown(): boolean {
+    return this.#facts !== undefined;
   }
 
   get facts(): SourceFacts {
@@ -70,7 +76,8 @@ export class SourceAgreement {
   /** Resolves when Consul responds, and is the cluster that was agreed on. Undefined: it is so now. */
   untilReached(): Promise<void> | undefined {
     if (this.isReached) return undefined;
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    if (this.#waiting.length === 0) this.#reached = new Promise((resolve) => this.#waiting.push(resolve));
+    return this.#reached;
   }
 
   /** To be called when the fleet agreed on something. An earlier copier may have begun a new timeline. */

@@ -1,205 +1,295 @@
-import { Slots } from '../../src/kernel/slots.ts';
 import { setMaxListeners } from 'node:events';
-import { Zones, readGrants } from '../../src/state/zones/zones.ts';
+import { until } from '../../src/kernel/clock.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { copyingOf, type MigrationKind, type PhaseRule } from '../../src/state/migration/phases.ts';
-import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
-import { keyOfTopic, topic } from '../../src/state/topics.ts';
-import type { TailReader } from './reader/tail-reader.ts';
-import type { PartContext } from '../ports/parts.ts';
-import { Canary } from './canary.ts';
+import { topic } from '../../src/state/topics.ts';
+import { Zones, readGrants } from '../../src/state/zones/zones.ts';
+import { gatewayKey } from '../consul/rules/gateway-keys.ts';
+import type { Compared, CompareOptions, ConsulContext } from '../ports/parts.ts';
 import { CatalogTail } from './catalog/catalog-tail.ts';
+import { closingPass, type PausedCatalog } from './cutover/closing-pass.ts';
+import { Comparison } from './cutover/comparison.ts';
 import type { TailDeps } from './deps.ts';
-import { RequestCounter } from './keys/stored-cache.ts';
-import { KeyTail } from './keys/key-tail.ts';
-import type { LagMeter } from './lag-meter.ts';
-import type { TailLimits } from './limits.ts';
-import { SourceAgreement } from './source-agreement.ts';
-import type { Throttles } from './throttles.ts';
 import { orAborted } from './errors.ts';
-import { Task } from '../../src/kernel/task.ts';
+import { Follower } from './follow/follower.ts';
+import { provenIndex, type TableName } from './follow/part.ts';
+import { KeyTail } from './keys/key-tail.ts';
+import type { TailReader } from './reader/tail-reader.ts';
+import type { RuleTail } from './rule-tail.ts';
+import { SourceAgreement } from './source-agreement.ts';
 
-export interface TailRunOptions {
-  readonly context: PartContext;
+export interface TailRunOptions extends Pick<
+  TailDeps,
+  'limits' | 'throttles' | 'noteLag' | 'isOpen' | 'applying'
+> {
+  readonly context: ConsulContext;
   /** The requests of the reader must end when the signal aborts. */
-  readonly openReader: (signal: AbortSignal) => TailReader;
-  readonly limits: TailLimits;
-  readonly throttles: Throttles;
-  readonly lag: LagMeter;
-  readonly tokenGiven: boolean;
+  readonly openReader: (signal: AbortSignal, priority: 'step' | 'replication') => TailReader;
   /** Resolves when an operator lets replication go on. Undefined: it is not paused. */
   readonly paused: () => Promise<void> | undefined;
-  readonly isOpen: TailDeps['isOpen'];
-  /** Called before records of keys are stored. */
-  readonly applying: (records: readonly MirrorRecord[]) => void;
 }
 
-type RuleTail = KeyTail | CatalogTail;
+interface Running {
+  readonly tail: RuleTail;
+  /** What `#basisOf` said when the tail began. */
+  readonly basis: string;
+  comparison?: Comparison;
+}
+
+const readsAtOnce = 16;
 
 /** All replication from Consul, for as long as this gateway is the copier. */
 export class TailRun {
   readonly agreement: SourceAgreement;
-  readonly canary: Canary;
-  readonly #options: TailRunOptions;
   readonly #stop = new AbortController();
   readonly #deps: TailDeps;
-  readonly #tails = new Map<string, RuleTail>();
-  readonly #requests = new RequestCounter();
+  readonly #follower: Follower;
+  readonly #tails = new Map<string, Running>();
   readonly #ended: (() => void)[] = [];
   #zones: Zones;
-  #termsVersion = 0;
+  #prefixes: ReadonlySet<string> = new Set();
+  /** Set if the last write pause of the catalog had no whole pass. */
+  #pausedCatalog: PausedCatalog | undefined;
   #running: Promise<void> = Promise.resolve();
   #changing: Promise<void> = Promise.resolve();
 
-  constructor(options: TailRunOptions) {
-    this.#options = options;
-    const { context, limits, throttles, tokenGiven } = options;
-    const { gateway, phases, evidence, identity } = context;
+  constructor({ context, openReader, paused, ...shared }: TailRunOptions) {
+    const { gateway, phases, evidence, identity, consul, settings } = context;
     const { signal } = this.#stop;
     // Every request under way listens to it.
     setMaxListeners(0, signal);
-    const reader = options.openReader(signal);
+    const reader = openReader(signal, 'replication');
     this.#zones = new Zones(readGrants(gateway.view));
     this.agreement = new SourceAgreement({
       gateway,
       phases,
       reader,
       evidence,
-      throttles,
-      tokenGiven,
+      throttles: shared.throttles,
+      tokenGiven: consul.token !== '',
       signal,
       identity,
-      identityMs: limits.identityMs,
-      onTimeline: () => this.#rebase(),
+      identityMs: shared.limits.identityMs,
+      onTimeline: () => this.#onChange(),
     });
-    this.canary = new Canary(gateway, reader, signal, limits.canaryMs);
     this.#deps = {
+      ...shared,
       gateway,
       phases,
       reader,
-      limits,
+      stepReader: openReader(signal, 'step'),
+      requestsPerSecondMax: settings.source.requestsPerSecondMax,
       evidence,
-      throttles,
       signal,
-      requests: this.#requests,
       source: () => this.agreement.facts,
       timeline: () => this.agreement.timeline,
-      termOf: (key) => this.#zones.lentTerm(Kind.kv, key) ?? 0,
-      termsVersion: () => this.#termsVersion,
-      catalogTerm: () => this.#zones.lentTerm(Kind.node, '') ?? 0,
+      zones: () => this.#zones,
       fork: (timeline, found) => this.agreement.fork(timeline, found),
-      paused: () => options.paused() ?? this.agreement.untilReached(),
+      paused: () => paused() ?? this.agreement.untilReached(),
       recheckSource: () => this.agreement.recheck(),
-      // Some connections are reserved for the blocking queries of the names, the canary and the catalog.
-      hotMax: () =>
-        Math.max(1, Math.floor((limits.waitingMax - 5 - this.#tails.size) / Math.max(1, this.#tails.size))),
-      listSlots: new Slots(limits.listsAtOnce),
-      changeSlots: new Slots(limits.changedAtOnce),
-      noteLag: (ms) => options.lag.add(ms),
-      isOpen: options.isOpen,
-      applying: options.applying,
+      readSlots: new Slots(readsAtOnce),
     };
+    this.#follower = new Follower(this.#deps, (table) => this.#tableIndex(table));
   }
 
   get tails(): readonly RuleTail[] {
-    return [...this.#tails.values()];
+    return [...this.#tails.values()].map(({ tail }) => tail);
   }
 
   start(): void {
-    const { gateway, phases } = this.#options.context;
+    const { gateway, phases } = this.#deps;
     this.#ended.push(
       gateway.onCommit((touched) => this.#onCommit(touched)),
-      phases.onChange(() => this.#onPhases()),
+      phases.onChange(() => this.#onChange()),
     );
     this.agreement.start();
-    this.#running = this.#afterReached();
+    this.#running = this.#follower.run();
   }
 
   async stop(): Promise<void> {
     this.#stop.abort();
     for (const end of this.#ended.splice(0)) end();
+    this.#changing = this.#changing.then(() => this.#reconcile());
+    await this.#changing;
     await this.agreement.stop();
     await this.#running;
-    await this.#changing;
-    await Promise.all(this.tails.map((tail) => tail.stop()));
   }
 
   tail(of: MigrationKind, prefix: string): RuleTail | undefined {
-    return this.#tails.get(nameOf(of, prefix));
+    return this.#tails.get(nameOf(of, prefix))?.tail;
   }
 
-  async #afterReached(): Promise<void> {
-    await orAborted(this.agreement.untilReached(), this.#stop.signal);
-    if (this.#stop.signal.aborted) return;
-    this.#onPhases();
-    const { gateway } = this.#options.context;
-    const ticks = new Task(gateway.clock, {
-      round: (signal) => this.#tick(signal),
-      retryMs: this.#options.limits.tickMs,
-      onProblem: (why) => gateway.log.error({ why }, 'the regular check of replicated keys failed'),
-    });
-    await Promise.all([this.canary.run(), ticks.runUntil(this.#stop.signal)]);
-  }
-
-  async #tick(signal: AbortSignal): Promise<number> {
-    // The sleep comes first, because the tails have only just started at the first round.
-    await this.#deps.gateway.clock.sleep(this.#options.limits.tickMs, signal);
-    await orAborted(this.#deps.paused(), signal);
-    for (const tail of this.tails) {
-      if (!signal.aborted && tail instanceof KeyTail) await tail.tick();
+  /** As `TailControl.compareNow`. */
+  async compare(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
+    const { gateway, phases } = this.#deps;
+    const endMs = gateway.clock.monoMs() + options.waitMs;
+    // A comparison that finds a restored Consul goes on with the tail of the next timeline.
+    for (;;) {
+      const rule = of === 'kv' ? phases.ofKey(prefix) : phases.catalog;
+      if (rule === undefined || copyingOf(rule.phase) !== 'from-source')
+        throw new Error(`nothing under ${JSON.stringify(prefix)} is replicated from Consul`);
+      const current = (): Running | undefined => {
+        const running = this.#tails.get(nameOf(of, rule.prefix));
+        return running !== undefined && running.basis === this.#basisOf(rule) ? running : undefined;
+      };
+      const leftMs = (): number => endMs - gateway.clock.monoMs();
+      await until(gateway.clock, () => current() !== undefined || this.#stop.signal.aborted, leftMs());
+      const running = current();
+      if (running === undefined)
+        throw new Error(`replication does not run: ${this.agreement.problem ?? 'try again'}`);
+      try {
+        const compared = await this.#compare(running, { ...options, waitMs: leftMs() });
+        if (current() === running) return compared;
+      } catch (error) {
+        if (current() === running || leftMs() <= 0) throw error;
+      }
     }
-    return 0;
+  }
+
+  async #compare(
+    running: Running,
+    { waitMs, isPaused = false, gateways }: CompareOptions,
+  ): Promise<Compared> {
+    const { tail } = running;
+    const changes = (): number => tail.counts.copied + tail.counts.deleted;
+    const before = changes();
+    if (!isPaused) running.comparison?.close();
+    const comparison = (isPaused && running.comparison) || new Comparison(this.#deps, tail);
+    running.comparison = comparison;
+    const whyLate = (): string => {
+      const what = tail.rule.of === 'kv' ? 'the keys were' : 'the catalog was';
+      const whole =
+        comparison.whyWhole === undefined
+          ? ''
+          : `everything had to be compared, because ${comparison.whyWhole}`;
+      const slow = isPaused ? `${whole || 'Consul is slow'} (-hold 10s gives it longer)` : 'Consul is slow';
+      return `${what} not compared in time: ${tail.parts.passProblem ?? slow}`;
+    };
+    const isWhole = await this.#within(waitMs, whyLate, (signal) =>
+      isPaused ? comparison.finish(waitMs, signal) : comparison.prepare(gateways, signal).then(() => true),
+    );
+    if (tail instanceof CatalogTail) {
+      const { rule, term, serviceIndexes } = tail;
+      const { checkpoint } = comparison;
+      this.#pausedCatalog =
+        isWhole || checkpoint === undefined ? undefined : { rule, term, serviceIndexes, checkpoint };
+    }
+    return { entries: tail.size.items, changed: changes() - before, isWhole };
+  }
+
+  /** As `TailControl.closeCatalog`. */
+  async closeCatalog(waitMs: number): Promise<number> {
+    const paused = this.#pausedCatalog;
+    this.#pausedCatalog = undefined;
+    if (paused === undefined) throw new Error('the gateway that replicates from Consul has changed');
+    const whyLate = (): string => this.agreement.problem ?? 'Consul is slow';
+    return this.#within(waitMs, whyLate, (signal) => closingPass(this.#deps, this.#follower, paused, signal));
+  }
+
+  /** Rejects when the time is over, also if a request of the work still hangs. */
+  async #within<T>(
+    waitMs: number,
+    whyLate: () => string,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const over = new AbortController();
+    const signal = AbortSignal.any([over.signal, this.#stop.signal]);
+    setMaxListeners(0, signal);
+    const cancel = this.#deps.gateway.clock.after(Math.max(0, waitMs), () => over.abort());
+    try {
+      const result = work(signal);
+      await orAborted(
+        Promise.allSettled([result]).then(() => undefined),
+        signal,
+      );
+      if (signal.aborted)
+        throw new Error(over.signal.aborted ? whyLate() : 'this gateway no longer replicates from Consul');
+      return await result;
+    } finally {
+      cancel();
+      over.abort();
+    }
+  }
+
+  async #tableIndex(table: TableName): Promise<number> {
+    const { stepReader, gateway } = this.#deps;
+    if (table !== 'keys') return provenIndex(await stepReader.indexOf(table, {}), 'the catalog');
+    // The token of a trial may only read its prefix. If `migration.source` is a gateway, a missing key keeps the index of its
+    // first response, so the name changes.
+    const prefixes = this.tails.flatMap(({ rule }) => (rule.of === 'kv' ? [rule.prefix] : []));
+    for (const prefix of new Set([...prefixes.filter((each) => stepReader.canWait(each)), ''])) {
+      const read = await stepReader.get(
+        `${prefix}${gatewayKey.absent}-${Math.round(gateway.clock.monoMs())}`,
+      );
+      if (read.kind === 'read') return provenIndex(read.meta, 'the keys');
+    }
+    throw new Error('Consul refuses the token of this gateway: does it have permission to read the keys?');
   }
 
   #onCommit(touched: ReadonlySet<string>): void {
     if (touched.has(topic.zones)) {
-      this.#zones = new Zones(readGrants(this.#options.context.gateway.view));
-      this.#termsVersion += 1;
-      this.#onPhases();
+      this.#zones = new Zones(readGrants(this.#deps.gateway.view));
+      this.#onChange();
     }
-    for (const each of touched) {
-      const key = keyOfTopic(each);
-      if (key === undefined) continue;
-      for (const tail of this.#tails.values()) if (tail instanceof KeyTail) tail.touched(key);
-    }
+    for (const { tail } of this.#tails.values()) tail.committed(touched);
   }
 
-  #onPhases(): void {
+  #onChange(): void {
     this.agreement.learnTimeline();
-    if (!this.agreement.isReached || this.#stop.signal.aborted) return;
     // One change after the other, so that the old tail of a rule has stopped before its new one starts.
-    this.#changing = this.#changing.then(() => this.#reconcile());
+    if (this.agreement.isKnown) this.#changing = this.#changing.then(() => this.#reconcile());
   }
 
   async #reconcile(): Promise<void> {
-    const { phases } = this.#options.context;
-    const wanted = new Map<string, PhaseRule>();
-    for (const rule of phases.rules) {
-      if (copyingOf(rule.phase) === 'from-source') wanted.set(nameOf(rule.of, rule.prefix), rule);
-    }
-    for (const [name, tail] of this.#tails) {
-      const rule = wanted.get(name);
-      if (rule !== undefined && rule.term === tail.rule.term && this.#goesOn(tail.rule, rule)) continue;
-      this.#tails.delete(name);
+    const { phases, signal } = this.#deps;
+    const wanted = (): readonly PhaseRule[] =>
+      signal.aborted ? [] : phases.rules.filter(({ phase }) => copyingOf(phase) === 'from-source');
+    const ended = new Map<string, RuleTail>();
+    for (const [name, { tail, basis, comparison }] of this.#tails) {
+      const rule = wanted().find(({ of, prefix }) => nameOf(of, prefix) === name);
+      if (rule !== undefined && basis === this.#basisOf(rule)) continue;
+      comparison?.close();
       await tail.stop();
+      ended.set(name, tail);
+      if (tail instanceof KeyTail && !signal.aborted) await tail.cursor.dropLeaves().catch(() => undefined);
     }
-    if (this.#stop.signal.aborted) return;
-    for (const [name, rule] of wanted) {
+    for (const name of ended.keys()) this.#tails.delete(name);
+    this.#tellOfRulesBelow();
+    for (const rule of wanted()) {
+      const name = nameOf(rule.of, rule.prefix);
       if (this.#tails.has(name)) continue;
-      const tail = rule.of === 'kv' ? new KeyTail(rule, this.#deps) : new CatalogTail(rule, this.#deps);
-      this.#tails.set(name, tail);
+      const [basis, counts] = [this.#basisOf(rule), ended.get(name)?.counts];
+      const tail =
+        rule.of === 'kv'
+          ? new KeyTail(rule, this.#deps, this.#follower, basis, counts)
+          : new CatalogTail(rule, this.#deps, this.#follower, { term: this.#catalogTerm, counts });
+      this.#tails.set(name, { tail, basis });
       tail.start();
     }
   }
 
-  /** Whether the tail can continue unchanged, because the rule's new phase replicates in the same way. */
-  #goesOn(before: PhaseRule, now: PhaseRule): boolean {
-    return before.step === now.step || before.of === 'kv';
+  #tellOfRulesBelow(): void {
+    const before = this.#prefixes;
+    const now = new Set(this.#deps.phases.rules.flatMap(({ of, prefix }) => (of === 'kv' ? [prefix] : [])));
+    this.#prefixes = now;
+    for (const prefix of [...before, ...now].filter((each) => before.has(each) !== now.has(each))) {
+      for (const tail of this.tails)
+        if (tail instanceof KeyTail && prefix.startsWith(tail.rule.prefix)) tail.rulesChanged(prefix);
+    }
   }
 
-  #rebase(): void {
-    for (const tail of this.#tails.values()) tail.rebase();
-    this.#onPhases();
+  get #catalogTerm(): number {
+    return this.#zones.lentTerm(Kind.node, '') ?? 0;
+  }
+
+  /** All that the versions of a rule's copies depend on. A step between the phases before a cutover changes none of it. */
+  #basisOf({ of, prefix, term }: PhaseRule): string {
+    const { phases } = this.#deps;
+    const zoned = this.#zones.under(prefix).map(({ value }) => value.prefix);
+    const own = [prefix, ...zoned.filter((each) => phases.ofKey(each)?.prefix === prefix)];
+    const terms = of === 'kv' ? own.map((each) => this.#zones.lentTerm(Kind.kv, each)) : [this.#catalogTerm];
+    return JSON.stringify([this.agreement.facts.id, this.agreement.timeline, term, terms]);
   }
 }
 

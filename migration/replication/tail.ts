@@ -2,8 +2,8 @@
 //
 // Promise: before a cutover, the gateways converge on what Consul has, including writes that bypassed the gateways.
 //
-// Mechanism: one gateway, the copier, lists keys (keys/) and the catalog (catalog/) with blocking queries. Pure functions
-// (rules/) decide what each response proves, and the differences are committed together with a cursor.
+// Mechanism: one gateway, the copier, divides keys (keys/) and the catalog (catalog/) into parts, and reads those that have
+// changed (follow/). Pure functions (rules/) decide what each response proves.
 //
 // Rules:
 // R1. An entry is stored under Consul's index, and the greatest version wins. So copying twice, or by two copiers, is harmless.
@@ -16,18 +16,27 @@ import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { TailReader } from './reader/tail-reader.ts';
-import type { MigrationPart, TailControl, TailProgress, ConsulContext } from '../ports/parts.ts';
+import type {
+  Compared,
+  CompareOptions,
+  MigrationPart,
+  TailControl,
+  TailProgress,
+  ConsulContext,
+} from '../ports/parts.ts';
 import { isOver } from '../ports/is-over.ts';
-import { CatalogTail } from './catalog/catalog-tail.ts';
-import type { KeyTail } from './keys/key-tail.ts';
-import { LagMeter } from './lag-meter.ts';
-import { limitsOf, type TailLimits } from './limits.ts';
+import { KeyTail } from './keys/key-tail.ts';
+import { defaultTailLimits, type TailLimits } from './limits.ts';
 import { TailRun } from './tail-run.ts';
 import { Throttles } from './throttles.ts';
 import { HttpTailReader } from './reader/http-tail-reader.ts';
+import type { RuleTail } from './rule-tail.ts';
+import { pollingAdvice } from './forecast.ts';
+import type { Role } from './follow/part.ts';
+import type { PartsStatus } from '../status.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
-export interface Tail extends MigrationPart, TailControl {
+export interface Tail extends MigrationPart<PartsStatus['tail']>, TailControl {
   /** Keys whose lock a session of Consul holds. Only the copier knows them. */
   heldLocks(): ReadonlySet<string>;
   /** Takes the other cluster that responds at Consul's address as the Consul to migrate. False: there is none. */
@@ -53,7 +62,7 @@ class LiveTail implements Tail {
   readonly #options: TailOptions;
   readonly #limits: TailLimits;
   readonly #throttles: Throttles;
-  readonly #lag: LagMeter;
+  readonly #noteLag: (ms: number) => void;
   readonly #rates = new Map<string, RateMeter>();
   #run: TailRun | undefined;
   #changing: Promise<void> = Promise.resolve();
@@ -64,17 +73,18 @@ class LiveTail implements Tail {
   constructor(context: ConsulContext, options: TailOptions) {
     this.#context = context;
     this.#options = options;
-    const { gateway, settings } = context;
-    this.#limits = { ...limitsOf(settings.source), ...options.limits };
+    const { gateway } = context;
+    this.#limits = { ...defaultTailLimits, ...options.limits };
     this.#throttles = new Throttles(gateway.clock.monoMs);
-    const histogram = gateway.metrics.histogram('tail.lag_ms');
-    this.#lag = new LagMeter(gateway.clock.monoMs, histogram);
+    this.#noteLag = gateway.metrics.histogram('tail.lag_ms');
     gateway.metrics.gauge('tail.running', () => (this.#run === undefined ? 0 : 1));
-    gateway.metrics.gauge('tail.canary_ms', () => this.#run?.canary.lagMs ?? 0);
+    gateway.metrics.gauge('tail.canary_ms', () => this.#lagsMs(this.#kvTails()).at(-1) ?? 0);
     gateway.metrics.gauge('tail.leaves', () =>
-      this.#kvTails().reduce((sum, tail) => sum + tail.leaves.length, 0),
+      this.#kvTails().reduce((sum, tail) => sum + tail.table.all.length, 0),
     );
-    gateway.metrics.gauge('tail.items', () => this.#kvTails().reduce((sum, tail) => sum + itemsOf(tail), 0));
+    gateway.metrics.gauge('tail.items', () =>
+      this.#kvTails().reduce((sum, tail) => sum + tail.content.items, 0),
+    );
     gateway.metrics.gauge('tail.held_locks', () => this.heldLocks().size);
   }
 
@@ -112,12 +122,7 @@ class LiveTail implements Tail {
   }
 
   answerBreaker(prefix: string, allow: boolean): boolean {
-    let answered = false;
-    for (const tail of this.#run?.tails ?? []) {
-      if (!(tail instanceof CatalogTail)) answered = tail.breaker.answer(prefix, allow) || answered;
-      else if (prefix === '') answered = tail.answerBreaker(allow) || answered;
-    }
-    return answered;
+    return (this.#run?.tails ?? []).map((tail) => tail.answerBreaker(prefix, allow)).includes(true);
   }
 
   acceptOtherCluster(): boolean {
@@ -125,50 +130,75 @@ class LiveTail implements Tail {
   }
 
   heldLocks(): ReadonlySet<string> {
-    return new Set(this.#kvTails().flatMap((tail) => tail.leaves.flatMap((leaf) => leaf.locks)));
+    return new Set(this.#kvTails().flatMap((tail) => tail.content.locks));
   }
 
-  async compareNow(
-    of: MigrationKind,
-    prefix: string,
-    waitMs: number,
-    isPaused = false,
-  ): Promise<{ readonly entries: number; readonly changed: number }> {
-    const run = this.#run;
-    if (run === undefined) throw new Error('this gateway does not replicate from Consul');
-    const around = this.#context.phases.ofKey(prefix)?.prefix;
-    const tails = run.tails.filter(({ rule }) => {
-      if (rule.of !== of) return false;
-      return of === 'catalog' || rule.prefix.startsWith(prefix) || rule.prefix === around;
-    });
-    if (tails.length === 0)
-      throw new Error(`nothing under ${JSON.stringify(prefix)} is replicated from Consul`);
-    const ends = await Promise.all(
-      tails.map((tail) =>
-        tail instanceof CatalogTail
-          ? tail.compareNow(waitMs, isPaused)
-          : tail.compareNow(prefix, waitMs, isPaused),
-      ),
-    );
-    return {
-      entries: ends.reduce((sum, { entries }) => sum + entries, 0),
-      changed: ends.reduce((sum, { changed }) => sum + changed, 0),
-    };
+  async compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
+    return this.#running().compare(of, prefix, options);
+  }
+
+  async closeCatalog(waitMs: number): Promise<number> {
+    return this.#running().closeCatalog(waitMs);
+  }
+
+  #running(): TailRun {
+    if (this.#run === undefined) throw new Error('this gateway does not replicate from Consul');
+    return this.#run;
   }
 
   progress(of: MigrationKind, prefix: string): TailProgress | undefined {
     const run = this.#run;
     const tail = run?.tail(of, prefix);
     if (run === undefined || tail === undefined) return undefined;
+    const { parts, breaker, size, uncopied } = tail;
     const trouble = run.agreement.other === undefined ? run.agreement.problem : 'other-cluster';
-    return tail instanceof CatalogTail
-      ? this.#ofCatalog(run, tail, trouble)
-      : this.#ofKeys(run, tail, trouble);
+    const backfilled = parts.isCopied && tail.timeline === run.agreement.timeline;
+    const counts = parts.counts;
+    const rate = this.#rate(`${of} ${prefix}`, size.items, size.total ?? size.items);
+    // Consul does not tell how many instances it has, only how many services.
+    const { etaMs } = of === 'kv' ? rate : this.#rate('parts', counts.read, counts.all);
+    const isKnown = backfilled && trouble === undefined && this.#paused === undefined;
+    const lagMs = isKnown ? this.#lagMs(tail) : Infinity;
+    const isLate = isKnown && lagMs > this.#context.settings.lagMsMax / 2;
+    const ageMs = (...roles: readonly Role[]): number | undefined => finite(parts.ageMs(...roles));
+    return {
+      backfilled,
+      items: size.items,
+      itemsTotal: size.total,
+      bytes: size.bytes,
+      uncopied,
+      itemsPerSecond: rate.perSecond,
+      etaMs: backfilled ? 0 : etaMs,
+      lagMs,
+      healthLagMs: of === 'catalog' ? ageMs('health') : undefined,
+      auditAgeMs: ageMs('audit'),
+      parts: counts,
+      throttledBy: [
+        ...this.#throttledBy(),
+        ...(breaker.isTripped ? ['mass delete held back'] : []),
+        ...(isLate && counts.polled > 0 ? [pollingAdvice(counts.polled, counts.all)] : []),
+      ],
+      breaker: breaker.question,
+      verifiedThroughIndex: parts.verifiedThroughIndex,
+      problem: trouble ?? parts.problem ?? tail.uncertainty,
+    };
   }
 
-  status(): object {
+  /** The age of the oldest part, or of deletions that are held back. The audit is shown apart, because it only checks the others. */
+  #lagMs({ parts, breaker }: RuleTail): number {
+    const heldMs = breaker.isTripped ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
+    return Math.max(heldMs, parts.ageMs('health', 'list', 'data'));
+  }
+
+  /** The known lags of these rules, ascending. */
+  #lagsMs(tails: readonly RuleTail[]): readonly number[] {
+    return tails.flatMap((tail) => finite(this.#lagMs(tail)) ?? []).toSorted((a, b) => a - b);
+  }
+
+  status(): PartsStatus['tail'] & Record<string, unknown> {
     const run = this.#run;
     const { rules } = this.#context.phases;
+    const lagsMs = this.#lagsMs(run?.tails ?? []);
     return {
       running: run !== undefined,
       paused: this.paused,
@@ -179,84 +209,22 @@ class LiveTail implements Tail {
       otherCluster: run?.agreement.other,
       problem: run?.agreement.problem,
       throttledBy: this.#throttledBy(),
-      lagMs: { p50: this.#lag.quantile(0.5), p99: this.#lag.quantile(0.99), canary: run?.canary.lagMs },
-      canaryMayWrite: run?.canary.mayWrite,
+      lagMs: {
+        p50: lagsMs[lagsMs.length >> 1],
+        p99: lagsMs.at(-1),
+        canary: this.#lagsMs(this.#kvTails()).at(-1),
+      },
+      reads: this.#context.consul.readRate,
       heldLocks: this.heldLocks().size,
       rules: rules.flatMap(({ of, prefix }) => {
         const progress = this.progress(of, prefix);
         const tail = run?.tail(of, prefix);
         if (progress === undefined || tail === undefined) return [];
-        const details = tail instanceof CatalogTail ? catalogDetails(tail) : keyDetails(tail);
+        const details = tail instanceof KeyTail ? keyDetails(tail) : { counts: tail.counts };
         // The names of uncopied keys are shown only with the rule's status, where they are filtered by the caller's token.
         const { uncopied: _, ...counts } = progress;
         return [{ of, prefix, line: lineOf(prefix, progress), ...counts, ...details }];
       }),
-    };
-  }
-
-  #ofKeys(run: TailRun, tail: KeyTail, trouble: string | undefined): TailProgress {
-    const now = this.#context.gateway.clock.monoMs();
-    const { leaves } = tail;
-    const compared = leaves.filter((leaf) => leaf.compared);
-    const { uncopied } = tail;
-    const items = compared.reduce((sum, leaf) => sum + Math.max(0, leaf.items - leaf.skipped.length), 0);
-    const backfilled = leaves.length > 0 && compared.length === leaves.length;
-    const itemsTotal =
-      tail.namesTotal === undefined
-        ? undefined
-        : Math.max(items + uncopied.count, backfilled ? 0 : tail.namesTotal);
-    const rate = this.#rate(`kv ${tail.rule.prefix}`, items, itemsTotal ?? items);
-    const questions = leaves.flatMap((leaf) => (leaf.question === undefined ? [] : [leaf.question]));
-    const problem = trouble ?? tail.trouble ?? tail.uncertainty ?? run.canary.uncertainty;
-    const lags = leaves.map((leaf) => {
-      if (leaf.problem !== undefined || leaf.lastDelayed !== undefined || !leaf.hot)
-        return now - leaf.heardAtMs;
-      return leaf.pendingSinceMs === undefined ? 0 : now - leaf.pendingSinceMs;
-    });
-    const known = Math.max(
-      0,
-      run.canary.openMs > 2000 ? run.canary.openMs : 0,
-      this.#lag.quantile(0.99) ?? 0,
-      ...lags,
-    );
-    // A leaf that this process has not compared yet says nothing about the lag.
-    const isLooked = leaves.every((leaf) => leaf.comparedAtMs >= 0 || leaf.absenceIgnored !== null);
-    const isKnown = backfilled && isLooked && trouble === undefined && this.#paused === undefined;
-    return {
-      backfilled,
-      items,
-      itemsTotal,
-      uncopied,
-      problem,
-      bytes: compared.reduce((sum, leaf) => sum + leaf.bytes, 0),
-      itemsPerSecond: rate.perSecond,
-      etaMs: backfilled ? 0 : rate.etaMs,
-      lagMs: isKnown ? known : Number.POSITIVE_INFINITY,
-      throttledBy: this.#throttledBy(),
-      breaker: breakerText(questions),
-      verifiedThroughIndex: tail.verifiedThroughIndex,
-    };
-  }
-
-  #ofCatalog(_run: TailRun, tail: CatalogTail, trouble: string | undefined): TailProgress {
-    const now = this.#context.gateway.clock.monoMs();
-    const rate = this.#rate('catalog', tail.items, tail.items);
-    const isKnown = tail.compared && trouble === undefined && this.#paused === undefined;
-    const pending = tail.pendingSinceMs === undefined ? 0 : now - tail.pendingSinceMs;
-    const open =
-      tail.problem === undefined && tail.question === undefined ? pending : now - tail.comparedAtMs;
-    return {
-      backfilled: tail.compared,
-      items: tail.items,
-      bytes: 0,
-      itemsTotal: tail.compared ? tail.items : undefined,
-      itemsPerSecond: rate.perSecond,
-      etaMs: tail.compared ? 0 : undefined,
-      lagMs: isKnown ? open : Number.POSITIVE_INFINITY,
-      throttledBy: this.#throttledBy(),
-      breaker: breakerText(tail.question === undefined ? [] : [tail.question]),
-      verifiedThroughIndex: tail.verifiedThroughIndex,
-      problem: trouble ?? tail.problem ?? tail.uncertainty,
     };
   }
 
@@ -282,7 +250,7 @@ class LiveTail implements Tail {
   }
 
   #kvTails(): readonly KeyTail[] {
-    return (this.#run?.tails ?? []).filter((tail): tail is KeyTail => !(tail instanceof CatalogTail));
+    return (this.#run?.tails ?? []).filter((tail) => tail instanceof KeyTail);
   }
 
   /** Starts or stops copying as the settings say. One change after the other. */
@@ -305,12 +273,12 @@ class LiveTail implements Tail {
     const onDelay = (reason: string, forMs: number): void => this.#throttles.note(reason, forMs);
     this.#run = new TailRun({
       context: this.#context,
-      openReader: (signal) =>
-        this.#options.reader ?? new HttpTailReader(consul.with({ signal, onDelay, staysAtAddress: true })),
+      openReader: (signal, priority) =>
+        this.#options.reader ??
+        new HttpTailReader(consul.with({ signal, priority, onDelay, staysAtAddress: true })),
       limits: this.#limits,
       throttles: this.#throttles,
-      lag: this.#lag,
-      tokenGiven: consul.token !== '',
+      noteLag: this.#noteLag,
       paused: () => this.#paused?.over,
       isOpen: this.#options.isOpen ?? (() => false),
       applying: this.#options.applying ?? (() => undefined),
@@ -319,41 +287,20 @@ class LiveTail implements Tail {
   }
 }
 
-function itemsOf(tail: KeyTail): number {
-  return tail.leaves.reduce((sum, leaf) => sum + leaf.items, 0);
+function finite(ms: number): number | undefined {
+  return Number.isFinite(ms) ? ms : undefined;
 }
 
-function breakerText(
-  questions: readonly {
-    readonly where: string;
-    readonly deletes: number;
-    readonly live: number;
-    readonly examples: readonly string[];
-  }[],
-): string | undefined {
-  const [first] = questions;
-  if (first === undefined) return undefined;
-  const { where, deletes, live, examples } = first;
-  const more = questions.length === 1 ? '' : `, and ${questions.length - 1} more such places`;
-  return `${count(deletes)} of ${count(live)} under ${where} are gone at Consul (${examples.join(', ')})${more}`;
-}
-
-function keyDetails(tail: KeyTail): object {
-  const sum = (of: (leaf: KeyTail['leaves'][number]) => number): number =>
-    tail.leaves.reduce((all, leaf) => all + of(leaf), 0);
+function keyDetails({ counts, table, parts, content, uncopied, breaker }: KeyTail): object {
   return {
-    counts: tail.counts,
-    leaves: tail.leaves.length,
-    hotLeaves: sum((leaf) => (leaf.hot ? 1 : 0)),
-    kept: sum((leaf) => leaf.kept),
-    skipped: tail.uncopied.count,
-    withheld: sum((leaf) => leaf.unproved + leaf.forbidden),
-    heldLocks: sum((leaf) => leaf.locks.length),
+    counts,
+    leaves: table.all.length,
+    hotLeaves: table.all.filter((leaf) => parts.of(leaf)?.isWatching).length,
+    kept: content.kept,
+    skipped: uncopied.count,
+    withheld: content.unproved + breaker.size,
+    heldLocks: content.locks.length,
   };
-}
-
-function catalogDetails(tail: CatalogTail): object {
-  return { counts: tail.counts };
 }
 
 /** `app/: 41,203 of 100,000, 52.1 MiB, 18,400/s, 3.2 s left`, or `app/: 100,000, 130 MiB, 12 ms behind` after the initial copy. */

@@ -7,7 +7,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { ownNodes } from '../consul/rules/gateway-nodes.ts';
-import { catalogTarget } from '../dual-write/write-target.ts';
+import { catalogTarget } from '../consul/rules/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import {
   aboutGatewayEntry,
@@ -71,7 +71,7 @@ export class CatalogRouter {
     return this.#parts.writes.admit(asked, {
       pause: this.#parts.pauses.pauseOf('catalog', ''),
       rules: catalog === undefined ? [] : [catalog],
-      targets: [catalogTarget],
+      targets: [catalogTarget(this.#isHere(asked) ? '' : nodeOf(request))],
       route: () => this.#write(asked) ?? answerHere(asked),
     });
   }
@@ -158,4 +158,9 @@ export class CatalogRouter {
     const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
     return kind === 'refused' || kind === 'not-owned' ? undefined : records;
   }
+}
+
+function nodeOf({ path, body }: ApiRequest): string {
+  const parsed = registration.test(path) ? decodeJsonBody(body) : undefined;
+  return parsed?.ok === true ? new GoFields(parsed.value, 'Request').string('Node') : '';
 }

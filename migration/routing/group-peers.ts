@@ -8,7 +8,7 @@ import { isCompared, clientRules, type PhaseRule } from '../../src/state/migrati
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { withSourceIndexes } from '../dual-write/client-txn.ts';
-import { isTree, pathOf, type WriteTarget } from '../dual-write/write-target.ts';
+import { isTree, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls, writtenMsMax } from '../calls/table.ts';

@@ -23,12 +23,13 @@ import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { isGuarded } from '../dual-write/missed-step.ts';
 import {
   catalogTarget,
+  unknownTarget,
   isTree as isTreeTarget,
   keyTarget,
   pathOf,
   treeTarget,
   type WriteTarget,
-} from '../dual-write/write-target.ts';
+} from '../consul/rules/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
@@ -139,20 +140,32 @@ export class KeyRouter {
     });
   }
 
+  /** Consul may accept a transaction that this gateway cannot decode, such as a larger one. Then anything may have changed. */
+  #passUndecoded(asked: Asked): Routed {
+    const { source, dual, underWay } = this.#parts;
+    const passed = source.passUnruled(asked);
+    const afterIndex = this.#context.proxy?.highWater ?? 0;
+    const noteAccepted = ({ status }: ProxiedReply): void => {
+      if (status !== 200) return;
+      dual?.ownWrites.noteUnindexed([treeTarget('')], afterIndex);
+      underWay.breakRecords();
+    };
+    if (passed?.kind === 'proxied') passed.reply.then(noteAccepted, () => undefined);
+    return passed;
+  }
+
   txn(asked: Asked): Routed {
     const { pauses, source, writes } = this.#parts;
     const { request } = asked;
     const own = answerHere(asked);
     if (own.kind !== 'write' || own.command.kind !== 'txn') {
       if (this.#isRefusedHere(asked)) return own;
-      const passed = source.passUnruled(asked);
-      // Consul may accept what this gateway cannot decode, such as a larger transaction. Then any key may have changed.
-      const afterIndex = this.#context.proxy?.highWater ?? 0;
-      const noteAccepted = ({ status }: ProxiedReply): void => {
-        if (status === 200) this.#parts.dual?.ownWrites.noteUnindexed([treeTarget('')], afterIndex);
-      };
-      if (passed?.kind === 'proxied') passed.reply.then(noteAccepted, () => undefined);
-      return passed;
+      return writes.admit(asked, {
+        pause: pauses.pauseOf('kv', '') ?? pauses.pauseOf('catalog', ''),
+        rules: [],
+        targets: [unknownTarget],
+        route: () => this.#passUndecoded(asked) ?? own,
+      });
     }
     const { ops } = own.command;
     if (ops.length === 0) return undefined;
@@ -186,7 +199,7 @@ export class KeyRouter {
     return writes.admit(asked, {
       pause: pause.find((each) => each !== undefined),
       rules,
-      targets: [...changesOf(ops).targets, ...(changesCatalog ? [catalogTarget] : [])],
+      targets: [...changesOf(ops).targets, ...ops.flatMap(catalogTargetsOf)],
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
@@ -426,4 +439,10 @@ function notYet(prefix: string): string {
 
 function isMigrating(rules: readonly PhaseRule[]): boolean {
   return rules.some(({ phase }) => phase !== 'final');
+}
+
+function catalogTargetsOf(op: TxnOp): readonly WriteTarget[] {
+  if (op.kind === 'kv') return [];
+  if (op.kind === 'unknown') return [catalogTarget()];
+  return [catalogTarget((op.kind === 'node' ? op.node : op.kind === 'service' ? op.service : op.check).node)];
 }

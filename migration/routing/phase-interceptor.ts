@@ -128,6 +128,8 @@ export class PhaseInterceptor implements Interceptor {
     return this.#underWay.older(of, prefix, step);
   }
 
+  readonly takeRecord = this.#underWay.takeRecord.bind(this.#underWay);
+
   /** Writes below a prefix, or of the catalog, that are not answered yet, or not done on both sides. */
   openWrites(of: MigrationKind, prefix: string): number {
     const unstored = of === 'kv' ? (this.#parts.dual?.unstoredBelow(prefix) ?? 0) : 0;

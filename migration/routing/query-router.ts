@@ -9,7 +9,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { readSourceQueries } from '../consul/read/read-queries.ts';
 import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
 import { takeOverQueries } from '../reverse/catalog/take-over-queries.ts';
-import { catalogTarget } from '../dual-write/write-target.ts';
+import { catalogTarget } from '../consul/rules/write-target.ts';
 import { hasKnownRights, isBlocking, type Routed, isConsistent } from './asked.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -46,7 +46,7 @@ export class QueryRouter {
       return writes.admit(asked, {
         pause: pauses.pauseOf('catalog', ''),
         rules: [catalog],
-        targets: [catalogTarget],
+        targets: [catalogTarget()],
         route: () => this.#write(asked),
       });
     }

@@ -1,7 +1,7 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { Reply, RouteResult } from '../../compat/wire/http.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
-import type { WriteTarget } from '../dual-write/write-target.ts';
+import type { WriteTarget } from '../consul/rules/write-target.ts';
 import { type Asked } from '../../compat/routes/answer-here.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 

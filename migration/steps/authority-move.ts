@@ -40,13 +40,18 @@ export interface MoveActions {
   /** Resolves once a gateway has these logs up to these places. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
   /**
-   * Has the copier store what differs from Consul below the prefix. Before the write pause it reads everything, and during the
-   * pause only what has changed since.
+   * Has the copier store what differs from Consul below the prefix. Before the write pause it probes everything, and during the
+   * pause only what has changed since. `isWhole`: see `Compared`.
    */
   compare(
     waitMs: number,
     isPaused: boolean,
-  ): Promise<{ readonly entries: number; readonly changed: number; readonly head: LogPosition }>;
+  ): Promise<{
+    readonly entries: number;
+    readonly changed: number;
+    readonly isWhole?: boolean;
+    readonly head: LogPosition;
+  }>;
   /**
    * Replicates the gateways' writes to Consul. Before the write pause it also compares both sides, and during the pause Consul
    * takes over the locks. `contested`: the number of keys that were written directly at Consul.
@@ -95,6 +100,8 @@ export type MoveOutcome =
       /** How long writes were paused. */
       readonly pausedMs: number;
       readonly entries: number;
+      /** False: a write that bypassed the gateways may have been missed, and a closing pass must look for it. */
+      readonly isWhole: boolean;
     }
   | {
       readonly kind: 'called-off' | 'in-doubt';
@@ -106,11 +113,13 @@ export type MoveOutcome =
 /** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
 export const learnMs = 1000;
 /** How long the work before the write pause may take, milliseconds. A million keys take more than a minute. */
-const prepareMs = 300_000;
+export const prepareMs = 300_000;
 /** The part of a write pause that is kept for the step itself, milliseconds. Guess. */
 const stepMs = 100;
 /** The longest write pause that gateways accept, milliseconds. */
 const pauseMsLimit = 10_000;
+/** How much longer writes may stay paused once the term key is raised, for the reset of that key after an abort. */
+const resetMs = 5000;
 /** No gateway restarts and accepts writes in less than this time, milliseconds. Guess, below the times that were observed. */
 const restartMs = 500;
 
@@ -142,14 +151,17 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
   const raiseTermKey = async (): Promise<void> => {
     enter('fence');
     isTermKeyRaised = true;
-    await actions.raiseTermKey(leftMs());
+    // Consul refuses every write from now on. A pause that expired before an abort has reset the key would fail clients.
+    const waitMs = leftMs();
+    for (const each of await Promise.allSettled([provePauses(), actions.raiseTermKey(waitMs)]))
+      if (each.status === 'rejected') throw each.reason;
   };
   const untilAllSee = async (heads: readonly LogPosition[], waitMs: number): Promise<void> => {
     await Promise.all(participants.map((name) => actions.untilSeen(name, heads, waitMs)));
   };
   /** Rule S2. A gateway that has restarted, or whose pause has expired, may have accepted writes. */
   const provePauses = async (mayRepeat = true): Promise<void> => {
-    const forMs = Math.min(pauseMsLimit, leftMs() + stepMs + learnMs);
+    const forMs = Math.min(pauseMsLimit, leftMs() + stepMs + (isTermKeyRaised ? resetMs : learnMs));
     const askedMs = actions.monoMs();
     const pauses = await Promise.all(participants.map((name) => actions.pause(name, id, forMs)));
     const restarted = participants.find((_, i) => pauses[i]?.isNew === true);
@@ -197,10 +209,11 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     }
 
     enter('compare');
-    let entries = 0;
+    let [entries, isWhole] = [0, true];
     const compare = async (): Promise<void> => {
       const compared = await actions.compare(leftMs(), true);
       entries = compared.entries;
+      isWhole = compared.isWhole !== false;
       heads.set(compared.head.origin, compared.head);
       if (lowestIndex <= actions.sourceIndex()) {
         throw new CalledOff(
@@ -232,7 +245,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     if ('refused' in outcome) throw new CalledOff(outcome.refused);
     // Until all gateways have received the step, some still read from the previous owner. So writes stay paused.
     await untilAllSee([outcome.head], learnMs).catch(() => {});
-    const result = { kind: 'moved', rule: outcome.rule, pausedMs: pausedMs(), entries } as const;
+    const result = { kind: 'moved', rule: outcome.rule, pausedMs: pausedMs(), entries, isWhole } as const;
     enter('done');
     return result;
   } catch (error) {

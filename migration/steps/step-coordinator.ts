@@ -15,6 +15,7 @@ import { leaseMs } from '../dual-write/leased-writes.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import {
   moveAuthority,
+  prepareMs,
   type MoveActions,
   type MoveOutcome,
   type MoveStage,
@@ -31,6 +32,9 @@ import { ask } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { LogPosition } from '../calls/schemas.ts';
 import type { StepsStatus } from '../status.ts';
+import { plural } from '../../compat/cli/terminal/format.ts';
+import { inTime, until } from '../../src/kernel/clock.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 
 /** What came of an order to make a step. */
 export interface StepReport {
@@ -64,7 +68,7 @@ export type StepResult = StepReport | { readonly refused: string; readonly statu
 
 /** What came of a change: the new rule, or why everything is as before. */
 type Change =
-  | { readonly rule: PhaseRule; readonly pausedMs: number | null }
+  | { readonly rule: PhaseRule; readonly pausedMs: number | null; readonly needsClosing?: boolean }
   | { readonly calledOff: string; readonly pausedMs: number | null };
 
 const stageTexts: Readonly<Record<MoveStage, string>> = {
@@ -221,12 +225,48 @@ export class StepCoordinator {
       this.#context.evidence.mark('step', `${ruleText(of, prefix)}: ${before.phase} -> ${to}`);
     const waitingFor = await untilApplied(this.#context.gateway, rule, without);
     if (to === 'cutover') await untilKept();
+    const closed = change.needsClosing === true ? await this.#close(of, prefix) : '';
     const isDone = waitingFor.length === 0;
     const message = isDone
       ? `${ruleText(of, prefix)} is in phase ${to}, and every gateway has applied it`
       : `${ruleText(of, prefix)} is in phase ${to}, but not every gateway has applied it yet: restart those, or ` +
         'remove them with "grapevine force-leave"; until then no further step is made';
-    return { ...report, rule, heldMs: pausedMs, waitingFor, message, result: isDone ? 'done' : 'waiting' };
+    return {
+      ...report,
+      rule,
+      heldMs: pausedMs,
+      waitingFor,
+      message: message + closed,
+      result: isDone ? 'done' : 'waiting',
+    };
+  }
+
+  /** Looks for direct writes that the write pause of a cutover has missed. Returns what the operator is told about them. */
+  async #close(of: MigrationKind, prefix: string): Promise<string> {
+    const { gateway, copier } = this.#context;
+    const { reverse } = this.#parts;
+    this.#stage = 'compare';
+    const waitMs = prepareMs / 2;
+    if (of === 'kv') {
+      if (!(await until(gateway.clock, () => Number.isFinite(reverse.state(prefix)?.lagMs), waitMs)))
+        return '. The search for keys that were written directly at Consul goes on: see "grapevine migrate status"';
+      const contested = reverse.state(prefix)?.quarantined ?? 0;
+      return contested === 0
+        ? ''
+        : `. Written directly at Consul meanwhile: ${plural(contested, 'key')}; see "grapevine migrate quarantine"`;
+    }
+    try {
+      const adopted = await ask(gateway, copier.nodeName ?? gateway.nodeName, calls.closeCatalog, { waitMs });
+      return adopted === 0
+        ? ''
+        : `. Written directly at Consul meanwhile, and copied: ${plural(adopted, 'entry', 'entries')}`;
+    } catch (error) {
+      const text =
+        `Registrations that were sent directly to Consul during this command may be missing (${errorText(error)}): ` +
+        'repeat them at a gateway, or roll back';
+      gateway.log.warn({}, text);
+      return `. ${text}`;
+    }
   }
 
   /** Makes the step. A cutover or rollback runs in a write pause. */
@@ -260,7 +300,7 @@ export class StepCoordinator {
       return { calledOff, pausedMs };
     }
     this.#lastMove = `to ${to}, writes were paused for ${pausedMs} ms`;
-    return { rule: outcome.rule, pausedMs };
+    return { rule: outcome.rule, pausedMs, needsClosing: !outcome.isWhole };
   }
 
   async #move(order: StepOrder, from: PhaseRule, overridden: readonly string[]): Promise<MoveOutcome> {
@@ -296,6 +336,7 @@ export class StepCoordinator {
       if (copierNow === undefined) throw new Error('no live gateway has migration.source');
       return copierNow;
     };
+    let raising: Promise<void> | undefined;
     const actions: MoveActions = {
       participants,
       copier: copierNow,
@@ -308,7 +349,13 @@ export class StepCoordinator {
         await ask(gateway, name, calls.untilSeen, { heads, waitMs });
       },
       compare: async (waitMs, isPaused) =>
-        ask(gateway, copierName(), calls.compare, { of, prefix, waitMs, isHeld: isPaused }),
+        ask(gateway, copierName(), calls.compare, {
+          of,
+          prefix,
+          waitMs,
+          isHeld: isPaused,
+          ...(isComplete && { gateways: participants }),
+        }),
       // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
       drainReverse: async (waitMs, isPaused) => {
         const heads = isKv ? [] : await this.#heads(order.without);
@@ -324,10 +371,23 @@ export class StepCoordinator {
       // Consul cannot check a term key for a registration. So a gateway that is left out can still register (docs/migration.md).
       raiseTermKey: async (waitMs) => {
         if (!isKv) return;
-        if (consul !== undefined) await claimCutover(consul, { prefix, ...owner });
-        await this.#raiseTermKey(prefix, from.term + 1, waitMs);
+        const raise = async (): Promise<void> => {
+          if (consul !== undefined) await claimCutover(consul, { prefix, ...owner });
+          await this.#raiseTermKey(prefix, from.term + 1);
+        };
+        raising = raise();
+        if (
+          (await inTime(
+            gateway.clock,
+            waitMs,
+            raising.then(() => true),
+          )) === undefined
+        )
+          throw new Error(`the term key of ${JSON.stringify(prefix)} was not set in time`);
       },
       restoreTermKey: async () => {
+        // A slow request would raise the key again after its reset.
+        await raising?.catch(() => undefined);
         if (isKv && consul !== undefined) await restoreTermKey(consul, from, owner);
       },
       untilLeasesExpire:
@@ -362,17 +422,10 @@ export class StepCoordinator {
     return outcome;
   }
 
-  async #raiseTermKey(prefix: string, term: number, waitMs: number): Promise<void> {
+  async #raiseTermKey(prefix: string, term: number): Promise<void> {
     const { dual } = this.#parts.requests;
     if (dual === undefined) throw new Error('this gateway has no migration.source');
-    const late = new AbortController();
-    const outcome = await Promise.race([
-      dual.termKeys.set({ prefix, term }),
-      this.#context.gateway.clock.sleep(waitMs, late.signal).then(() => undefined),
-    ]);
-    late.abort();
-    if (outcome === undefined)
-      throw new Error(`the term key of ${JSON.stringify(prefix)} was not set in time`);
+    const outcome = await dual.termKeys.set({ prefix, term });
     if (outcome.kind === 'stale') {
       throw new Error(`the term key of ${JSON.stringify(prefix)} has term ${outcome.term} already`);
     }

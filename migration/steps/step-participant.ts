@@ -87,10 +87,19 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     return {};
   });
 
-  serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld: isPaused }) => {
+  serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld: isPaused, gateways }) => {
     if (tail === undefined) throw new Error('it has no migration.source');
-    const found = await tail.compareNow(of, prefix, waitMs, isPaused);
+    const found = await tail.compareNow(of, prefix, { waitMs, isPaused, gateways });
     return { ...found, head: gateway.ownHead() };
+  });
+
+  serve(gateway, calls.recordedWrites, ({ id, of, prefix, isFirst }) =>
+    interceptor.takeRecord(id, of, prefix, isFirst),
+  );
+
+  serve(gateway, calls.closeCatalog, async ({ waitMs }) => {
+    if (tail === undefined) throw new Error('it has no migration.source');
+    return tail.closeCatalog(waitMs);
   });
 
   serve(
@@ -102,7 +111,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
       if (of === 'catalog') {
         if (exported === undefined) throw new Error('it has no migration.source');
         await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
-        return { drained: await exported.drained(leftMs()), differing: 0, contested: 0 };
+        return { drained: await exported.drained(leftMs(), !isPaused), differing: 0, contested: 0 };
       }
       let drained = await reverse.drained(prefix, waitMs);
       if (drained && isPaused) await reverse.handOver(prefix, mayLoseLocks, leftMs());

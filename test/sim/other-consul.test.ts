@@ -25,11 +25,8 @@ const valuesAt = (gateway: SimGateway): unknown => [a, b].map((key) => readRepli
 const valuesAtConsul = ({ fleet }: Scene): unknown => [a, b].map((key) => fleet.migration.source.get(key));
 const timelineAt = ({ store }: SimGateway): number | undefined => migrationSource(store)?.timeline;
 
-/** All keys at Consul but the copier's canary, which carries no data and is written until the copier notices. */
 function keysAtConsul({ fleet }: Scene): readonly string[] {
-  return [...fleet.migration.source.view.range(Kind.kv, '', undefined)]
-    .map(({ key }) => key)
-    .filter((key) => !key.startsWith('_gw/canary/'));
+  return [...fleet.migration.source.view.range(Kind.kv, '', undefined)].map(({ key }) => key);
 }
 
 describe('a Consul that is restored', () => {

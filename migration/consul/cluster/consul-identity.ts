@@ -14,7 +14,7 @@
 // I4. Only `record` changes the register.
 //
 // A restored snapshot has the same servers, so it is proved elsewhere: by a contradiction in a list (replication/rules), a
-// missing checkpoint (replication/keys/checkpoint.ts), or a progress key whose index fell (reverse/keys/source-continuity.ts).
+// missing checkpoint (replication/cutover/checkpoint.ts), or a progress key whose index fell (reverse/keys/source-continuity.ts).
 
 import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorState } from '../../../src/state/migration/mirror.ts';

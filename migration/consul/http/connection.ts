@@ -69,6 +69,14 @@ export type ConnectionOptions = {
   readonly isReadOnly?: boolean;
 };
 
+/** Makes a blocking query a *watch* of replication. Watches share connections where Consul speaks HTTP/2. */
+export interface WatchEvents {
+  /** The query has had its turn in the request budget. */
+  readonly onSend: () => void;
+  /** Its response has begun. */
+  readonly onAnswer: () => void;
+}
+
 export type WireRequest = {
   readonly method: 'GET' | 'PUT' | 'POST';
   /** Path, percent-encoded, with its query: `/v1/kv/a?recurse`. */
@@ -78,6 +86,7 @@ export type WireRequest = {
   readonly bytesMax: number;
   /** How long the request may block at the far side, beyond the time that a response may take. */
   readonly blocksMs?: number;
+  readonly watch?: WatchEvents;
   /** Aborts this request alone. */
   readonly signal?: AbortSignal;
 };

@@ -17,12 +17,13 @@ import { Slots, type Release } from '../../../src/kernel/slots.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../../../compat/proxy/bodies.ts';
-import { refusedAsReadOnly } from '../http/connection.ts';
+import { type WatchEvents, refusedAsReadOnly } from '../http/connection.ts';
 import { changesNothing } from '../rules/reads-only.ts';
 import { ownReply, passedHeaders, unreachable } from '../../../compat/proxy/replies.ts';
 import { SharedWaits, type PollOutcome } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { watchesPerConnection, type WatchResponse } from './watch-streams.ts';
 
 /** Consul's response to a question of this gateway, with its whole body. */
 export interface SourceAnswer {
@@ -53,6 +54,7 @@ export interface SourceQuestion {
   readonly clientIp?: string;
   /** How long Consul may wait before it answers. Missing: the question is no blocking query. */
   readonly blocksMs?: number;
+  readonly watch?: WatchEvents;
   /** A longer response is not read to its end. */
   readonly bytesMax?: number;
   readonly signal?: AbortSignal;
@@ -66,6 +68,7 @@ export interface SourceQuestion {
 export interface SourceAsker {
   /** The address in use, for messages. */
   readonly address?: string | undefined;
+  readonly watchesMax?: number;
   ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer>;
   /** Calls the listener whenever Consul refuses a client's request for its rate limit. */
   onClientLimited?(listener: () => void): void;
@@ -87,9 +90,14 @@ const shortShare = 1 / 4;
 const unsharedShare = 1 / 8;
 
 /** How `migration.limits.connections` is divided among the gateway's own requests. */
-export function ownLanes(connectionsMax: number): { readonly short: number; readonly waiting: number } {
+function ownLanes(connectionsMax: number): { readonly short: number; readonly waiting: number } {
   const short = Math.max(2, Math.floor(connectionsMax * shortShare));
   return { short, waiting: Math.max(2, connectionsMax - short) };
+}
+
+/** How many watches so many connections can carry. One connection is left for the list of sessions. */
+export function watchesAtBest(connectionsMax: number, isHttp2: boolean): number {
+  return (ownLanes(connectionsMax).waiting - 1) * (isHttp2 ? watchesPerConnection : 1);
 }
 
 /** How many requests may wait for a connection, and for how long. */
@@ -115,6 +123,7 @@ export class SourceProxy {
   readonly #blocking: Slots;
   readonly #own: Readonly<Record<'short' | 'waiting', Slots>>;
   readonly #timeoutMs: number;
+  readonly #watchConnections: number;
   readonly #waits: SharedWaits;
   readonly #stopping = new AbortController();
   readonly #count: Readonly<Record<'requests' | 'crowded', (by?: number) => void>>;
@@ -127,12 +136,18 @@ export class SourceProxy {
     this.#isReadOnly = settings.isReadOnly === true;
     // Each request under way listens to it.
     setMaxListeners(0, this.#stopping.signal);
-    this.#transport = new Transport(gateway, settings, this.#stopping.signal, (header) => {
-      if (typeof header === 'string' && /^\d{1,16}$/.test(header)) this.sawIndex(Number(header));
-    });
+    const own = ownLanes(settings.connectionsMax);
+    this.#watchConnections = watchesAtBest(settings.connectionsMax, false);
+    this.#transport = new Transport(
+      gateway,
+      settings,
+      this.#stopping.signal,
+      this.#sawHeader,
+      this.#watchConnections,
+    );
     const waitingMax = Math.max(1, Math.floor(settings.connectionsMax * (1 - shortShare)));
     const unsharedMax = Math.max(1, Math.floor(waitingMax * unsharedShare));
-    const own = ownLanes(settings.connectionsMax);
+
     this.#own = { short: new Slots(own.short), waiting: new Slots(own.waiting) };
     this.#timeoutMs = settings.timeoutMs;
     this.#blocking = new Slots(unsharedMax);
@@ -168,6 +183,14 @@ export class SourceProxy {
   /** To be told of each index of Consul that was seen elsewhere. */
   sawIndex(index: number): void {
     if (index > this.#highWater && Number.isSafeInteger(index)) this.#highWater = index;
+  }
+
+  readonly #sawHeader = (header: string | string[] | undefined): void => {
+    if (typeof header === 'string' && /^\d{1,16}$/.test(header)) this.sawIndex(Number(header));
+  };
+
+  get watchesMax(): number {
+    return Math.max(this.#watchConnections, this.#transport.streams?.capacity() ?? 0);
   }
 
   get status(): object {
@@ -267,7 +290,35 @@ export class SourceProxy {
     const request = { method, path, headers, blocksMs, body: data };
     const { isOwn = false, bytesMax = answerBytesMax } = question;
     if (!isOwn) return this.passWhole(request, signal, bytesMax);
-    return this.#passOnce(request, signal, (stream) => this.#ownBody(stream, bytesMax), question);
+    const read = (stream: Readable): Promise<Pick<SourceAnswer, 'body'>> => {
+      question.watch?.onAnswer();
+      return this.#ownBody(stream, bytesMax);
+    };
+    const streamed = question.watch && this.#transport.watch(path, headers, blocksMs ?? 0, signal);
+    return streamed ? this.#answerOf(streamed, read) : this.#passOnce(request, signal, read, question);
+  }
+
+  async #answerOf(
+    response: Promise<WatchResponse>,
+    read: (stream: Readable) => Promise<Pick<SourceAnswer, 'body'>>,
+  ): Promise<SourceAnswer | NoAnswer> {
+    this.#count.requests();
+    try {
+      const { headers, stream } = await response;
+      const { body } = await read(stream);
+      const status = Number(headers[':status']);
+      this.#sawHeader(headers['x-consul-index']);
+      const isCrowded = status === 502 || (status === 429 && body.includes('connections'));
+      if (isCrowded && this.#transport.streams?.refused() === true) {
+        this.#gateway.log.warn(
+          { status },
+          'a proxy before Consul refuses blocking queries, so replication polls for an hour: point migration.source at Consul itself',
+        );
+      }
+      return { kind: 'answer', status, body, header: (name) => headers[name]?.toString() };
+    } catch (error) {
+      return { kind: 'unknown', why: codeOf(error) };
+    }
   }
 
   /** The time limit of the transport ends with the headers. No client would abort an own request whose body then stalls. */

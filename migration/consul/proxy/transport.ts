@@ -10,6 +10,8 @@ import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { wholeBody } from '../../../compat/proxy/bodies.ts';
 import { neverConnected } from '../http/retry-policy.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { WatchStreams, type WatchResponse } from './watch-streams.ts';
+import { lookup } from '../../../src/io/host/lookup.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;
@@ -50,6 +52,8 @@ export class Transport {
   readonly #gateway: GatewayPort;
   readonly #settings: SourceSettings;
   readonly #targets: Target[];
+  /** By address. Undefined: it is not HTTPS. */
+  readonly #streams: readonly (WatchStreams | undefined)[];
   readonly #stopping: AbortSignal;
   readonly #onIndex: (header: string | string[] | undefined) => void;
   readonly #countUnreachable: (by?: number) => void;
@@ -63,6 +67,7 @@ export class Transport {
     stopping: AbortSignal,
     /** Called with the X-Consul-Index of each response. */
     onIndex: (header: string | string[] | undefined) => void,
+    watchConnectionsMax: number,
   ) {
     this.#gateway = gateway;
     this.#settings = settings;
@@ -72,6 +77,17 @@ export class Transport {
     this.#tookMs = gateway.metrics.histogram('proxy.time');
     this.#countMoved = gateway.metrics.counter('proxy.moved_on');
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
+    this.#streams = this.#targets.map(({ agent, options: { host, port } }) =>
+      agent instanceof https.Agent
+        ? new WatchStreams({
+            clock: gateway.clock,
+            host: host ?? '',
+            port: Number(port ?? 443),
+            tls: () => settings.tls,
+            connectionsMax: watchConnectionsMax,
+          })
+        : undefined,
+    );
     this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.clock.monoMs,
@@ -97,7 +113,27 @@ export class Transport {
 
   close(): void {
     this.health.close();
+    for (const streams of this.#streams) streams?.reset();
     for (const { agent } of this.#targets) agent.destroy();
+  }
+
+  /** The HTTP/2 connections to the address in use. */
+  get streams(): WatchStreams | undefined {
+    return this.#streams[this.health.current];
+  }
+
+  /** Sends a blocking query over HTTP/2. Undefined: that is not possible, and `send` must be used. */
+  watch(
+    path: string,
+    headers: Readonly<Record<string, string>>,
+    blocksMs: number,
+    signal: AbortSignal,
+  ): Promise<WatchResponse> | undefined {
+    const { basePath } = this.#target(this.health.current);
+    return this.streams?.send(
+      { path: `${basePath}${path}`, headers, limitMs: blocksMs + blockSlackMs },
+      signal,
+    );
   }
 
   /**
@@ -202,6 +238,7 @@ export class Transport {
       return;
     }
     this.#gateway.log.warn(fields, 'an address of Consul does not respond: trying the others');
+    this.#streams[at]?.reset();
     // The address is silent, so its kept connections are closed. A request over them would get no response.
     closeIdle(agent);
   }
@@ -283,7 +320,7 @@ function targetOf(address: string, settings: SourceSettings): Target {
   const { baseUrl, socketPath, shown } = target.value;
   const { protocol, hostname, port, pathname } = new URL(baseUrl);
   const isTls = protocol === 'https:';
-  const kept = { keepAlive: true, maxSockets: Infinity, maxFreeSockets: settings.connectionsMax };
+  const kept = { lookup, keepAlive: true, maxSockets: Infinity, maxFreeSockets: settings.connectionsMax };
   const agent = isTls ? new https.Agent({ ...kept, ...settings.tls }) : new http.Agent(kept);
   const options: http.RequestOptions = {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),

@@ -9,9 +9,10 @@
 // R2).
 
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
+import type { WatchEvents } from '../http/connection.ts';
 
 /** Makes a read a blocking query: it is answered once its index is above `index`, or after `waitMs`. */
-export type Waiting = { readonly index: number; readonly waitMs: number };
+export type Waiting = { readonly index: number; readonly waitMs: number; readonly watch?: WatchEvents };
 
 export type ReadOptions = { readonly waiting?: Waiting; readonly signal?: AbortSignal };
 
@@ -24,7 +25,7 @@ export interface ConsulReader {
   /** Key names below a prefix: all of them, or up to the next separator. */
   readonly keys: (prefix: string, separator?: string, options?: ReadOptions) => Promise<KeysAnswer>;
   /** All entries below a prefix, as of one moment. */
-  readonly list: (prefix: string) => Promise<ListAnswer>;
+  readonly list: (prefix: string, options?: ReadOptions) => Promise<ListAnswer>;
   readonly get: (key: string, options?: ReadOptions) => Promise<PointRead>;
   readonly nodes: () => Promise<NodesAnswer>;
   readonly node: (name: string) => Promise<NodeReading>;

@@ -29,6 +29,7 @@ export class ConsulRequests {
       path: blocks ? `${path}&index=${waiting.index}&wait=${waiting.waitMs}ms` : path,
       bytesMax,
       ...(blocks ? { blocksMs: Math.ceil(waiting.waitMs * (1 + jitterShare)) } : {}),
+      ...(blocks && waiting.watch && { watch: waiting.watch }),
       ...(signal === undefined ? {} : { signal }),
     });
   }

@@ -2,8 +2,8 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { KvEntry } from './consul-reader.ts';
 
-/** A key as Consul's JSON has it, with its value still in base64. Where most keys are known already, few are decoded. */
-export interface EncodedEntry extends Omit<KvEntry, 'value'> {
+/** A key as Consul's JSON has it, with its value still in base64.  */
+interface EncodedEntry extends Omit<KvEntry, 'value'> {
   readonly text: string;
 }
 
@@ -17,7 +17,7 @@ export type KvBody = 'list' | 'txn';
 const wideFlags = /"Flags":\s*(\d{16,})/g;
 
 /** The error is one line that names the key and the field. */
-export function decodeEncodedEntries(body: string, of: KvBody): Result<EncodedEntry[], string> {
+function decodeEncodedEntries(body: string, of: KvBody): Result<EncodedEntry[], string> {
   let json: unknown;
   try {
     json = JSON.parse(body.replace(wideFlags, '"Flags":"$1"'));
@@ -51,17 +51,13 @@ export function decodeKvEntries(body: string, of: KvBody): Result<KvEntry[], str
   return ok(entries);
 }
 
-export function decodeEntry(entry: EncodedEntry): KvEntry {
+function decodeEntry(entry: EncodedEntry): KvEntry {
   const { key, text, flags, session, lockIndex, createIndex, modifyIndex } = entry;
   return { key, value: Buffer.from(text, 'base64'), flags, session, lockIndex, createIndex, modifyIndex };
 }
 
-export function encodeEntry({ value, ...rest }: KvEntry): EncodedEntry {
-  return { ...rest, text: Buffer.from(value).toString('base64') };
-}
-
 /** How many bytes a base64 text stands for. */
-export function valueBytes(text: string): number {
+function valueBytes(text: string): number {
   if (text === '') return 0;
   const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
   return (text.length / 4) * 3 - padding;

@@ -22,6 +22,8 @@ import { decodeCatalogEntry, decodeNames, decodeObject, decodeObjects, stringOf 
 import { decodeInSlices } from './decode-in-slices.ts';
 import { gatewayKey } from '../rules/gateway-keys.ts';
 import { readTxnAnswer } from '../write/consul-txn.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
+import { someAtOnce } from '../../ports/some-at-once.ts';
 
 /** Bounds of one response, in bytes. */
 export type AnswerBounds = {
@@ -35,12 +37,14 @@ const mebibyte = 1024 * 1024;
 /** Consul before 1.10 takes 64 operations in a transaction. */
 const txnOperationsMax = 64;
 const getsAtOnce = 16;
+const txnsAtOnce = 4;
 
 export const defaultBounds: AnswerBounds = {
   list: 16 * mebibyte,
   keys: 4 * mebibyte,
   children: 256 * mebibyte,
-  other: 64 * mebibyte,
+  // A list of about 400,000 checks.
+  other: 256 * mebibyte,
 };
 
 /** Reads a Consul agent or server, or a gateway, by the HTTP API that they share. */
@@ -78,10 +82,10 @@ export class HttpConsulReader implements ConsulReader {
     return { kind: 'keys', meta: metaOf(answer), names };
   };
 
-  readonly list = async (prefix: string): Promise<ListAnswer> => {
+  readonly list = async (prefix: string, options?: ReadOptions): Promise<ListAnswer> => {
     if (!this.#names.takes(prefix)) return this.#txnTree(prefix);
     const path = `/v1/kv/${encodeKeyPath(prefix)}?recurse&consistent`;
-    const answer = await this.#requests.get(path, this.#bounds.list);
+    const answer = await this.#requests.get(path, this.#bounds.list, options);
     if (answer.kind === 'too-large') return answer;
     const shared = {
       kind: 'list',
@@ -114,15 +118,19 @@ export class HttpConsulReader implements ConsulReader {
 
   /** Reads many keys with few requests. The reads are in the order of `keys`. */
   readonly getAll = async (keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[]> => {
-    const reads: PointRead[] = [];
-    while (reads.length < keys.length) {
-      const some = keys.slice(reads.length, reads.length + txnOperationsMax);
-      const batch = some.length === 1 ? undefined : await this.#getByTxn(some, options);
-      const singly = (): Promise<PointRead[]> =>
-        Promise.all(some.slice(0, getsAtOnce).map((key) => this.#getOne(key, options)));
-      reads.push(...(batch ?? (await singly())));
-    }
-    return reads;
+    // The response to a transaction has no index. So the index of all keys is read first: what follows shows nothing older.
+    const before = keys.length > 1 ? await this.get(gatewayKey.absent, options) : undefined;
+    const batches = [...batchesOf(keys, txnOperationsMax)].map((some) => ({
+      some,
+      reads: [] as PointRead[],
+    }));
+    const read = async ({ some, reads }: (typeof batches)[number]): Promise<void> => {
+      if (before?.kind === 'read') reads.push(...((await this.#getByTxn(some, before.meta, options)) ?? []));
+      for (const few of batchesOf(some.slice(reads.length), getsAtOnce))
+        reads.push(...(await Promise.all(few.map((key) => this.#getOne(key, options)))));
+    };
+    await someAtOnce(batches, read, txnsAtOnce);
+    return batches.flatMap(({ reads }) => reads);
   };
 
   /** A key that no request may name counts as denied, because in both cases its state is unknown. */
@@ -135,15 +143,13 @@ export class HttpConsulReader implements ConsulReader {
     }
   }
 
-  /**
-   * Reads keys in a transaction. Its response has no index, so the index of all keys is read first: the transaction comes later,
-   * and shows nothing older. Keys that ACLs hide are left out of the response. Undefined: the keys must be read one by one.
-   */
-  async #getByTxn(keys: readonly string[], options: ReadOptions): Promise<readonly PointRead[] | undefined> {
-    const before = await this.get(gatewayKey.absent, options);
-    if (before.kind === 'denied') return undefined;
+  /** Keys that ACLs hide are left out of the response. Undefined: the keys must be read one by one. */
+  async #getByTxn(
+    keys: readonly string[],
+    meta: ReadMeta,
+    options: ReadOptions,
+  ): Promise<readonly PointRead[] | undefined> {
     const found = await this.#entriesByTxn(keys, options.signal);
-    const { meta } = before;
     return (
       found &&
       keys.map((key): PointRead => {

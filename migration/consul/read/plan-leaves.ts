@@ -88,7 +88,7 @@ function* mergedNames(lists: readonly (readonly string[])[]): Steps<readonly str
   }
 }
 
-export function namesOfReader(reader: ConsulReader): NameSource {
+export function namesOfReader(reader: Pick<ConsulReader, 'keys'>): NameSource {
   const ask = async (prefix: string, separator?: string): Promise<readonly string[] | null> => {
     const answer = await reader.keys(prefix, separator);
     return answer.kind === 'too-large' ? null : answer.names;

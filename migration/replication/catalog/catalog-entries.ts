@@ -1,26 +1,120 @@
-import type { JsonObject } from '../../../compat/wire/go-json.ts';
-import { forEach, type Steps } from '../../../src/kernel/steps.ts';
+// Entries of Consul's catalog and rows of this replica, in the forms in which they are compared and stored.
+
+import { decodeRecord } from '../../../compat/routes/grapevine/mirror-decode.ts';
+import { rowDigest } from '../../../compat/routes/grapevine/mirror-digest.ts';
+import { GoFields, isJsonObject } from '../../../compat/wire/go-json.ts';
+import type { Version } from '../../../src/crdt/version.ts';
+import type { Result } from '../../../src/kernel/result.ts';
+import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
+import { sourceTimelineOf } from '../../../src/state/catalog/own-node-version.ts';
+import { Kind, ownNodeTerm } from '../../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { Row, RowView } from '../../../src/state/store.ts';
+import { stringOf } from '../../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
-import { digestCatalog } from '../../consul/rules/digest.ts';
-import type { Listed } from '../rules/stored.ts';
+import { mirrorDigest } from '../../consul/rules/digest.ts';
+import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
 import type { CatalogItem } from '../reader/tail-reader.ts';
+import type { Listed, Stored } from '../rules/stored.ts';
 
-/** An entry of Consul's catalog, as it is compared and copied. */
-export type CatalogEntry = Listed & {
-  readonly node: string;
-  readonly created: number;
-  readonly value: JsonObject;
-};
+export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;
 
-/** Calls `use` with the entry of each item. */
-export function entriesOf(
-  kind: CatalogKind,
-  items: readonly CatalogItem[],
-  use: (entry: CatalogEntry) => void,
-): Steps<void> {
-  return forEach(items, ({ raw, node, id, createIndex, modifyIndex }) => {
-    const value = canonicalCatalogValue(kind, raw);
-    const key = kind === 'node' ? node : `${node}/${id}`;
-    use({ key, node, stamp: modifyIndex, created: createIndex, value, digest: digestCatalog(kind, value) });
+function kindOf({ kind }: Pick<Row, 'kind'>): CatalogKind {
+  return kind === Kind.node ? 'node' : kind === Kind.service ? 'service' : 'check';
+}
+
+/** Names an entry on both sides, in lower case: `node web-1`, `check web-1/disk`. No copied node has a slash in its name. */
+export type EntryName = string;
+
+export function nameOfRow(row: Pick<Row, 'kind' | 'key'>): EntryName {
+  return `${kindOf(row)} ${row.key.replace(keySeparator, '/')}`;
+}
+
+export function nameOfItem({ kind, node, id }: Pick<CatalogItem, 'kind' | 'node' | 'id'>): EntryName {
+  return nameOfRow({
+    kind: kindNumbers[kind],
+    key: kind === 'node' ? catalogKey(node) : catalogKey(node, id),
   });
+}
+
+export function nodeOfName(name: EntryName): string {
+  return name.slice(name.indexOf(' ') + 1).split('/', 1)[0] ?? '';
+}
+
+export function nodeOfRow({ key }: Pick<Row, 'key'>): string {
+  return key.split(keySeparator, 1)[0] ?? '';
+}
+
+export function rowNamed(view: RowView, name: EntryName): Row | undefined {
+  const cut = name.indexOf(' ');
+  return view.get(
+    kindNumbers[name.slice(0, cut) as CatalogKind],
+    name.slice(cut + 1).replace('/', keySeparator),
+  );
+}
+
+/** The service that an instance or a check belongs to. Empty for a node and its own checks. */
+export function serviceOfItem({ kind, raw }: CatalogItem): string {
+  return kind === 'node' ? '' : stringOf(raw, kind === 'service' ? 'Service' : 'ServiceName');
+}
+
+/** The entry without which a check cannot be stored: its instance, or its node. */
+export function parentOf({ node, raw }: CatalogItem): EntryName {
+  const id = stringOf(raw, 'ServiceID');
+  return nameOfItem({ kind: id === '' ? 'node' : 'service', node, id });
+}
+
+/** Whether a gateway registered the node at Consul to show the fleet's services there. */
+export function isExported({ raw }: CatalogItem): boolean {
+  const meta = raw['Meta'];
+  return isJsonObject(meta) && Object.hasOwn(meta, gatewayNodeMeta);
+}
+
+/**
+ * The version of a row, as it is compared with Consul's entry. A gateway's own node has a term above those of all zones. If the
+ * gateway leaves and a Consul agent takes its name, Consul owns the node again.
+ */
+export function storedVersion(row: Row, term: number): Version {
+  if (row.term !== ownNodeTerm) return row;
+  const timeline = sourceTimelineOf(row);
+  return timeline === undefined
+    ? { term: term - 1, timeline: 0, stamp: 0 }
+    : { term, timeline, stamp: row.stamp };
+}
+
+export function storedOf(row: Row, catalogTerm: number): Stored {
+  const { term, timeline, stamp } = storedVersion(row, catalogTerm);
+  const deleted = row.value === null;
+  const digest = deleted ? '' : rowDigest(kindOf(row), row, mirrorDigest);
+  return { key: nameOfRow(row), term, timeline, stamp, deleted, digest, storedAt: 0 };
+}
+
+export function listedOf(item: CatalogItem): Listed {
+  return {
+    key: nameOfItem(item),
+    stamp: item.modifyIndex,
+    digest: mirrorDigest.catalog(item.kind, item.raw),
+  };
+}
+
+const recordContext = { gatewayNodes: new Set<string>(), valueBytesMax: 0, digest: mirrorDigest };
+
+/** The error names the entry, and says why it cannot be copied. */
+export function recordOf({
+  kind,
+  node,
+  id,
+  raw,
+  createIndex,
+  modifyIndex,
+}: CatalogItem): Result<MirrorRecord, string> {
+  const Key = kind === 'node' ? node : `${node}/${id}`;
+  const fields = { Key, Stamp: modifyIndex, Created: createIndex, Value: canonicalCatalogValue(kind, raw) };
+  const record = decodeRecord(kind, new GoFields(fields, 'MirrorRecord'), recordContext);
+  return record.ok ? record : { ok: false, error: `${kind} ${JSON.stringify(Key)} (${record.error})` };
+}
+
+/** The tombstone of a row that Consul did not have at `index`. */
+export function absenceOf(row: Row, index: number): MirrorRecord {
+  return { kind: kindNumbers[kindOf(row)], key: row.key, stamp: index, born: 0, value: null, ix: null };
 }

@@ -3,353 +3,400 @@
 // Promise: the gateways converge on Consul's nodes, services, checks and prepared queries. The gateways' own nodes are left
 // alone.
 //
-// Mechanism: each round reads both catalogs (both-catalogs.ts), makes a plan (../rules/catalog-plan.ts), commits its records
-// (catalog-records.ts), and waits for the next change.
+// Mechanism: these lists are parts of the follower. catalog-copier.ts stores what they have, and reads the node of whatever they
+// lack.
 //
-// Invariant: an entry is deleted only if two readings lack it, and the token may read it (hidden-entries.ts).
+//     list                          finds
+//     critical and warning checks   every change of a check's status
+//     nodes                         nodes
+//     names of services             which services exist
+//     each service                  its instances, with their checks
+//     all checks (the audit)        passing checks that are new, removed, or have another output
+//     prepared queries              prepared queries
+//
+// Invariant: an entry is deleted only if two readings of its node lack it, and the token may read it (read-nodes.ts).
 
-import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
-import type { PhaseRule } from '../../../src/state/migration/phases.ts';
-import type { ReadOptions } from '../../consul/read/consul-reader.ts';
-import type { CatalogKind } from '../../consul/rules/canonical.ts';
-import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+import { setMaxListeners } from 'node:events';
 import { plural } from '../../../compat/cli/terminal/format.ts';
-import { tripsBreaker } from '../rules/breaker.ts';
-import { compareCatalog, hidesSilently } from '../rules/catalog-decision.ts';
-import type { Stored } from '../rules/stored.ts';
-import { Committer, Outdated } from '../committer.ts';
-import type { TailDeps } from '../deps.ts';
-import { describe, isUnreachable, orAborted, retryMsAfter, wasInterrupted } from '../errors.ts';
-import { noCounts, type TailCounts } from '../keys/kv-cursor.ts';
-import type { BreakerQuestion } from '../keys/leaf-state.ts';
-import { untilOthersCaughtUp } from '../replication-backlog.ts';
-import { byKindInSteps, storedCatalog, readCatalog, type CatalogReading } from './both-catalogs.ts';
-import { hiddenEntries } from './hidden-entries.ts';
-import { Instances } from './instances.ts';
-import { PreparedQueryCopy } from './prepared-query-copy.ts';
-import { catalogRecords, type CatalogRecords } from './catalog-records.ts';
-import {
-  byKind,
-  catalogKinds,
-  planOfOneReading,
-  planOfTwoReadings,
-  type ByKind,
-  type CatalogPlan,
-} from '../rules/catalog-plan.ts';
+import { forEach } from '../../../src/kernel/steps.ts';
 import { Task } from '../../../src/kernel/task.ts';
-import { until } from '../../../src/kernel/clock.ts';
-
-const namedMax = 5;
-const oddNameText = 'the name does not fit in a URL';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import { rowsInPages } from '../../../src/state/scan-rows.ts';
+import { topic } from '../../../src/state/topics.ts';
+import { isNodeNameMirrored, isPathSafe } from '../../consul/rules/key-rules.ts';
+import { pathOf, type WriteTarget } from '../../consul/rules/write-target.ts';
+import { Committer, noCounts, type TailCounts } from '../committer.ts';
+import { DeleteBreaker } from '../delete-breaker.ts';
+import type { TailDeps } from '../deps.ts';
+import { orAborted } from '../errors.ts';
+import type { Follower } from '../follow/follower.ts';
+import { PartSet } from '../follow/part-set.ts';
+import { restAfter } from '../limits.ts';
+import type { CatalogItem } from '../reader/tail-reader.ts';
+import type { RuleTail } from '../rule-tail.ts';
+import { CatalogCopier, type ListResult } from './catalog-copier.ts';
+import { isExported, nodeOfName, nodeOfRow, rowNamed } from './catalog-entries.ts';
+import { copiedEntries, isCopiedService, oddNameText, uncopiedEntriesText } from './copied-entries.ts';
+import { ListPart, type StoredList } from './list-part.ts';
+import { PreparedQueryCopy } from './prepared-query-copy.ts';
+import { UnhealthyChecks } from './unhealthy-checks.ts';
 
 const filteredText =
   'Consul hides some nodes, services or checks from the migration token, so the gateways lack them: give it read on all ' +
   'nodes and services';
 
-/**
- * Replicates the catalog from Consul. Four blocking queries detect all changes, whatever the number of services: for the nodes,
- * all checks, the names of services, and prepared queries. The most frequent change, the status of a check, arrives in the
- * response itself. Consul has no list of all instances, so the services that have changed are read one by one.
- */
-export class CatalogTail {
-  readonly rule: PhaseRule;
-  readonly counts: TailCounts = noCounts();
-  /** Entries that Consul has. */
-  items = 0;
-  problem: string | undefined;
-  question: BreakerQuestion | undefined;
-  /** Everything was compared at least once in this timeline. */
-  compared = false;
-  /** When the last reading that was compared began. -1: there was none. */
-  comparedAtMs = -1;
-  verifiedThroughIndex = 0;
-  /** Since when a known change at Consul has been waiting to be stored. */
-  pendingSinceMs: number | undefined;
-  /** Entries that two readings lacked, without a proof that they are gone. */
-  withheld = 0;
-  /** Consul said that it left entries out of the last reading. They may never have been copied. */
-  #isFiltered = false;
-  /** The entries of the last reading that cannot be copied, each with the reason. */
-  #uncopied: readonly string[] = [];
-  readonly #deps: TailDeps;
-  readonly #commits: Committer;
-  readonly #instances: Instances;
-  readonly #queries: PreparedQueryCopy;
-  readonly #stop = new AbortController();
-  /** The indexes for the next blocking queries. */
-  readonly #indexes: Record<CatalogKind, number> = { node: 0, service: 0, check: 0 };
-  readonly #task: Task;
-  #running: Promise<void> | undefined;
-  /** How many deletes an operator allowed, and the entries whose deletion an operator forbade. */
-  #allowed = 0;
-  #denied: ReadonlySet<string> = new Set();
+/** When more checks recover at once, one list of all checks is faster than reading their nodes. */
+const recoveredMax = 100;
+/** How many nodes with relayed entries are read again in one tick. */
+const recheckedMax = 16;
+/** Consul goes through all instances for the names of services, so that list costs it ten times what its size suggests. */
+const namesCost = 10;
+/** Checks change all the time, and their status does not wait for the audit. So even a short list of them rests for seconds. */
+const [shortAuditCost, shortAuditRestMsMax] = [6, 5000];
+const [nodeTopic, serviceTopic] = [topic.node(''), topic.service('')];
 
-  constructor(rule: PhaseRule, deps: TailDeps) {
+export interface CatalogTailOptions {
+  /** The term under which the catalog is lent to Consul. */
+  readonly term: number;
+  /** Those of the tail that this one follows. */
+  readonly counts?: TailCounts | undefined;
+  /** In place of storing records as Consul's. */
+  readonly store?: (records: readonly MirrorRecord[]) => Promise<void>;
+  /** The index of each service that an earlier tail has stored. */
+  readonly serviceIndexes?: ReadonlyMap<string, number | undefined>;
+}
+
+export class CatalogTail implements RuleTail {
+  readonly rule: PhaseRule;
+  readonly timeline: number;
+  readonly term: number;
+  readonly parts: PartSet;
+  readonly breaker: DeleteBreaker;
+  readonly #deps: TailDeps;
+  readonly #options: CatalogTailOptions;
+  readonly #stop = new AbortController();
+  readonly #commits: Committer;
+  readonly #copier: CatalogCopier;
+  readonly #queryCopy: PreparedQueryCopy;
+  readonly #unhealthy: UnhealthyChecks;
+  readonly #lists: Readonly<
+    Record<'critical' | 'warning' | 'nodes' | 'names' | 'queries' | 'audit', ListPart>
+  >;
+  /** By their names in lower case. */
+  readonly #services = new Map<string, ListPart>();
+  /** The services in Consul's last list, in lower case. Undefined: there was no list yet. */
+  #listed: ReadonlySet<string> | undefined;
+  /** The services that wait for their first reading. */
+  readonly #unread = new Set<string>();
+  #running: Promise<void> | undefined;
+
+  constructor(rule: PhaseRule, deps: TailDeps, follower: Follower, options: CatalogTailOptions) {
+    const { view } = deps.gateway;
+    const { signal } = this.#stop;
+    const [timeline, term] = [deps.timeline(), options.term];
+    setMaxListeners(0, signal);
     this.rule = rule;
+    this.timeline = timeline;
+    this.term = term;
     this.#deps = deps;
-    this.#task = new Task(deps.gateway.clock, {
-      round: (_, woken) => this.#round(woken),
-      retryMs: (failures) => retryMsAfter(failures, deps.gateway),
+    this.#options = options;
+    this.parts = new PartSet(deps, follower, ['instances', 'checks']);
+    this.breaker = new DeleteBreaker(deps, {
+      of: 'catalog',
+      total: () => this.size.items,
+      isLive: (name) => this.#isLive(name),
     });
-    this.#instances = new Instances(deps.reader);
-    this.#queries = new PreparedQueryCopy(deps);
-    this.#commits = new Committer({
-      propose: (command) => deps.gateway.propose(command),
-      sourceId: () => deps.source().id,
-      timeline: deps.timeline,
+    this.#commits = new Committer(deps, {
+      timeline,
+      signal,
+      counts: options.counts ?? noCounts,
       cursors: () => ({}),
-      recordsMax: deps.limits.batchRecordsMax,
-      bytesMax: deps.limits.batchBytesMax,
-      ready: () => untilOthersCaughtUp(deps.gateway, deps.throttles, this.#stop.signal),
     });
+    const store = options.store ?? ((records) => this.#commits.store(records));
+    this.#copier = new CatalogCopier(deps, { timeline, term, breaker: this.breaker, store });
+    this.#queryCopy = new PreparedQueryCopy(deps, { timeline, term, store });
+    this.#unhealthy = new UnhealthyChecks(view);
+    this.#lists = {
+      critical: this.#healthList('critical'),
+      warning: this.#healthList('warning'),
+      nodes: this.#nodeList(),
+      names: this.#nameList(),
+      queries: new ListPart(deps, this.#queryCopy),
+      audit: this.#audit(),
+    };
   }
 
+  /** The initial copy takes nodes, then services, then the audit, so that each finds what its entries belong to. */
   start(): void {
-    this.#running = this.#task.runUntil(this.#stop.signal);
+    const { gateway, limits } = this.#deps;
+    const { critical, warning, nodes, queries } = this.#lists;
+    for (const list of [critical, warning, nodes, queries]) this.parts.add(list);
+    const ticks = new Task(gateway.clock, { round: () => this.#tick(), retryMs: limits.doubtMs });
+    this.#running = ticks.runUntil(this.#stop.signal);
   }
 
   async stop(): Promise<void> {
     this.#stop.abort();
+    await this.parts.stop();
     await this.#running;
     await this.#commits.idle();
   }
 
-  /** Why the copy may differ from Consul although Consul responds. Undefined: it does not. */
-  get uncertainty(): string | undefined {
-    const uncopied = this.#uncopied;
-    if (uncopied.length > 0) {
-      const more = uncopied.length > namedMax ? `; and ${uncopied.length - namedMax} more` : '';
-      return (
-        `${plural(uncopied.length, 'entry', 'entries')} of the catalog cannot be copied: ` +
-        `${uncopied.slice(0, namedMax).join('; ')}${more}. Rename or deregister them at Consul. Everything else is copied`
-      );
+  committed(touched: ReadonlySet<string>): void {
+    if (touched.has(topic.preparedQueries)) {
+      // A relayed query may arrive after the list has seen its removal.
+      this.#lists.queries.forget();
+      this.parts.of(this.#lists.queries)?.distrust();
     }
-    if (this.withheld === 0) return this.#isFiltered ? filteredText : this.#queries.uncertainty;
-    return (
-      `${plural(this.withheld, 'entry', 'entries')} of the catalog are no longer in Consul's responses, and not ` +
-      "known to be gone: the gateways' token may not read them there (it needs read on all nodes and services)"
-    );
-  }
-
-  /** Compares everything anew, because a new timeline began. */
-  rebase(): void {
-    this.compared = false;
-    this.comparedAtMs = -1;
-    this.verifiedThroughIndex = 0;
-    this.#instances.forget();
-    this.#task.wake();
-  }
-
-  /** An operator allows or forbids the deletes that are held back. False: there are none. */
-  answerBreaker(allow: boolean): boolean {
-    if (this.question === undefined) return false;
-    if (allow) this.#allowed = this.question.deletes;
-    else this.#denied = new Set(this.question.keys);
-    this.question = undefined;
-    this.#task.wake();
-    return true;
-  }
-
-  /** Resolves once a reading that began after this call was compared. Unless writes are paused, it asks for every service. */
-  async compareNow(waitMs: number, isPaused: boolean): Promise<{ entries: number; changed: number }> {
-    const { gateway } = this.#deps;
-    const startMs = gateway.clock.monoMs();
-    const before = this.counts.copied + this.counts.deleted;
-    if (!isPaused) this.#instances.forget();
-    this.#task.wake();
-    await until(gateway.clock, () => this.comparedAtMs >= startMs || this.#stop.signal.aborted, waitMs);
-    if (this.comparedAtMs < startMs) {
-      const slow = isPaused ? 'it is large, or Consul is slow (-hold 10s gives it longer)' : 'Consul is slow';
-      throw new Error(`the catalog was not compared in time: ${this.problem ?? slow}`);
-    }
-    return { entries: this.items, changed: this.counts.copied + this.counts.deleted - before };
-  }
-
-  /** Compares the catalog, and waits for its next change. */
-  async #round(woken: AbortSignal): Promise<number> {
-    const { gateway, limits, throttles } = this.#deps;
-    await orAborted(this.#deps.paused(), this.#stop.signal);
-    if (this.question !== undefined) {
-      throttles.note('mass delete held back in the catalog', 2 * limits.coldPollMs);
-      return limits.coldPollMs;
-    }
-    let isCompared = false;
-    try {
-      const startMs = gateway.clock.monoMs();
-      await this.#compare(woken);
-      isCompared = true;
-      this.problem = undefined;
-      const costMs = gateway.clock.monoMs() - startMs;
-      await gateway.clock.sleep(Math.max(limits.catalogMinMs, Math.min(4 * costMs, 2000)), woken);
-      if (!woken.aborted) await this.#change(woken);
-      return 0;
-    } catch (error) {
-      const isWakeUp = woken.aborted && (error === woken.reason || wasInterrupted(error));
-      if (isWakeUp || error instanceof Outdated || this.#stop.signal.aborted) return 0;
-      if (isUnreachable(error)) this.#deps.recheckSource();
-      this.problem = describe(error);
-      // A proxy may cut every blocking query. That must not slow down the comparisons.
-      if (isCompared) return retryMsAfter(0, gateway);
-      throw error;
-    }
-  }
-
-  /** Resolves when the catalog changed, or after the time of a blocking query. */
-  async #change(signal: AbortSignal): Promise<void> {
-    const { reader, limits } = this.#deps;
-    const enough = new AbortController();
-    const from = (index: number): ReadOptions => ({
-      waiting: { index, waitMs: limits.waitMs },
-      signal: AbortSignal.any([signal, enough.signal]),
-    });
-    const waits = [
-      reader.nodes(from(this.#indexes.node)),
-      reader.serviceNames(from(this.#indexes.service)),
-      reader.checks(from(this.#indexes.check)),
-      reader.preparedQueries(from(this.#queries.index)),
-    ];
-    try {
-      await Promise.race(waits);
-    } finally {
-      enough.abort();
-      await Promise.allSettled(waits);
-    }
-  }
-
-  /** Reads the catalog, twice where entries are missing or contradict what is stored, and commits what differs. */
-  async #compare(signal: AbortSignal): Promise<void> {
-    const { gateway, phases, reader, source } = this.#deps;
-    const timeline = this.#deps.timeline();
-    const term = this.#deps.catalogTerm();
-    const gatewayNodes = ownNodes(gateway);
-    const isCopied = (node: string): boolean =>
-      !gatewayNodes.has(node.toLowerCase()) && isNodeNameMirrored(node);
-    // The replica is read before Consul, so that all of its entries are older than Consul's response and can be judged by it.
-    const stored = await storedCatalog(gateway.view, term, isCopied, signal);
-    const startMs = gateway.clock.monoMs();
-    const first = await readCatalog(reader, this.#instances, isCopied, signal);
-    const uncopied = [
-      ...first.oddNodes.map(
-        (name) =>
-          `node ${JSON.stringify(name)} with all its services and checks (${oddNameText}, or has a slash)`,
-      ),
-      ...this.#instances.unreadable.map((name) => `service ${JSON.stringify(name)} (${oddNameText})`),
-    ];
-    this.#isFiltered = catalogKinds.some((kind) => first[kind].meta.filtered);
-    for (const kind of catalogKinds) this.#indexes[kind] = first[kind].meta.index ?? 0;
-    const differences = await byKindInSteps((kind) =>
-      compareCatalog(timeline, term, stored[kind], first[kind].entries),
-    );
-    let readings: ByKind<CatalogReading> = first;
-    let plan = planOfOneReading(differences);
-    if (plan === undefined) {
-      const missing = byKind((kind) => differences[kind].absent);
-      const findHidden = async (): Promise<ByKind<ReadonlySet<string>>> =>
-        hidesSilently(source())
-          ? hiddenEntries(reader, gateway.view, missing, signal)
-          : byKind(() => new Set<string>());
-      // A contradiction counts only if Consul says it twice.
-      if (differences.service.suspects.length > 0) this.#instances.forget();
-      // Permissions are checked before and after the second reading, to show that the token had them during that reading.
-      const before = await findHidden();
-      const second = await readCatalog(reader, this.#instances, isCopied, signal);
-      const after = await findHidden();
-      readings = second;
-      const seen = byKind((kind) => ({
-        items: second[kind].entries,
-        index: first[kind].index === null ? null : second[kind].index,
-        hidden: new Set([...before[kind], ...after[kind]]),
-      }));
-      const agreed = await scheduler.run(
-        'replicating the catalog',
-        planOfTwoReadings(timeline, term, stored, differences, seen),
-      );
-      if (agreed.kind === 'fork') {
-        await this.#deps.fork(timeline, agreed.evidence);
-        throw new Outdated('forked');
+    for (const name of touched) {
+      if (name.startsWith(nodeTopic)) {
+        this.#copier.touched(name.slice(nodeTopic.length));
+        this.#unhealthy.touched(name.slice(nodeTopic.length));
+      } else if (name.startsWith(serviceTopic) && this.#listed !== undefined) {
+        // A service may come and go between two lists of names.
+        this.#follow(name.slice(serviceTopic.length));
       }
-      plan = agreed.plan;
     }
-    const mayGoOn = (): boolean => {
-      if (timeline !== this.#deps.timeline() || phases.catalog?.step !== this.rule.step)
-        throw new Outdated('over');
-      return this.#deps.paused() === undefined;
-    };
-    if (!mayGoOn()) return;
-    this.withheld = sumOf((kind) => {
-      const deleted = new Set(plan[kind].deletes.map(({ key }) => key));
-      const missingFirst = new Set(differences[kind].absent);
-      return plan[kind].difference.absent.filter((key) => missingFirst.has(key) && !deleted.has(key)).length;
-    });
-    const allowed = this.#weighed(plan, stored);
-    if (allowed === undefined) return;
-    const records = await scheduler.run(
-      'replicating the catalog',
-      catalogRecords(allowed, readings, stored, gatewayNodes, (kind, key, why) =>
-        uncopied.push(`${kind} ${JSON.stringify(key)} (${why})`),
-      ),
-    );
-    const known = new Set(this.#uncopied);
-    for (const entry of uncopied.filter((each) => !known.has(each)))
-      gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
-    this.#uncopied = uncopied;
-    if (!mayGoOn()) return;
-    await this.#commit(timeline, records);
-    this.#allowed = 0;
-    await this.#commit(timeline, await this.#queries.compare(timeline, term, signal));
-    this.items = sumOf((kind) => readings[kind].entries.length) + this.#queries.items;
-    this.compared = true;
-    this.comparedAtMs = startMs;
-    const indexes = catalogKinds.map((kind) => first[kind].meta.index ?? 0);
-    this.verifiedThroughIndex = Math.max(this.verifiedThroughIndex, ...indexes);
   }
 
-  async #commit(timeline: number, { records, copied }: CatalogRecords): Promise<void> {
+  answerBreaker(prefix: string, allow: boolean): boolean {
+    const names = prefix === '' ? this.breaker.answer('', allow) : [];
+    if (allow) for (const name of names) this.#copier.unchecked.set(nodeOfName(name), -Infinity);
+    return names.length > 0;
+  }
+
+  async recheck(targets: readonly WriteTarget[], signal: AbortSignal): Promise<void> {
+    const nodes = [...targets.map(pathOf).filter((node) => node !== ''), ...this.#copier.unchecked.keys()];
+    await this.#copier.settle(nodes, this.#deps.stepReader, signal);
+  }
+
+  /** The registration of a node may rename another node, and the end of a session deletes its prepared queries. */
+  recheckVolatile(): Promise<void> {
+    const { critical, warning, nodes, queries } = this.#lists;
+    return this.parts.lookAt([critical, warning, nodes, queries]);
+  }
+
+  get serviceIndexes(): ReadonlyMap<string, number | undefined> {
+    return new Map([...this.#services].map(([name, { storedIndex }]) => [name, storedIndex]));
+  }
+
+  get counts(): TailCounts {
+    return this.#commits.counts;
+  }
+
+  get size(): RuleTail['size'] {
+    const items = this.#all.reduce((sum, { stored }) => sum + (stored?.items ?? 0), 0);
+    return { items, total: this.parts.isCopied ? items : undefined, bytes: 0 };
+  }
+
+  get uncertainty(): string | undefined {
+    const uncopied = [...new Set(this.#all.flatMap(({ stored }) => stored?.uncopied ?? []))];
+    if (uncopied.length > 0) return uncopiedEntriesText(uncopied);
+    const { withheld } = this.#copier;
+    for (const name of withheld) if (!this.#isLive(name)) withheld.delete(name);
+    if (withheld.size > 0) {
+      return (
+        `${plural(withheld.size, 'entry', 'entries')} of the catalog are no longer in Consul's responses, and not ` +
+        "known to be gone: the gateways' token may not read them there (it needs read on all nodes and services)"
+      );
+    }
+    const isFiltered = this.#all.some((list) => list.isFiltered && list !== this.#lists.queries);
+    return isFiltered ? filteredText : this.#queryCopy.uncertainty;
+  }
+
+  get #all(): readonly ListPart[] {
+    return [...Object.values(this.#lists), ...this.#services.values()];
+  }
+
+  #isLive(name: string): boolean {
     const { gateway } = this.#deps;
-    if (records.length > 0) {
-      this.pendingSinceMs ??= gateway.clock.monoMs();
-      await this.#commits.add({
-        timeline,
-        records,
-        count: (part, undo) => {
-          for (const record of part) {
-            if (record.value === null) this.counts.deleted += undo ? -1 : 1;
-            else if (copied.has(record)) this.counts.copied += undo ? -1 : 1;
-          }
-        },
-        complete: () => () => undefined,
-      });
-      this.#deps.noteLag(gateway.clock.monoMs() - this.pendingSinceMs);
-    }
-    this.pendingSinceMs = undefined;
+    return Boolean(rowNamed(gateway.view, name)?.value) && copiedEntries(gateway).hasNode(nodeOfName(name));
   }
 
-  /** The plan without deletes that an operator forbade. Undefined: the breaker waits for an operator. */
-  #weighed(plan: ByKind<CatalogPlan>, stored: ByKind<readonly Stored[]>): ByKind<CatalogPlan> | undefined {
-    const allowed = byKind((kind) => ({
-      ...plan[kind],
-      deletes: plan[kind].deletes.filter(({ key }) => !this.#denied.has(`${kind} ${key}`)),
-    }));
-    const names = catalogKinds.flatMap((kind) => allowed[kind].deletes.map(({ key }) => `${kind} ${key}`));
-    const live = sumOf((kind) => stored[kind].filter(({ deleted }) => !deleted).length);
-    if (names.length <= this.#allowed || !tripsBreaker(names.length, live)) return allowed;
-    const { gateway, evidence } = this.#deps;
-    this.question = {
-      where: 'the catalog',
-      deletes: names.length,
-      live,
-      sinceMs: gateway.clock.fleetMs(),
-      examples: names.slice(0, 5),
-      keys: names,
+  async #tick(): Promise<number> {
+    const { gateway, limits, reader, paused } = this.#deps;
+    const { signal } = this.#stop;
+    await orAborted(paused(), signal);
+    if (!this.breaker.isTripped) this.parts.tick();
+    const beforeMs = gateway.clock.monoMs() - limits.tickMs;
+    const { unchecked } = this.#copier;
+    const copied = copiedEntries(gateway);
+    const due: string[] = [];
+    for (const [node, atMs] of unchecked) {
+      if (!copied.hasNode(node)) unchecked.delete(node);
+      else if (atMs < beforeMs && due.push(node) === recheckedMax) break;
+    }
+    await this.#copier.settle(due, reader, signal);
+    return due.length === recheckedMax ? limits.restMs : limits.tickMs;
+  }
+
+  /** Reads the nodes of a list's doubts. */
+  async #settled({ doubts, uncopied }: ListResult, items: number, signal: AbortSignal): Promise<StoredList> {
+    await this.#copier.settle(doubts.map(nodeOfName), this.#deps.reader, signal);
+    return { items, uncopied, isCertain: !doubts.some((name) => this.#copier.withheld.has(name)) };
+  }
+
+  #healthList(status: 'critical' | 'warning'): ListPart<CatalogItem> {
+    return new ListPart<CatalogItem>(this.#deps, {
+      name: `the ${status} checks`,
+      role: 'health',
+      table: 'checks',
+      read: (options) => this.#deps.reader.checks(status, options),
+      store: async ({ items }, isThorough, signal) => {
+        const compare = async (): Promise<ListResult> => {
+          const rows = await this.#unhealthy.withStatus(status);
+          return this.#copier.storeList(items, { rows: () => rows, follows: () => true }, isThorough, signal);
+        };
+        const first = await compare();
+        if (first.doubts.length <= recoveredMax) return this.#settled(first, 0, signal);
+        const audit = this.parts.of(this.#lists.audit);
+        // The initial copy is about to bring these checks with their services.
+        if (audit === undefined) return { items: 0, uncopied: [], isCertain: false };
+        await audit.lookNow();
+        return this.#settled(await compare(), 0, signal);
+      },
+    });
+  }
+
+  #nodeList(): ListPart<CatalogItem> {
+    const { reader, gateway } = this.#deps;
+    const scope = { rows: () => rowsInPages(gateway.view, Kind.node), follows: () => true };
+    return new ListPart<CatalogItem>(this.#deps, {
+      name: 'the nodes',
+      role: 'list',
+      table: 'instances',
+      probe: (options) => reader.indexOf('nodes', options),
+      read: (options) => reader.nodes(options),
+      store: async ({ items }, isThorough, signal) => {
+        const found = await this.#copier.storeList(items, scope, isThorough, signal);
+        const odd = items
+          .filter((item) => !isNodeNameMirrored(item.node) && !isExported(item))
+          .map(
+            ({ node }) =>
+              `node ${JSON.stringify(node)} with all its services and checks (${oddNameText}, or has a slash)`,
+          );
+        const stored = await this.#settled(
+          { ...found, uncopied: [...odd, ...found.uncopied] },
+          found.counts.node,
+          signal,
+        );
+        this.#ensure(this.#lists.names);
+        return stored;
+      },
+    });
+  }
+
+  #nameList(): ListPart<string> {
+    const { reader, limits } = this.#deps;
+    return new ListPart<string>(this.#deps, {
+      name: 'the names of services',
+      role: 'list',
+      table: 'instances',
+      read: (options) => reader.serviceNames(options),
+      restMs: (bytes) => restAfter(namesCost * bytes, limits),
+      store: async ({ items }, isThorough) => {
+        const here = isThorough ? await this.#servicesHere() : [];
+        const listed = (this.#listed = new Set(items.map((name) => name.toLowerCase())));
+        for (const [name, part] of this.#services) {
+          if (listed.has(name)) continue;
+          part.forget();
+          this.parts.of(part)?.distrust();
+        }
+        for (const name of [...items, ...here]) this.#follow(name);
+        this.#beginAudit();
+        const odd = items.filter((name) => !isPathSafe(name));
+        return {
+          items: 0,
+          isCertain: true,
+          uncopied: odd.map((name) => `service ${JSON.stringify(name)} (${oddNameText})`),
+        };
+      },
+    });
+  }
+
+  /** The names of the services of which this replica has copies. */
+  async #servicesHere(): Promise<ReadonlySet<string>> {
+    const { gateway } = this.#deps;
+    const copied = copiedEntries(gateway);
+    const names = new Set<string>();
+    await scheduler.run(
+      'replicating the catalog',
+      forEach(rowsInPages(gateway.view, Kind.service), (row) => {
+        if (row.value !== null && row.ix !== null && copied.hasNode(nodeOfRow(row))) names.add(row.ix);
+      }),
+    );
+    return names;
+  }
+
+  #follow(spelled: string): void {
+    const name = spelled.toLowerCase();
+    if (this.#services.has(name) || !isCopiedService(spelled)) return;
+    const { reader, gateway } = this.#deps;
+    const scope = {
+      rows: () => [
+        ...gateway.view.liveByIndex(Kind.service, name),
+        ...gateway.view.liveByIndex(Kind.check, name),
+      ],
+      follows: (item: CatalogItem, isNew: boolean) => (item.kind === 'node' ? !isNew : !isUnhealthy(item)),
     };
-    const text = `${names.length} of ${live} entries of the catalog are gone at Consul`;
-    gateway.log.warn({ deletes: names.length, live }, `mass delete held back: ${text}`);
-    evidence.mark('mass-delete', text);
-    return undefined;
+    const part: ListPart<CatalogItem> = new ListPart<CatalogItem>(this.#deps, {
+      name: `the service ${spelled}`,
+      role: 'data',
+      table: 'instances',
+      probe: (options) => reader.serviceIndex(spelled, options),
+      read: (options) => reader.service(spelled, options),
+      store: async ({ items }, isThorough, signal) => {
+        const found = await this.#copier.storeList(items, scope, isThorough, signal);
+        const stored = await this.#settled(found, found.counts.service, signal);
+        this.#unread.delete(name);
+        this.#beginAudit();
+        if (items.length === 0 && stored.isCertain && this.#listed?.has(name) === false) {
+          this.#services.delete(name);
+          this.parts.remove(part);
+        }
+        return stored;
+      },
+    });
+    part.storedIndex = this.#listed?.has(name) === true ? this.#options.serviceIndexes?.get(name) : undefined;
+    if (part.storedIndex === undefined) this.#unread.add(name);
+    this.#services.set(name, part);
+    this.parts.add(part);
+  }
+
+  #audit(): ListPart<CatalogItem> {
+    const { reader, gateway, limits } = this.#deps;
+    const scope = {
+      rows: () => rowsInPages(gateway.view, Kind.check),
+      follows: (item: CatalogItem) => !isUnhealthy(item),
+    };
+    return new ListPart<CatalogItem>(this.#deps, {
+      name: 'the checks',
+      role: 'audit',
+      table: 'checks',
+      read: (options) => reader.checks('any', options),
+      restMs: (bytes) => {
+        const ms = (1000 * bytes) / limits.auditBytesPerSecond;
+        return Math.max(limits.restMs, ms, Math.min(shortAuditRestMsMax, shortAuditCost * ms));
+      },
+      store: async ({ items }, isThorough, signal) => {
+        const found = await this.#copier.storeList(items, scope, isThorough, signal);
+        return this.#settled(found, found.counts.check, signal);
+      },
+    });
+  }
+
+  #beginAudit(): void {
+    if (this.#unread.size === 0) this.#ensure(this.#lists.audit);
+  }
+
+  #ensure(list: ListPart): void {
+    if (this.parts.of(list) === undefined) this.parts.add(list);
   }
 }
 
-function sumOf(of: (kind: CatalogKind) => number): number {
-  return catalogKinds.reduce((sum, kind) => sum + of(kind), 0);
+function isUnhealthy({ kind, raw }: CatalogItem): boolean {
+  return kind === 'check' && raw['Status'] !== 'passing';
 }

@@ -4,18 +4,15 @@ import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { preparedQueryValue } from '../../../src/state/catalog/prepared-queries.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { sourceQueries, type SourceQueries } from '../../consul/read/read-queries.ts';
-import {
-  digestQuery,
-  goneQueryRecord,
-  queryRecord,
-  type SourceQuery,
-} from '../../consul/rules/prepared-query.ts';
+import { digestQuery, goneQueryRecord, queryRecord } from '../../consul/rules/prepared-query.ts';
 import { plural } from '../../../compat/cli/terminal/format.ts';
 import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
 import type { TailDeps } from '../deps.ts';
-import type { CatalogResource } from '../reader/tail-reader.ts';
-import type { CatalogRecords } from './catalog-records.ts';
+import type { CatalogList, CatalogResource } from '../reader/tail-reader.ts';
+import type { CatalogEntry, ReadOptions } from '../../consul/read/consul-reader.ts';
+import type { CatalogCopierOptions } from './catalog-copier.ts';
+import type { ListSpec, StoredList } from './list-part.ts';
 
 const someShown = 3;
 
@@ -23,17 +20,19 @@ const someShown = 3;
  * Compares Consul's prepared queries with this replica's. One list has all of them. Only nodes, services and checks are used to
  * detect a restore, never queries.
  */
-export class PreparedQueryCopy {
-  /** Queries that Consul has. */
-  items = 0;
-  /** The index to wait from. */
-  index = 1;
+export class PreparedQueryCopy implements ListSpec<CatalogEntry> {
+  readonly name = 'the prepared queries';
+  readonly role = 'list';
+  readonly table = 'instances';
+  readonly isOutsideTable = true;
   readonly #deps: TailDeps;
+  readonly #options: Omit<CatalogCopierOptions, 'breaker'>;
   #left: readonly string[] = [];
   #withheld = 0;
   #isFiltered = false;
 
-  constructor(deps: TailDeps) {
+  constructor(deps: TailDeps, options: Omit<CatalogCopierOptions, 'breaker'>) {
+    this.#options = options;
     this.#deps = deps;
   }
 
@@ -55,10 +54,14 @@ export class PreparedQueryCopy {
     );
   }
 
-  /** What is to be stored here. `term`: what `SourceTermOf` says of the catalog. */
-  async compare(timeline: number, term: number, signal: AbortSignal): Promise<CatalogRecords> {
+  read(options: ReadOptions): Promise<CatalogList<CatalogEntry>> {
+    return this.#deps.reader.preparedQueries(options);
+  }
+
+  async store(list: CatalogList<CatalogEntry>, _: boolean, signal: AbortSignal): Promise<StoredList> {
+    const { timeline, term, store } = this.#options;
     const stored = storedQueries(this.#deps.gateway.view);
-    const first = await this.#read(signal);
+    const first = queriesOf(list);
     const difference = atOnce(compareCatalog(timeline, term, stored, first.queries));
     const absent = difference.absent.filter((key) => !first.left.has(key));
     const deletes = absent.length === 0 ? [] : await this.#gone(timeline, term, stored, absent, signal);
@@ -66,19 +69,13 @@ export class PreparedQueryCopy {
     this.#withheld = absent.filter((key) => !gone.has(key)).length;
     this.#left = [...first.left.values()];
     this.#isFiltered = first.meta.filtered;
-    this.items = first.queries.length + first.left.size;
-    const storedByKey = new Map(stored.map((entry) => [entry.key, entry]));
     const upserts = new Set(difference.upserts);
-    const written = first.queries.filter(({ key }) => upserts.has(key));
-    const records = written.map(queryRecord);
-    const isSame = (query: SourceQuery | undefined): boolean => {
-      const known = query && storedByKey.get(query.key);
-      return known !== undefined && !known.deleted && known.digest === query?.digest;
-    };
     // Deletions go first: another query may have taken the name.
+    await store([...deletes, ...first.queries.filter(({ key }) => upserts.has(key)).map(queryRecord)]);
     return {
-      records: [...deletes, ...records],
-      copied: new Set(records.filter((_, i) => !isSame(written[i]))),
+      items: first.queries.length + first.left.size,
+      uncopied: [],
+      isCertain: this.uncertainty === undefined,
     };
   }
 
@@ -92,7 +89,7 @@ export class PreparedQueryCopy {
   ): Promise<readonly MirrorRecord[]> {
     // Permissions are checked before and after the second reading, to show that the token had them during that reading.
     const before = await this.#hidden(absent, signal);
-    const second = await this.#read(signal);
+    const second = queriesOf(await this.read({ signal }));
     const after = await this.#hidden(absent, signal);
     const verdict = atOnce(
       agreeOnCatalog(
@@ -122,15 +119,13 @@ export class PreparedQueryCopy {
     const allowed = await reader.mayRead(needed, { signal });
     return keys.filter((_, i) => allowed[i] !== true);
   }
+}
 
-  async #read(signal: AbortSignal): Promise<SourceQueries> {
-    const { items, meta } = await this.#deps.reader.preparedQueries({ signal });
-    this.index = Math.max(1, meta.index ?? 0);
-    return sourceQueries(
-      items.map(({ raw }) => raw),
-      meta,
-    );
-  }
+function queriesOf({ items, meta }: CatalogList<CatalogEntry>): SourceQueries {
+  return sourceQueries(
+    items.map(({ raw }) => raw),
+    meta,
+  );
 }
 
 function storedQueries(view: ReadView): readonly Stored[] {

@@ -1,61 +1,99 @@
+// What the tail of a rule keeps across a restart. Without it everything is compared anew, which is always safe.
+//
+// The counts are committed with the records that they cover. The leaves have a register of their own, because they can take a
+// megabyte, and every dual write reads the register with the counts. They are stored after their records, so never ahead of them.
+
 import { z } from 'zod';
-import { LeafState } from './leaf-state.ts';
-
-/** What was done under a rule since its copying began. It is stored with the cursor. */
-export interface TailCounts {
-  /** Keys that were new here, or had other bytes. */
-  copied: number;
-  deleted: number;
-  /** Size of the values that were written. */
-  copiedBytes: number;
-}
-
-export function noCounts(): TailCounts {
-  return { copied: 0, deleted: 0, copiedBytes: 0 };
-}
-
-/** How far the tail of one rule is. It is committed with the records that it covers. */
-export interface KvCursor {
-  readonly timeline: number;
-  readonly term: number;
-  readonly counts: TailCounts;
-  readonly leaves: readonly LeafState[];
-}
+import { parseJson } from '../../../compat/wire/go-json.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { mirrorState } from '../../../src/state/migration/mirror.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
+import type { TailCounts } from '../committer.ts';
+import type { TailDeps } from '../deps.ts';
+import { LeafPart, noContent, type LeafHost } from './leaf-part.ts';
 
 const count = z.number().int().nonnegative();
-const shape = z.object({
+const countsShape = z.object({
   v: z.literal(1),
   timeline: count,
   term: count,
   counts: z.object({ copied: count, deleted: count, copiedBytes: count }),
-  // prefix, tree, index, items, bytes, digest of the names, compared
-  leaves: z.array(z.tuple([z.string(), z.boolean(), count, count, count, z.string(), z.boolean()])),
+});
+const leavesShape = z.object({
+  basis: z.string(),
+  // prefix, tree, index (0: it must be read), digest of the names, items, bytes of names, bytes of values
+  leaves: z.array(z.tuple([z.string(), z.boolean(), count, z.string(), count, count, count])),
 });
 
-export function encodeKvCursor(cursor: KvCursor): string {
-  const { timeline, term, counts, leaves } = cursor;
-  const encoded = leaves.map((leaf) => (leaf.encoded ??= encodeLeaf(leaf)));
-  return `{"v":1,"timeline":${timeline},"term":${term},"counts":${JSON.stringify(counts)},"leaves":[${encoded.join(',')}]}`;
-}
+export class KvCursor {
+  readonly #deps: TailDeps;
+  readonly #rule: PhaseRule;
+  readonly #timeline: number;
+  readonly #basis: string;
+  readonly #name: string;
 
-function encodeLeaf({ prefix, tree, index, items, bytes, names, compared }: LeafState): string {
-  return JSON.stringify([prefix, tree, index, items, bytes, names, compared]);
-}
-
-/** Undefined: there is no cursor, or none that this version can read. Everything is then compared anew, which is always safe. */
-export function decodeKvCursor(text: string | undefined): KvCursor | undefined {
-  if (text === undefined || text === '') return undefined;
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch {
-    return undefined;
+  /** `basis`: the cluster, timeline and terms under which the leaves were read. */
+  constructor(deps: TailDeps, rule: PhaseRule, basis: string) {
+    this.#deps = deps;
+    this.#rule = rule;
+    this.#timeline = deps.timeline();
+    this.#basis = basis;
+    this.#name = `tail/${rule.prefix}`;
   }
-  const parsed = shape.safeParse(json);
-  if (!parsed.success) return undefined;
-  const { timeline, term, counts } = parsed.data;
-  const leaves = parsed.data.leaves.map(([prefix, tree, index, items, bytes, names, compared]) =>
-    Object.assign(new LeafState(prefix, tree), { index, items, bytes, names, compared }),
-  );
-  return { timeline, term, counts, leaves };
+
+  loadCounts(): TailCounts | undefined {
+    const { gateway, source } = this.#deps;
+    const { id } = source();
+    const { cursors } = mirrorState(gateway.view.get(Kind.copyProgress, id)?.value ?? null, id);
+    const cursor = parsed(countsShape, cursors[this.#name]);
+    return cursor?.term === this.#rule.term && cursor.timeline === this.#timeline ? cursor.counts : undefined;
+  }
+
+  /** Earlier releases require `leaves`, and plan anew if it is empty. */
+  readonly withCounts = (counts: TailCounts): Readonly<Record<string, string>> => ({
+    [this.#name]: JSON.stringify({
+      v: 1,
+      timeline: this.#timeline,
+      term: this.#rule.term,
+      counts,
+      leaves: [],
+    }),
+  });
+
+  loadLeaves(host: LeafHost): readonly LeafPart[] {
+    const value = this.#deps.gateway.view.get(Kind.sharedValue, this.#name)?.value;
+    const cursor = parsed(leavesShape, value ? Buffer.from(value).toString() : undefined);
+    // A single leaf has no audit, which would compare it with what the replica has received meanwhile.
+    if (cursor?.basis !== this.#basis || cursor.leaves.length < 2) return [];
+    return cursor.leaves.map(([prefix, tree, index, names, items, nameBytes, valueBytes]) => {
+      const leaf = new LeafPart(host, { prefix, tree });
+      leaf.fingerprint = index === 0 ? undefined : { index, names };
+      leaf.content = { ...noContent, items, nameBytes, valueBytes };
+      return leaf;
+    });
+  }
+
+  async storeLeaves(all: readonly LeafPart[]): Promise<void> {
+    const leaves = all.map(({ prefix, tree, fingerprint, content }) => {
+      const { items, nameBytes, valueBytes, skipped, locks, kept } = content;
+      // Those keys are named in the status, so their leaves are read again.
+      const known = skipped.length + locks.length + kept === 0 ? fingerprint : undefined;
+      return [prefix, tree, known?.index ?? 0, known?.names ?? '', items, nameBytes, valueBytes];
+    });
+    const value = Buffer.from(JSON.stringify({ basis: this.#basis, leaves }));
+    const puts = [{ kind: Kind.sharedValue, key: this.#name, value }];
+    await this.#deps.gateway.propose({ kind: 'local', puts, deletes: [], catalog: [] });
+  }
+
+  async dropLeaves(): Promise<void> {
+    const { gateway } = this.#deps;
+    if (!gateway.view.get(Kind.sharedValue, this.#name)?.value) return;
+    const deletes = [{ kind: Kind.sharedValue, key: this.#name }];
+    await gateway.propose({ kind: 'local', puts: [], deletes, catalog: [] });
+  }
+}
+
+function parsed<T>(shape: z.ZodType<T>, text: string | undefined): T | undefined {
+  const json = parseJson(text ?? '');
+  return json.ok ? shape.safeParse(json.value).data : undefined;
 }

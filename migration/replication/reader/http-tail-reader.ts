@@ -1,45 +1,40 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { ok } from '../../../src/kernel/result.ts';
-import type { ConsulReader, ReadMeta, ReadOptions, SourceSelf } from '../../consul/read/consul-reader.ts';
-import { bodyText, ConsulRequests, isConsul404, metaOf } from '../../consul/read/consul-requests.ts';
+import type { Consul } from '../../consul/consul.ts';
+import type { CatalogEntry, ReadMeta, ReadOptions, SourceSelf } from '../../consul/read/consul-reader.ts';
+import { bodyText, metaOf, type ConsulRequests } from '../../consul/read/consul-requests.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
-import { encodeEntry } from '../../consul/read/decode-kv.ts';
 import { decodeCatalogEntry, decodeObject, decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { defaultBounds, HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
-import { UrlNames } from '../../consul/read/url-names.ts';
-import { decodeList, type DecodedList } from './decode-list.ts';
-import { ConnectionError } from '../../consul/http/connection.ts';
-import type {
-  CatalogItem,
-  CatalogList,
-  CatalogResource,
-  InstanceVersion,
-  InstanceVersions,
-  KeyList,
-  ServiceNames,
-  TailReader,
-} from './tail-reader.ts';
-import type { Consul } from '../../consul/consul.ts';
+import type { CatalogItem, CatalogList, CatalogResource, ServiceNames, TailReader } from './tail-reader.ts';
 
 /** Consul answers so many questions about permissions at once. */
 const authorizationsMax = 64;
 
+/** No node, tag or metadata has this name, so a response that is filtered by it is empty. */
+const absent = 'grapevine-absent';
+
 export class HttpTailReader implements TailReader {
+  readonly #consul: Consul;
   readonly #requests: ConsulRequests;
   readonly #reader: HttpConsulReader;
-  readonly #names: UrlNames;
   readonly getAll: TailReader['getAll'];
-  readonly keys: ConsulReader['keys'];
-  readonly get: ConsulReader['get'];
-  readonly servers: ConsulReader['servers'];
+  readonly keys: TailReader['keys'];
+  readonly list: TailReader['list'];
+  readonly get: TailReader['get'];
+  readonly servers: TailReader['servers'];
 
   constructor(consul: Consul) {
+    this.#consul = consul;
     this.#requests = consul.requests;
-    this.#reader = consul.reader;
-    this.#names = consul.urlNames;
+    // Consul scans all keys for any list of names, so a long list in one response is cheaper than its pieces.
+    const bounds = { ...defaultBounds, keys: defaultBounds.children };
+    this.#reader = new HttpConsulReader(consul, bounds, consul.urlNames);
     this.getAll = this.#reader.getAll;
     this.keys = this.#reader.keys;
+    this.list = this.#reader.list;
     this.get = this.#reader.get;
     this.servers = this.#reader.servers;
   }
@@ -48,63 +43,75 @@ export class HttpTailReader implements TailReader {
     return this.#reader.address;
   }
 
+  get watchesMax(): number {
+    return this.#consul.watchesMax;
+  }
+
   readonly self = (): Promise<SourceSelf> => this.#reader.self();
 
-  readonly canWait = (prefix: string): boolean => this.#names.takes(prefix);
+  readonly canWait = (prefix: string): boolean => this.#consul.urlNames.takes(prefix);
 
-  readonly list = async (
-    prefix: string,
-    options: ReadOptions & { readonly previous?: DecodedList },
-  ): Promise<KeyList> => {
-    if (!this.canWait(prefix)) {
-      const list = await this.#reader.list(prefix);
-      return list.kind === 'too-large' ? list : { ...list, entries: list.entries.map(encodeEntry) };
-    }
-    const path = `/v1/kv/${encodeKeyPath(prefix)}?recurse&consistent`;
-    const answer = await this.#requests.get(path, defaultBounds.list, options);
-    if (answer.kind === 'too-large') return answer;
-    const shared = {
-      kind: 'list',
-      meta: metaOf(answer),
-      indexIsTable: prefix === '',
-      bytes: answer.body.length,
-    } as const;
-    if (isConsul404(answer)) return { ...shared, entries: [] };
-    if (answer.status !== 200 && this.#names.isRefusal(prefix, answer.status, bodyText(answer))) {
-      return this.list(prefix, options);
-    }
-    this.#requests.expect200(answer, path);
-    return { ...shared, ...this.#requests.decode(await decodeList(answer.body, options.previous), path) };
+  readonly indexOf: TailReader['indexOf'] = (what, options) => {
+    const paths = {
+      instances: `/v1/catalog/services?node-meta=${absent}:1`,
+      checks: `/v1/health/state/unknown?node-meta=${absent}:1`,
+      nodes: '/v1/catalog/nodes?filter=Node==%22%22',
+    };
+    return this.#index(paths[what], options);
   };
+
+  /** A blocking query on `/v1/health/service` would make Consul open a stream of events for it. */
+  readonly serviceIndex = (name: string, options: ReadOptions): Promise<ReadMeta> =>
+    this.#index(`/v1/catalog/service/${encodeURIComponent(name)}?tag=${absent}`, options);
 
   readonly nodes = (options: ReadOptions): Promise<CatalogList> =>
-    this.#catalog('/v1/catalog/nodes', options, 'node');
+    this.#list('/v1/catalog/nodes', options, (node, path) => [this.#item('node', node, node, path)]);
 
-  readonly checks = (options: ReadOptions): Promise<CatalogList> =>
-    this.#catalog('/v1/health/state/any', options, 'check');
+  readonly checks: TailReader['checks'] = (state, options) =>
+    this.#list(`/v1/health/state/${state}`, options, (check, path) => [
+      this.#item('check', check, check, path),
+    ]);
 
   readonly service = (name: string, options: ReadOptions): Promise<CatalogList> =>
-    this.#catalog(`/v1/health/service/${encodeURIComponent(name)}`, options, 'service');
+    this.#list(`/v1/health/service/${encodeURIComponent(name)}`, options, (instance, path) => {
+      const { Node: node, Service: service, Checks: checks } = instance;
+      if (!isJsonObject(node) || !isJsonObject(service))
+        throw this.#requests.trouble('bad-answer', path, 'an instance without Node or Service');
+      return [
+        this.#item('node', node, node, path),
+        this.#item('service', service, node, path),
+        ...(Array.isArray(checks) ? checks : [])
+          .filter(isJsonObject)
+          .map((check) => this.#item('check', check, node, path)),
+      ];
+    });
 
-  /** The endpoint is meant for Consul's UI. So nothing is copied from it, and no failure of it stops the copy. */
-  readonly instanceVersions = async (options: ReadOptions): Promise<InstanceVersions | undefined> => {
-    try {
-      const { meta, items } = await this.#list('/v1/internal/ui/nodes', options, versionsOn);
-      return { meta, versions: items };
-    } catch (error) {
-      if (error instanceof ConnectionError && error.kind !== 'aborted') return undefined;
-      throw error;
-    }
+  readonly node = async (name: string): Promise<CatalogList> => {
+    const { node: found, services, checks, servicesMeta, checksMeta } = await this.#reader.node(name);
+    const meta = {
+      index: checksMeta.index,
+      knownLeader: servicesMeta.knownLeader && checksMeta.knownLeader,
+      filtered: servicesMeta.filtered || checksMeta.filtered,
+    };
+    const node = found === null ? '' : stringOf(found.raw, 'Node');
+    // For a name that it lacks, Consul returns the node whose id begins with that name.
+    if (found === null || node.toLowerCase() !== name.toLowerCase()) return { meta, items: [], bytes: 0 };
+    const items: CatalogItem[] = [{ ...found, kind: 'node', node, id: '' }];
+    for (const [id, entry] of services) items.push({ ...entry, kind: 'service', node, id });
+    for (const [id, entry] of checks) items.push({ ...entry, kind: 'check', node, id });
+    return { meta, items, bytes: 0 };
   };
 
-  readonly preparedQueries = (options: ReadOptions): Promise<CatalogList> =>
-    this.#catalog('/v1/query', options, 'query');
+  readonly preparedQueries = (options: ReadOptions): Promise<CatalogList<CatalogEntry>> =>
+    this.#list('/v1/query', options, (query, path) => [
+      this.#requests.decode(decodeCatalogEntry(query, 'a query'), path),
+    ]);
 
   readonly serviceNames = async (options: ReadOptions): Promise<ServiceNames> => {
     const path = '/v1/catalog/services?consistent';
     const answer = await this.#requests.getWhole(path, defaultBounds.other, options);
     const names = this.#requests.decode(decodeObject(bodyText(answer)), path) ?? {};
-    return { meta: metaOf(answer), names: Object.keys(names) };
+    return { meta: metaOf(answer), items: Object.keys(names), bytes: answer.body.length };
   };
 
   readonly mayRead = async (
@@ -138,50 +145,28 @@ export class HttpTailReader implements TailReader {
     return true;
   };
 
-  #catalog(
-    path: string,
-    options: ReadOptions,
-    kind: 'node' | 'service' | 'check' | 'query',
-  ): Promise<CatalogList> {
-    return this.#list(path, options, (object) => [this.#catalogItem(object, kind, path)]);
+  async #index(path: string, options: ReadOptions): Promise<ReadMeta> {
+    return metaOf(await this.#requests.getWhole(`${path}&consistent`, defaultBounds.other, options));
   }
 
   /** Reads a list of objects, and keeps what `itemsOf` makes of each. */
   async #list<T>(
     path: string,
     options: ReadOptions,
-    itemsOf: (object: JsonObject) => readonly T[],
-  ): Promise<{ readonly meta: ReadMeta; readonly items: readonly T[] }> {
+    itemsOf: (object: JsonObject, path: string) => readonly T[],
+  ): Promise<CatalogList<T>> {
     const answer = await this.#requests.getWhole(`${path}?consistent`, defaultBounds.other, options);
     const items = await decodeInSlices(answer.body, (text) => {
       const objects = decodeObjects(text);
-      return objects.ok ? ok(objects.value.flatMap(itemsOf)) : objects;
+      return objects.ok ? ok(objects.value.flatMap((object) => itemsOf(object, path))) : objects;
     });
-    return { meta: metaOf(answer), items: this.#requests.decode(items, path) };
+    return { meta: metaOf(answer), items: this.#requests.decode(items, path), bytes: answer.body.length };
   }
 
-  #catalogItem(object: JsonObject, kind: 'node' | 'service' | 'check' | 'query', path: string): CatalogItem {
-    if (kind === 'service') {
-      const { Node: node, Service: service } = object;
-      if (!isJsonObject(node) || !isJsonObject(service)) {
-        throw this.#requests.trouble('bad-answer', path, 'an instance without Node or Service');
-      }
-      const entry = this.#requests.decode(decodeCatalogEntry(service, 'a service'), path);
-      return { ...entry, node: stringOf(node, 'Node'), id: stringOf(service, 'ID') };
-    }
-    const entry = this.#requests.decode(decodeCatalogEntry(object, `a ${kind}`), path);
-    if (kind === 'query') return { ...entry, node: '', id: stringOf(object, 'ID') };
-    const id = kind === 'node' ? '' : stringOf(object, 'CheckID');
-    return { ...entry, node: stringOf(object, 'Node'), id };
+  /** `named`: the object that has the name of the entry's node. */
+  #item(kind: CatalogKind, object: JsonObject, named: JsonObject, path: string): CatalogItem {
+    const { createIndex, modifyIndex } = this.#requests.decode(decodeCatalogEntry(object, `a ${kind}`), path);
+    const id = kind === 'node' ? '' : stringOf(object, kind === 'check' ? 'CheckID' : 'ID');
+    return { kind, node: stringOf(named, 'Node'), id, createIndex, modifyIndex, raw: object };
   }
-}
-
-function versionsOn(node: JsonObject): readonly InstanceVersion[] {
-  const services = node['Services'];
-  return (Array.isArray(services) ? services : []).filter(isJsonObject).map((service) => ({
-    node: stringOf(node, 'Node'),
-    id: stringOf(service, 'ID'),
-    service: stringOf(service, 'Service'),
-    modifyIndex: Number(service['ModifyIndex']),
-  }));
 }

@@ -5,37 +5,37 @@ import type {
   ReadMeta,
   ReadOptions,
 } from '../../consul/read/consul-reader.ts';
-import type { EncodedEntry } from '../../consul/read/decode-kv.ts';
-import type { DecodedList } from './decode-list.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
 
-/**
- * What continuous replication needs from Consul beyond a ConsulReader: blocking lists of which only the changes are decoded,
- * reads of many keys at once, and each kind of catalog entry in few requests.
- */
-export interface TailReader extends Pick<ConsulReader, 'address' | 'keys' | 'get' | 'self' | 'servers'> {
+/** What continuous replication needs from Consul beyond a ConsulReader: probes, and lists of the catalog that can block. */
+export interface TailReader extends Pick<
+  ConsulReader,
+  'address' | 'keys' | 'list' | 'get' | 'self' | 'servers'
+> {
+  /** How many blocking queries the connections to Consul can carry. */
+  readonly watchesMax: number;
   /** Whether requests about a prefix can wait for a change: a URL can name it. */
   readonly canWait: (prefix: string) => boolean;
-  /** Blocks only if `canWait` is true for the prefix. `previous`: the `decoded` of the last response. */
-  readonly list: (
-    prefix: string,
-    options: ReadOptions & { readonly previous?: DecodedList },
-  ) => Promise<KeyList>;
   /** Reads of single keys, answered in the order of `keys`. */
   readonly getAll: (keys: readonly string[], options: ReadOptions) => Promise<readonly PointRead[]>;
+  /** An index without any data. That of `instances` also moves with the nodes. Only that of `nodes` can block. */
+  readonly indexOf: (what: 'instances' | 'checks' | 'nodes', options: ReadOptions) => Promise<ReadMeta>;
+  /** The same for one service. A change of its checks raises the index, but does not end a blocking query. */
+  readonly serviceIndex: (name: string, options: ReadOptions) => Promise<ReadMeta>;
   readonly nodes: (options: ReadOptions) => Promise<CatalogList>;
-  readonly checks: (options: ReadOptions) => Promise<CatalogList>;
+  readonly checks: (state: 'any' | 'critical' | 'warning', options: ReadOptions) => Promise<CatalogList>;
   readonly serviceNames: (options: ReadOptions) => Promise<ServiceNames>;
-  /** The instances of one service. */
+  /** The instances of one service with their nodes and checks, as of one moment. */
   readonly service: (name: string, options: ReadOptions) => Promise<CatalogList>;
-  /** The versions of all instances, by one request. Undefined: Consul does not tell them. */
-  readonly instanceVersions: (options: ReadOptions) => Promise<InstanceVersions | undefined>;
-  readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList>;
+  /** One node with its instances and checks. The index says nothing about what is missing. */
+  readonly node: (name: string) => Promise<CatalogList>;
+  readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList<CatalogEntry>>;
   /** Whether the token has these permissions, in their order. All false: Consul does not tell. */
   readonly mayRead: (
     resources: readonly CatalogResource[],
     options: ReadOptions,
   ) => Promise<readonly boolean[]>;
-  /** Writes one small key. False: the token may not. */
+  /** Writes one key. False: the token may not. */
   readonly put: (key: string, value: string) => Promise<boolean>;
 }
 
@@ -47,27 +47,18 @@ export type CatalogResource = {
   readonly access?: 'write';
 };
 
-export type KeyList =
-  | {
-      readonly kind: 'list';
-      readonly meta: ReadMeta;
-      /** True when `meta.index` is the index of all keys, not the prefix's own. */
-      readonly indexIsTable: boolean;
-      readonly entries: readonly EncodedEntry[];
-      /** Size of the response's body. */
-      readonly bytes: number;
-      /** For the next time that the prefix is listed. */
-      readonly decoded?: DecodedList;
-    }
-  | { readonly kind: 'too-large' };
+/** An entry of the catalog. `node` and `id` are spelled as at Consul; a node's `id` is empty. */
+export type CatalogItem = CatalogEntry & {
+  readonly kind: CatalogKind;
+  readonly node: string;
+  readonly id: string;
+};
 
-/** An entry of the catalog. `node` and `id` are spelled as at Consul; a node's `id` is empty, and the `node` of a query. */
-export type CatalogItem = CatalogEntry & { readonly node: string; readonly id: string };
+/** `bytes`: the size of the response. */
+export type CatalogList<Item = CatalogItem> = {
+  readonly meta: ReadMeta;
+  readonly items: readonly Item[];
+  readonly bytes: number;
+};
 
-export type CatalogList = { readonly meta: ReadMeta; readonly items: readonly CatalogItem[] };
-
-export type ServiceNames = { readonly meta: ReadMeta; readonly names: readonly string[] };
-
-export type InstanceVersion = Pick<CatalogItem, 'node' | 'id' | 'modifyIndex'> & { readonly service: string };
-
-export type InstanceVersions = { readonly meta: ReadMeta; readonly versions: readonly InstanceVersion[] };
+export type ServiceNames = CatalogList<string>;

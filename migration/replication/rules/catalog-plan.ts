@@ -1,5 +1,5 @@
-// The rule "read twice, then agree" of catalog-decision.ts, for nodes, services and checks together. Replication applies it to
-// the whole catalog, and `migrate copy` to one node at a time.
+// The rule "read twice, then agree" of catalog-decision.ts, for nodes, services and checks together. `migrate copy` applies it
+// to one node at a time.
 
 import type { Steps } from '../../../src/kernel/steps.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';

@@ -75,19 +75,6 @@ export function absenceIgnored(trust: AnswerTrust): AbsenceIgnored | null {
   return null;
 }
 
-/**
- * Whether a list of so many names proves that nothing below its prefix changed after an index. Consul must have kept its
- * history and its tombstones since. An empty list proves nothing: the delete of a tree leaves one tombstone, which lists of
- * longer prefixes do not count.
- */
-export function isUnchangedSince(
-  index: number,
-  list: Pick<AnswerTrust, 'index' | 'knownLeader' | 'filtered'>,
-  names: number,
-): boolean {
-  return names > 0 && list.knownLeader && !list.filtered && list.index !== null && list.index <= index;
-}
-
 export function decideLeaf(input: LeafInput): LeafDecision {
   const { timeline, answer } = input;
   if (answer.timeline !== timeline) return { kind: 'outdated' };

@@ -2,7 +2,8 @@
 //
 // Promise: until `final`, clients that still use Consul find the services that are registered at the gateways.
 //
-// Mechanism: each round works out what Consul should have (../rules/wanted-nodes.ts, host-export.ts, query-export.ts), and
+// Mechanism: each round works out what Consul should have of the nodes that changed
+// (../rules/wanted-nodes.ts, node-export.ts, query-export.ts), and
 // source-entries.ts sends what differs. A registration that Consul refuses is repeated later, and blocks no other
 // (refusals.ts).
 //
@@ -10,7 +11,6 @@
 
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
-import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
@@ -22,17 +22,17 @@ import type { Row } from '../../../src/state/store.ts';
 import type { MigrationPart, ConsulContext } from '../../ports/parts.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 import { decodeObjects } from '../../consul/read/decode.ts';
-import { changedHere, gatewayNode } from '../rules/wanted-nodes.ts';
-import { HostExport } from './host-export.ts';
+import { gatewayNode } from '../rules/wanted-nodes.ts';
+import { NodeExport } from './node-export.ts';
 import { QueryExport } from './query-export.ts';
-import { someAtOnce } from './some-at-once.ts';
+import { someAtOnce } from '../../ports/some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { until } from '../../../src/kernel/clock.ts';
 
 /** Changes that come close together are sent together. Guess. */
 const settleMs = 200;
-/** Everything is compared with Consul this often, whatever was sent before. Guess: Consul's agents do it each minute. */
+/** The gateways' nodes and a hundred others are read at Consul this often, to find what Consul has lost. */
 const verifyMs = 60_000;
 /** The node of a gateway that this fleet has never heard of stays at Consul for so long. Guess. */
 const unknownNodeMs = 10 * 60_000;
@@ -53,9 +53,9 @@ export interface CatalogExportPart extends MigrationPart {
   state(): ExportState | undefined;
   /**
    * Resolves once Consul was told of everything that is known here now; to false where that takes longer than `waitMs`.
-   * What Consul refuses is in `state().problem`.
+   * What Consul refuses is in `state().problem`. `isCompared`: every exported node is read at Consul first.
    */
-  drained(waitMs: number): Promise<boolean>;
+  drained(waitMs: number, isCompared?: boolean): Promise<boolean>;
   /** Consul has received every deregistration below this index. */
   readonly toldThrough: number;
 }
@@ -83,9 +83,9 @@ class CatalogExport implements CatalogExportPart {
   readonly #stops: (() => void)[] = [];
   readonly #entries: SourceEntries;
   readonly #queries: QueryExport;
-  readonly #hosts: HostExport;
-  /** Nothing but light agents has changed since the last round, so the next one needs no list of Consul's nodes. */
-  #onlyHosts = false;
+  readonly #nodes: NodeExport;
+  /** Nothing but light agents and external nodes has changed since the last round, so the next one needs no list of Consul's nodes. */
+  #onlyNodes = false;
   readonly #task: Task;
   /** When the next round begins. */
   #dueMs = Infinity;
@@ -95,13 +95,16 @@ class CatalogExport implements CatalogExportPart {
   readonly #awaited = new Set<{ readonly round: number }>();
   #stopped = false;
   #verifiedMs = -Infinity;
+  /** The next round compares every exported node. */
+  #comparesAll = true;
   /** The step of the last cutover in which a round ran. */
   #cutoverStep: number | undefined;
   /** Nodes of gateways at Consul that are no members here. */
   #missedSinceMs: ReadonlyMap<string, number> = new Map();
   #problem: string | undefined;
-  /** Since when Consul may lack a change. */
+  /** Since when Consul may lack a change that the next round sends, and one that the present round sends. */
   #behindMs: number | undefined;
+  #sendingMs: number | undefined;
   /** How many rounds have begun. */
   #rounds = 0;
   /** The last round after which Consul had everything. */
@@ -114,7 +117,7 @@ class CatalogExport implements CatalogExportPart {
     this.#task = new Task(context.gateway.clock, { round: () => this.#roundIfDue(), retryMs });
     this.#entries = new SourceEntries(context.gateway, context.consul);
     this.#queries = new QueryExport(context, this.#entries);
-    this.#hosts = new HostExport(context.gateway.view, this.#entries);
+    this.#nodes = new NodeExport(context.gateway.view, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
   }
 
@@ -125,22 +128,28 @@ class CatalogExport implements CatalogExportPart {
       this.#soon();
     };
     const changed = (): void => {
-      this.#onlyHosts = false;
+      this.#onlyNodes = false;
       behind();
     };
     this.#stops.push(
       gateway.onCommit((touched) => {
         if (!exportedTopics.some((each) => touched.has(each))) return;
-        // A gateway that becomes the copier starts with all hosts.
-        const nodes = copier.isHere ? [...touched].filter((each) => each.startsWith(nodeTopic)) : [];
-        const hosts = nodes
-          .map((each) => each.slice(nodeTopic.length))
-          .filter((name) => isAttachedNode(gateway.view, name));
-        for (const name of hosts) this.#hosts.noteChange(name);
-        const isOnlyHosts =
-          hosts.length > 0 && hosts.length === nodes.length && !touched.has(topic.preparedQueries);
-        if (isOnlyHosts) behind();
-        else changed();
+        // A gateway that becomes the copier starts with all nodes.
+        if (!copier.isHere) return;
+        const isCutOver = phases.catalog?.phase === 'cutover';
+        if (isCutOver && touched.has(topic.preparedQueries)) changed();
+        const members = new Set(gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase()));
+        for (const each of touched) {
+          if (!each.startsWith(nodeTopic)) continue;
+          const name = each.slice(nodeTopic.length);
+          const row = gateway.view.get(Kind.node, name);
+          const isOwn =
+            members.has(name) || this.#nodes.wasHost(name) || (row !== undefined && isGatewayVersion(row));
+          if (!isOwn && !isCutOver) continue;
+          this.#nodes.noteChange(name);
+          if (isOwn && !isAttachedNode(gateway.view, name)) changed();
+          else behind();
+        }
       }),
       gateway.onGatewaysChanged(changed),
       phases.onChange(changed),
@@ -162,8 +171,10 @@ class CatalogExport implements CatalogExportPart {
   state(): ExportState | undefined {
     const { copier, gateway } = this.#context;
     if (!copier.isHere) return undefined;
-    const lagMs = this.#behindMs === undefined ? 0 : gateway.clock.monoMs() - this.#behindMs;
-    const pending = (this.#behindMs === undefined ? 0 : 1) + this.#entries.refusals.size;
+    const sinceMs = this.#sendingMs ?? this.#behindMs;
+    const lagMs = sinceMs === undefined ? 0 : gateway.clock.monoMs() - sinceMs;
+    const pending =
+      (sinceMs === undefined ? 0 : Math.max(1, this.#nodes.pending)) + this.#entries.refusals.size;
     return { pending, lagMs, problem: this.#problem ?? this.#entries.refusals.problem };
   }
 
@@ -176,13 +187,13 @@ class CatalogExport implements CatalogExportPart {
     };
   }
 
-  async drained(waitMs: number): Promise<boolean> {
+  async drained(waitMs: number, isCompared = false): Promise<boolean> {
     const { gateway, copier } = this.#context;
     const isExporting = (): boolean => copier.isHere && !this.#stopped;
     // A round that is under way may have read the catalog before this call, so only the next round counts.
     const awaited = { round: this.#rounds + 1 };
     this.#entries.refusals.tryAgain();
-    this.#onlyHosts = false;
+    this.#comparesAll ||= isCompared;
     this.#awaited.add(awaited);
     this.#soon(0);
     await until(gateway.clock, () => this.#complete >= awaited.round || !isExporting(), waitMs);
@@ -222,8 +233,8 @@ class CatalogExport implements CatalogExportPart {
   #forget(): void {
     this.#entries.forget();
     this.#queries.verify();
-    this.#hosts.forget();
-    this.#verifiedMs = -Infinity;
+    this.#nodes.forget();
+    this.#comparesAll = true;
   }
 
   async #round(): Promise<void> {
@@ -243,7 +254,7 @@ class CatalogExport implements CatalogExportPart {
     if (phase === 'cutover') {
       const step = phases.catalog?.step;
       // Between two cutovers clients have written at Consul, so what Consul acknowledged in the first one may no longer hold.
-      if (step !== (this.#cutoverStep ?? step)) this.#verifiedMs = -Infinity;
+      if (step !== this.#cutoverStep) this.#comparesAll = true;
       this.#cutoverStep = step;
     }
     const before = this.#behindMs;
@@ -255,13 +266,15 @@ class CatalogExport implements CatalogExportPart {
       if (phase === 'cutover' && open.length > 0) {
         throw new Error(`anybody may register services at ${open.join(', ')}: reverse replication waits`);
       }
-      this.#behindMs = undefined;
+      [this.#behindMs, this.#sendingMs] = [undefined, before];
       await this.#entries.round(() => this.#reconcile(phase));
-      if (this.#hosts.hasBacklog) {
+      if (this.#nodes.hasBacklog) {
         this.#again = true;
         this.#behindMs = before ?? this.#behindMs;
-      } else this.#complete = round;
-      if (!this.#entries.refusals.hasRemovals) this.toldThrough = highestIndex;
+      } else {
+        this.#complete = round;
+        if (!this.#entries.refusals.hasRemovals) this.toldThrough = highestIndex;
+      }
       this.#problem = undefined;
     } catch (error) {
       const why = errorText(error);
@@ -269,53 +282,52 @@ class CatalogExport implements CatalogExportPart {
         this.#context.gateway.log.warn({ why }, 'services of gateways cannot be registered at Consul');
       }
       this.#problem = why;
-      this.#onlyHosts = false;
+      this.#onlyNodes = false;
       this.#behindMs = before ?? this.#behindMs;
     }
+    this.#sendingMs = undefined;
   }
 
   /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
   async #reconcile(phase: Phase | undefined): Promise<void> {
     const { gateway, identity, consul } = this.#context;
-    const isDue = gateway.clock.monoMs() - this.#verifiedMs >= verifyMs;
-    if (this.#onlyHosts && !isDue && this.#entries.refusals.size === 0) return this.#hosts.round();
-    const cluster = await identity.check(consul.reader);
-    if (cluster.kind === 'other') throw new Error(cluster.why);
-    this.#onlyHosts = true;
-    const all = phase === 'cutover';
-    const changed = all
-      ? await scheduler.run(
-          'comparing the catalog for reverse replication',
-          changedHere(gateway.view, this.#options.isDecidedHere),
-        )
-      : undefined;
+    const isChanged = phase === 'cutover' ? this.#options.isDecidedHere : undefined;
+    // The write pause of a rollback is no time for the regular comparison.
+    const isDue =
+      this.#comparesAll ||
+      (this.#awaited.size === 0 && gateway.clock.monoMs() - this.#verifiedMs >= verifyMs);
+    const isShort = this.#onlyNodes && !isDue && this.#entries.refusals.size === 0;
+    if (!isShort || isChanged !== undefined) {
+      const cluster = await identity.check(consul.reader);
+      if (cluster.kind === 'other') throw new Error(cluster.why);
+    }
+    if (isShort) return this.#nodes.round(isChanged);
+    this.#onlyNodes = true;
     const named = await this.#gatewayNodesThere();
     const isThere = new Set(named.map((name) => name.toLowerCase()));
     if (isDue) {
-      this.#entries.verify();
       this.#queries.verify();
       this.#verifiedMs = gateway.clock.monoMs();
-      await this.#hosts.verify(isThere);
+      this.#nodes.compareSome(isThere);
+      const isAll = this.#comparesAll;
+      this.#comparesAll = false;
+      if (isAll) await this.#nodes.compareAll(isChanged);
     }
-    await this.#hosts.round();
+    await this.#nodes.round(isChanged);
     // A node stays while its gateway is a member, even without services: removing it would end its sessions.
     const own = (phase === undefined ? [] : gateway.gateways())
       .flatMap((member) => gatewayNode(gateway.view, member) ?? [])
       .filter(({ name, services }) => services.size > 0 || isThere.has(name.toLowerCase()));
-    await someAtOnce([...own, ...(changed?.nodes ?? [])], (wanted) => this.#entries.registerNode(wanted));
-    for (const wanted of own) await this.#entries.removeExtras(wanted);
+    await someAtOnce(own, async (wanted) => {
+      if (isDue) await this.#entries.compare(wanted);
+      await this.#entries.replaceNode(wanted);
+    });
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
     const isWanted = (name: string): boolean =>
       wantedNames.has(name.toLowerCase()) ||
       isAttachedNode(gateway.view, name.slice(gatewayNodePrefix.length));
     await this.#removeGone(named.filter((name) => !isWanted(name)));
-    // Nodes are removed first. Consul removes their services and checks with them, which saves those requests.
-    const removed = changed?.removed ?? [];
-    for (const isNode of [true, false]) {
-      const these = removed.filter(({ kind }) => (kind === Kind.node) === isNode);
-      await someAtOnce(these, (each) => this.#entries.remove(each));
-    }
-    if (all) await this.#queries.round(this.#options.isDecidedHere);
+    if (isChanged !== undefined) await this.#queries.round(isChanged);
   }
 
   /**
@@ -336,7 +348,10 @@ class CatalogExport implements CatalogExportPart {
 
   /** The nodes at Consul that gateways have registered, including those of gateways that are gone. */
   async #gatewayNodesThere(): Promise<readonly string[]> {
-    const answer = await this.#context.consul.ask({ method: 'GET', path: '/v1/catalog/nodes?consistent' });
+    const answer = await this.#context.consul.ask({
+      method: 'GET',
+      path: '/v1/catalog/nodes?consistent&node-meta=external-node:true',
+    });
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
     const nodes = await decodeInSlices(answer.body, decodeObjects);
     if (!nodes.ok) throw new Error(`Consul's list of nodes cannot be read: ${nodes.error}`);

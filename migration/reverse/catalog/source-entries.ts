@@ -1,13 +1,32 @@
+import { hash } from 'node:crypto';
 import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
-import { Kind } from '../../../src/state/kinds.ts';
-import { readSourceNode } from '../../consul/read/read-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
-import type { RemovedEntry, WantedNode } from '../rules/wanted-nodes.ts';
 import { Refusals } from './refusals.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Consul } from '../../consul/consul.ts';
 import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts';
+import { entryKey, type WantedNode } from '../rules/wanted-nodes.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
+import { mirrorDigest } from '../../consul/rules/digest.ts';
+import type { NodeReading } from '../../consul/read/consul-reader.ts';
+import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+
+/** In place of a version: Consul lacks the entry. */
+const lacking = '';
+/** In place of an entry: the ids of all services and checks, where Consul is known to have no others. */
+const allIds = 'ids';
+
+/** One request to `/v1/catalog/register`. */
+interface Registration {
+  readonly kind: CatalogKind;
+  readonly id: string;
+  /** The entry as Consul shows it. */
+  readonly content: JsonObject;
+  readonly body: JsonObject;
+  /** The entry is sent again when this changes. */
+  readonly version: string;
+}
 
 /**
  * The entries that the gateways register in Consul's catalog. Each is sent once, and again when it changes. All methods reject
@@ -16,8 +35,8 @@ import type { SourceAnswer, NoAnswer } from '../../consul/proxy/source-proxy.ts'
 export class SourceEntries {
   readonly #gateway: GatewayPort;
   readonly #consul: Consul;
-  /** What Consul has acknowledged, by the names of entries. '' stands for a removal. */
-  readonly #acknowledged = new Map<string, string>();
+  /** The versions that Consul is known to have: by node in lower case, and then by `entryKey`. */
+  readonly #known = new Map<string, Map<string, string>>();
   readonly refusals: Refusals;
   /** The names of the entries that this round was about. */
   #visited = new Set<string>();
@@ -30,115 +49,112 @@ export class SourceEntries {
   }
 
   get size(): number {
-    return this.#acknowledged.size;
+    return [...this.#known.values()].reduce((sum, { size }) => sum + size, 0);
   }
 
   get sent(): number {
     return this.#sent;
   }
 
-  /** Runs one round, in which `tellAll` sends every wanted entry. Entries that it does not mention are forgotten. */
+  /** Runs one round, in which `tellAll` tries every refused entry that is still wanted. Other refusals are forgotten. */
   async round(tellAll: () => Promise<void>): Promise<void> {
     this.#visited = new Set();
     await tellAll();
     this.refusals.keepOnly(this.#visited);
   }
 
-  /** Lets the next round tell everything again, whatever Consul has acknowledged. */
-  verify(): void {
-    this.#acknowledged.clear();
-  }
-
   forget(): void {
-    this.#acknowledged.clear();
+    this.#known.clear();
     this.refusals.keepOnly(new Set());
   }
 
-  /** Removes a node with everything on it, also if it was removed before. */
-  async removeNode(node: string): Promise<void> {
-    this.#acknowledged.delete(entryOf(node).name);
-    await this.#remove(entryOf(node), { Node: node });
+  forgetNode(node: string): void {
+    this.#known.delete(node.toLowerCase());
   }
 
-  /** Returns whether Consul has taken all of it. */
-  async registerNode({ name, node, services, checks, checkIndexes }: WantedNode): Promise<boolean> {
-    const taken = [await this.#put(entryOf(name), node)];
-    for (const [id, service] of services) {
-      const Service = withoutEmptyNewFields(service);
-      const unhealthy = [...checks.values()]
-        .filter(({ ServiceID, Status }) => (ServiceID === id || !ServiceID) && Status !== 'passing')
-        .map(withoutEmptyNewFields);
-      taken.push(await this.#put(entryOf(name, 'service', id), { ...node, Service }, { checks: unhealthy }));
+  /** Reads a node at Consul, so that exactly what differs is sent next. */
+  async compare(wanted: WantedNode): Promise<void> {
+    const found = await this.#readIfShown(wanted.name);
+    if (found === undefined) return this.forgetNode(wanted.name);
+    const there = entriesOf(found);
+    const known = new Map<string, string>();
+    for (const { kind, id, content, version } of registrationsOf(wanted)) {
+      const key = entryKey(kind, id);
+      const entry = there.get(key);
+      if (entry === undefined) known.set(key, lacking);
+      else if (mirrorDigest.catalog(kind, entry.raw) === mirrorDigest.catalog(kind, content))
+        known.set(key, version);
+      there.delete(key);
     }
-    for (const [id, check] of checks) {
-      const Check = withoutEmptyNewFields(check);
-      const body = { ...node, SkipNodeUpdate: true, Check };
-      taken.push(await this.#put(entryOf(name, 'check', id), body, { index: checkIndexes?.get(id) }));
-    }
-    return !taken.includes(false);
+    for (const { kind, id } of wanted.removed ?? [])
+      if (!there.has(entryKey(kind, id))) known.set(entryKey(kind, id), lacking);
+    if (there.size === 0) known.set(allIds, idsOf(wanted));
+    this.#known.set(wanted.name.toLowerCase(), known);
+  }
+
+  /** Removes a node with everything on it. `isCompared`: only if Consul shows it. Returns whether it is gone. */
+  async removeNode(node: string, isCompared = false): Promise<boolean> {
+    this.forgetNode(node);
+    if (isCompared && (await this.#readIfShown(node))?.node === null) return true;
+    return this.#deregister(node, 'node', '');
+  }
+
+  /** Sends the entries of a node that have changed. Returns whether Consul has taken all of them. */
+  async registerNode(wanted: WantedNode): Promise<boolean> {
+    const { name, copies, removed = [] } = wanted;
+    const known = this.#knownOf(name);
+    const current = new Set([allIds]);
+    let isDone = true;
+    const send = async (key: string, version: string, request: () => Promise<boolean>): Promise<void> => {
+      current.add(key);
+      if (known.get(key) === version || (copies?.has(key) === true && known.get(key) !== lacking)) return;
+      // If the response is lost, Consul may have either version.
+      if (copies?.has(key) !== true) known.delete(key);
+      if (await request()) known.set(key, version);
+      else isDone = false;
+    };
+    for (const { kind, id, body, version } of registrationsOf(wanted))
+      await send(entryKey(kind, id), version, () =>
+        this.tell({ ...entryOf(name, kind, id), text: version }, () => this.#register(body)),
+      );
+    for (const { kind, id } of removed)
+      await send(entryKey(kind, id), lacking, () => this.#deregister(name, kind, id));
+    for (const key of known.keys()) if (!current.has(key)) known.delete(key);
+    return isDone;
   }
 
   /** Makes a node at Consul equal to the wanted one. Returns whether it is. */
   async replaceNode(wanted: WantedNode): Promise<boolean> {
+    const { name } = wanted;
+    const known = this.#knownOf(name);
+    if (known.get(allIds) !== idsOf(wanted)) known.delete(allIds);
     const isRegistered = await this.registerNode(wanted);
-    return (await this.removeExtras(wanted)) && isRegistered;
-  }
-
-  /** Removes what is on a gateway's node at Consul and not on the gateway. Returns whether all of that is gone. */
-  async removeExtras({ name, services, checks }: WantedNode): Promise<boolean> {
-    const ids = JSON.stringify([[...services.keys()], [...checks.keys()]]);
-    const all = entryOf(name, 'ids').name;
-    if (this.#acknowledged.get(all) === ids) return true;
-    const found = await readSourceNode(this.#consul, name);
+    if (known.has(allIds)) return isRegistered;
+    const found = await this.#readIfShown(name);
     if (found === undefined) throw new Error(`node ${name} cannot be read at Consul`);
+    const extras = entriesOf(found);
+    for (const { kind, id } of registrationsOf(wanted)) extras.delete(entryKey(kind, id));
     let isDone = true;
-    const remove = async (entry: Entry, body: JsonObject): Promise<void> => {
-      if (await this.#deregister(entry, body)) this.#acknowledged.delete(entry.name);
-      else isDone = false;
-    };
-    for (const id of found.services.keys()) {
-      if (!services.has(id)) await remove(entryOf(name, 'service', id), { Node: name, ServiceID: id });
-    }
-    for (const id of found.checks.keys()) {
-      // Consul removed the checks of a service with the service.
-      if (!checks.has(id)) await remove(entryOf(name, 'check', id), { Node: name, CheckID: id });
-    }
-    if (isDone) this.#acknowledged.set(all, ids);
-    return isDone;
+    for (const { kind, id } of extras.values()) isDone = (await this.#deregister(name, kind, id)) && isDone;
+    if (isDone) known.set(allIds, idsOf(wanted));
+    return isDone && isRegistered;
   }
 
-  /** Removes an entry that is gone here, once until it is registered again. */
-  async remove({ node, kind, id }: RemovedEntry): Promise<void> {
-    if (this.#acknowledged.get(entryOf(node).name) === '') return;
-    if (kind === Kind.node) {
-      await this.#remove(entryOf(node), { Node: node });
-    } else if (kind === Kind.service) {
-      await this.#remove(entryOf(node, 'service', id), { Node: node, ServiceID: id });
-    } else {
-      await this.#remove(entryOf(node, 'check', id), { Node: node, CheckID: id });
-    }
+  #knownOf(node: string): Map<string, string> {
+    const known = this.#known.get(node.toLowerCase()) ?? new Map<string, string>();
+    this.#known.set(node.toLowerCase(), known);
+    return known;
   }
 
-  /**
-   * `checks`: go into the same request, so that an unhealthy service is never shown as passing.
-   * `index`: an equal body is sent again when this has changed.
-   */
-  async #put(
-    entry: Entry,
-    body: JsonObject,
-    {
-      checks = [],
-      index = 0,
-    }: { readonly checks?: readonly JsonObject[]; readonly index?: number | undefined } = {},
-  ): Promise<boolean> {
-    const text = renderJson(body);
-    const version = `${index} ${text}`;
-    if (this.#acknowledged.get(entry.name) === version) return true;
-    const isTaken = await this.tell({ ...entry, text }, () =>
-      this.#register(checks.length === 0 ? body : { ...body, Checks: checks }),
-    );
-    if (isTaken) this.#acknowledged.set(entry.name, version);
-    return isTaken;
+  /** Undefined: no URL can name the node, or Consul does not show all of it. */
+  async #readIfShown(node: string): Promise<NodeReading | undefined> {
+    if (!isNodeNameMirrored(node)) return undefined;
+    const found = await this.#consul.reader.node(node);
+    return [found.servicesMeta, found.checksMeta].every(
+      ({ knownLeader, filtered }) => knownLeader && !filtered,
+    )
+      ? found
+      : undefined;
   }
 
   /** Registers an entry, without the fields that Consul is too old for. */
@@ -154,18 +170,13 @@ export class SourceEntries {
     return renderJson(fitting) === renderJson(body) ? answer : this.#register(fitting);
   }
 
-  async #remove(entry: Entry, body: JsonObject): Promise<void> {
-    const { name } = entry;
-    if (this.#acknowledged.get(name) === '' || !(await this.#deregister(entry, body))) return;
-    // Consul removes everything on a node with the node.
-    for (const other of this.#acknowledged.keys())
-      if (other.startsWith(`${name} `)) this.#acknowledged.delete(other);
-    this.#acknowledged.set(name, '');
-  }
-
-  #deregister(entry: Entry, body: JsonObject): Promise<boolean> {
-    const text = renderJson(body);
-    return this.tell({ ...entry, text, isRemoval: true }, () =>
+  #deregister(node: string, kind: CatalogKind, id: string): Promise<boolean> {
+    const text = renderJson({
+      Node: node,
+      ...(kind === 'service' && { ServiceID: id }),
+      ...(kind === 'check' && { CheckID: id }),
+    });
+    return this.tell({ ...entryOf(node, kind, id), text, isRemoval: true }, () =>
       this.#consul.ask({ method: 'PUT', path: '/v1/catalog/deregister', body: text }),
     );
   }
@@ -206,9 +217,59 @@ interface Entry {
   readonly what: string;
 }
 
-function entryOf(node: string, kind = '', id = ''): Entry {
-  if (kind === '') return { name: node.toLowerCase(), what: `node ${node}` };
+function entryOf(node: string, kind: CatalogKind, id: string): Entry {
+  if (kind === 'node') return { name: node.toLowerCase(), what: `node ${node}` };
   return { name: `${node} ${kind} ${id}`.toLowerCase(), what: `${kind} ${id} on node ${node}` };
+}
+
+/** The node first, then its services, then its checks. */
+function registrationsOf({ node, services, checks, checkIndexes }: WantedNode): readonly Registration[] {
+  const one = (kind: CatalogKind, id: string, content: JsonObject, body: JsonObject): Registration => {
+    const index = kind === 'check' ? checkIndexes?.get(id) : undefined;
+    return {
+      kind,
+      id,
+      content,
+      body,
+      version: hash('sha1', `${index ?? 0} ${renderJson(content)}`, 'base64'),
+    };
+  };
+  const onNode = { ...node, SkipNodeUpdate: true };
+  const all = [one('node', '', { ...node, Meta: node['NodeMeta'] ?? null }, node)];
+  for (const [id, service] of services) {
+    // These go into the same request, so that an unhealthy service is never shown as passing.
+    const Checks = [...checks.values()]
+      .filter(({ ServiceID, Status }) => (ServiceID === id || !ServiceID) && Status !== 'passing')
+      .map(withoutEmptyNewFields);
+    all.push(
+      one('service', id, service, {
+        ...onNode,
+        Service: withoutEmptyNewFields(service),
+        ...(Checks.length > 0 && { Checks }),
+      }),
+    );
+  }
+  for (const [id, check] of checks)
+    all.push(one('check', id, check, { ...onNode, Check: withoutEmptyNewFields(check) }));
+  return all;
+}
+
+/** By `entryKey`. */
+function entriesOf({
+  node,
+  services,
+  checks,
+}: NodeReading): Map<string, { kind: CatalogKind; id: string; raw: JsonObject }> {
+  const all = [
+    ...(node === null ? [] : [{ kind: 'node', id: '', raw: node.raw } as const]),
+    ...[...services].map(([id, { raw }]) => ({ kind: 'service', id, raw }) as const),
+    ...[...checks].map(([id, { raw }]) => ({ kind: 'check', id, raw }) as const),
+  ];
+  return new Map(all.map((entry) => [entryKey(entry.kind, entry.id), entry]));
+}
+
+function idsOf({ services, checks }: WantedNode): string {
+  return hash('sha1', JSON.stringify([[...services.keys()], [...checks.keys()]]), 'base64');
 }
 
 export function describeAnswer(answer: SourceAnswer | NoAnswer): string {

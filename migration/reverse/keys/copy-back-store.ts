@@ -24,6 +24,8 @@ export interface Batch {
   /** What the transaction writes to the progress key. */
   readonly id: string;
   readonly keys: readonly string[];
+  /** Set for several transactions that only check the progress key: the digest of what they write to each key. */
+  readonly digests?: readonly string[] | undefined;
 }
 
 /** The state of Consul at the cutover, or when reverse replication last restarted. */
@@ -111,8 +113,8 @@ export class CopyBackStore {
   }
 
   batch(prefix: string): Batch | undefined {
-    const stored = this.#read<readonly [string, readonly string[]]>(`t/${prefix}`);
-    return stored === undefined ? undefined : { id: stored[0], keys: stored[1] };
+    const stored = this.#read<readonly [string, readonly string[], (readonly string[])?]>(`t/${prefix}`);
+    return stored === undefined ? undefined : { id: stored[0], keys: stored[1], digests: stored[2] };
   }
 
   isContested(key: string): boolean {
@@ -192,8 +194,8 @@ export function keepWritten(key: string, index: number): Change {
   return { ...put(`k/${key}`, index), ...(index === 0 && { absentKey: key }) };
 }
 
-export function keepBatch(prefix: string, { id, keys }: Batch): Change {
-  return put(`t/${prefix}`, [id, keys]);
+export function keepBatch(prefix: string, { id, keys, digests }: Batch): Change {
+  return put(`t/${prefix}`, digests === undefined ? [id, keys] : [id, keys, digests]);
 }
 
 export function dropBatch(prefix: string): Change {

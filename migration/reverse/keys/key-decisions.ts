@@ -55,6 +55,7 @@ export class KeyDecisions {
     return judge(contentOf(row), there, {
       baseline,
       written,
+      unseen: there !== null && !behind && this.#options.continuity.wasMissed(key, there.modifyIndex),
       untouched: isCopy && !behind,
       unknown,
       uncopied,
@@ -63,11 +64,13 @@ export class KeyDecisions {
 
   /**
    * Reads a key that seems contested once more. Resolves to the change to store, or to undefined if the key is to be replicated.
+   * `isOvertaken`: whether the queue has dealt with the key meanwhile, whose write must not be taken for another client's.
    */
-  async recheck(key: string): Promise<Change | undefined> {
+  async recheck(key: string, isOvertaken = (): boolean => false): Promise<Change | undefined> {
     const { store, continuity, isByLock } = this.#options;
     const written = store.written(key);
     const there = await this.readThere(key);
+    if (isOvertaken()) return undefined;
     continuity.assertNotOlder(there?.modifyIndex, written);
     if (isByLock(key, there)) await store.write(keepWritten(key, there?.modifyIndex ?? 0));
     const action = this.of(key, there);

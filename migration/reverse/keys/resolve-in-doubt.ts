@@ -1,6 +1,8 @@
 import { keepProgress, keepWritten, type Batch, type Change } from './copy-back-store.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { digestKv } from '../../consul/rules/digest.ts';
+import type { Content } from '../rules/reverse-action.ts';
 
 /**
  * Finds out whether Consul applied a transaction whose response was lost, or during which this gateway crashed. Returns the
@@ -12,7 +14,7 @@ export async function resolveInDoubt(
   consul: Consul,
   prefix: string,
   progress: { readonly key: string; readonly index: number },
-  { id, keys }: Batch,
+  { id, keys, digests }: Batch,
 ): Promise<readonly Change[]> {
   const { index, value } = await consul.readText(progress.key);
   if (value === id) {
@@ -28,5 +30,16 @@ export async function resolveInDoubt(
   if (index < progress.index) throw new Error("Consul's index went back during the request");
   const written = await consul.setText({ key: progress.key, index, value: `not ${id}` });
   if (written === undefined) throw new Error('it was being done while it was asked for');
-  return [keepProgress(prefix, written)];
+  const changes = [keepProgress(prefix, written)];
+  // Any of the parallel transactions may have been applied. A key that has what they wrote has lost no other client's value.
+  for (const [at, reading] of (await consul.readKeys(digests === undefined ? [] : keys)).entries()) {
+    if (reading.kind === 'trouble') throw new Error(reading.why);
+    const entry = reading.kind === 'entry' ? reading.entry : null;
+    if (digestOf(entry) === digests?.[at]) changes.push(keepWritten(must(keys[at]), entry?.modifyIndex ?? 0));
+  }
+  return changes;
+}
+
+export function digestOf(content: Content | null): string {
+  return content === null ? '' : digestKv(content.value, content.flags).slice(0, 24);
 }

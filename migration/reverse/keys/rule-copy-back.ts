@@ -19,7 +19,7 @@ import {
 } from './copy-back-store.ts';
 import { KeyQueue } from './key-queue.ts';
 import { contentOf, KeyDecisions } from './key-decisions.ts';
-import { resolveInDoubt } from './resolve-in-doubt.ts';
+import { digestOf, resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
 import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
@@ -34,12 +34,16 @@ import {
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Task } from '../../../src/kernel/task.ts';
+import { someAtOnce } from '../../ports/some-at-once.ts';
+import type { Consul } from '../../consul/consul.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
+/** The locks of a rollback are handed over in its write pause, by parallel transactions. */
+const locksPerBatch = 1024;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
-/** How often Consul is searched for writes that bypass the gateways. Guess. */
-const sweepEveryMs = 30_000;
+/** How often Consul is searched for writes that bypass the gateways. A large tree is searched less often, at this rate. */
+const [sweepEveryMs, sweepBytesPerSecond] = [30_000, 300_000];
 
 export interface RuleCopyBackOptions
   extends SourceContinuityOptions, Pick<SourceLocksOptions, 'untilApplied'> {
@@ -78,10 +82,16 @@ export class RuleCopyBack {
   #wake = (): void => {};
   /** A sweep has put every key that differs into the queue. */
   #swept = false;
-  #sweptMs = -Infinity;
-  /** Consul's index of the prefix at the last look, and after our last write. */
+  /** When Consul is next searched for direct writes. */
+  #sweepDueMs = -Infinity;
+  #sweepRestMs = sweepEveryMs;
+  /** Consul's index of the prefix before the last such search. */
   #seenIndex = -1;
-  #ownIndex = -1;
+  /** The sweep that runs beside the queue, and why the last one has failed. */
+  #sweeping: Promise<void> | undefined;
+  #sweepProblem: string | undefined;
+  /** How often Consul was found restored. A sweep that began before that proves nothing. */
+  #restores = 0;
   /** The queue has overflowed. A rollback is impossible until a sweep has found the keys that did not fit. */
   #lost = false;
   #overflowed = false;
@@ -96,6 +106,7 @@ export class RuleCopyBack {
   readonly #task: Task;
   #failures = 0;
   #nextBatch = 1;
+  #forStep: Consul | undefined;
 
   constructor(options: RuleCopyBackOptions) {
     this.#options = options;
@@ -107,6 +118,7 @@ export class RuleCopyBack {
       ...options,
       onRestored: (why) => {
         this.#swept = false;
+        this.#restores += 1;
         options.onRestored(why);
       },
     });
@@ -132,6 +144,7 @@ export class RuleCopyBack {
     this.#abort.abort();
     this.#wake();
     await this.#task.stop();
+    await this.#sweeping;
   }
 
   /** To be called when a key of the rule may differ from Consul. */
@@ -167,7 +180,7 @@ export class RuleCopyBack {
       pending: this.#queue.size,
       lagMs: this.lagMs,
       lost: this.#lost,
-      problem: this.#problem ?? this.#oversizedProblem,
+      problem: this.#problem ?? this.#sweepProblem ?? this.#oversizedProblem,
       uncopied: this.#uncopied,
     };
   }
@@ -194,7 +207,7 @@ export class RuleCopyBack {
       unnameable: this.#unnameable.size,
       locks: this.locks.status,
       rollback: this.#lost ? 'disabled: too many keys wait for reverse replication' : 'possible',
-      problem: this.#problem ?? this.#oversizedProblem ?? null,
+      problem: this.#problem ?? this.#sweepProblem ?? this.#oversizedProblem ?? null,
     };
   }
 
@@ -202,7 +215,7 @@ export class RuleCopyBack {
   async sweep(): Promise<SweepResult> {
     const { signal } = this.#abort;
     await this.#continuity.assertUnbroken();
-    const { baseline } = this.#continuity;
+    const [{ baseline }, restores] = [this.#continuity, this.#restores];
     this.#overflowed = false;
     const result = await sweepKeys({
       ...this.#options,
@@ -213,8 +226,10 @@ export class RuleCopyBack {
       onDiffering: (key) => this.touched(key),
       locks: this.locks,
     });
+    if (restores !== this.#restores) throw new Trouble('Consul was restored during the comparison');
     this.#uncopied = result.uncopied;
-    this.#sweptMs = this.#options.gateway.clock.monoMs();
+    this.#sweepRestMs = Math.max(sweepEveryMs, (1000 * result.bytes) / sweepBytesPerSecond);
+    this.#sweepDueMs = this.#options.gateway.clock.monoMs() + this.#sweepRestMs;
     // What did not fit into the queue is found by the next sweep.
     this.#swept = !this.#overflowed;
     this.#lost = this.#overflowed;
@@ -257,11 +272,9 @@ export class RuleCopyBack {
     const termCheck = await this.#continuity.termCheck();
     await this.#resolveBatch();
     await this.#moveLocks(termCheck);
-    const isDue =
-      !this.locks.isRollingBack && this.#options.gateway.clock.monoMs() - this.#sweptMs >= sweepEveryMs;
-    // A sweep may take minutes, and the keeper must not wait for it.
-    const hasTime = this.#queue.isHalfEmpty && this.locks.isSettled;
-    if (hasTime && (!this.#swept || (isDue && (await this.#othersWrote())))) await this.sweep();
+    const isDue = !this.locks.isRollingBack && this.#options.gateway.clock.monoMs() >= this.#sweepDueMs;
+    if (this.#queue.isHalfEmpty && this.locks.isSettled && (!this.#swept || isDue))
+      this.#sweeping ??= this.#sweepBeside();
     if (this.#queue.queued === 0) {
       if (this.drained) {
         this.replicatedThrough = this.#options.gateway.view.highestIndex();
@@ -273,10 +286,30 @@ export class RuleCopyBack {
     await this.#copySome(termCheck);
   }
 
+  /** A sweep may take minutes, and neither clients' writes nor the keeper wait for it. */
+  async #sweepBeside(): Promise<void> {
+    const { consul, rule, gateway } = this.#options;
+    try {
+      // The index of the prefix shows whether anything was written, and costs less than a sweep.
+      const answer = this.#swept ? await consul.reader.keys(rule.prefix, '/') : undefined;
+      const index = answer?.kind === 'keys' ? answer.meta.index : null;
+      if (index === this.#seenIndex) this.#sweepDueMs = gateway.clock.monoMs() + this.#sweepRestMs;
+      else await this.sweep();
+      this.#seenIndex = index ?? -1;
+      this.#sweepProblem = undefined;
+    } catch (error) {
+      const waitMs = this.#sweepProblem === undefined ? backoff.firstMs : backoff.ceilingMs;
+      this.#sweepProblem = errorText(error);
+      await gateway.clock.sleep(waitMs, this.#abort.signal);
+    }
+    this.#sweeping = undefined;
+    this.#wake();
+  }
+
   /** Brings some locks at Consul nearer to their goal. */
   async #moveLocks(termCheck: IndexCheck): Promise<void> {
     const { store } = this.#options;
-    const read = await this.#readThere(await this.locks.take(keysPerBatch));
+    const read = await this.#readThere(await this.locks.take(locksPerBatch));
     const writes: Write[] = [];
     for (const [key, there] of read) {
       const action = this.#decisions.of(key, there);
@@ -292,7 +325,52 @@ export class RuleCopyBack {
       const write = this.locks.writeOf(key, there);
       if (write !== undefined) writes.push(write);
     }
-    await this.#writeAll(termCheck, writes);
+    const [first, ...others] = transactionsOf(writes);
+    // The first transaction writes the progress key, which the others check.
+    if (first !== undefined && (await this.#write(termCheck, first)) && others.length > 0)
+      await this.#writeAtOnce(termCheck, others);
+  }
+
+  /** Sends transactions on different keys in parallel. Those that Consul refuses are repeated alone, which deals with the reason. */
+  async #writeAtOnce(termCheck: IndexCheck, transactions: readonly (readonly Write[])[]): Promise<void> {
+    const {
+      gateway,
+      store,
+      rule: { prefix },
+    } = this.#options;
+    const all = transactions.flat();
+    const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
+    await store.write(
+      keepBatch(prefix, {
+        id: this.#batchId(),
+        keys: all.map(({ key }) => key),
+        digests: all.map(({ content }) => digestOf(content)),
+      }),
+    );
+    const indexes = new Map<string, number>();
+    const refused: (readonly Write[])[] = [];
+    await someAtOnce(transactions, async (writes) => {
+      const outcome = await writeTogether(this.#consul, termCheck, progress, writes);
+      if (outcome.kind === 'unknown') throw new Trouble(outcome.why);
+      if (outcome.kind !== 'done') refused.push(writes);
+      else for (const [key, index] of outcome.indexes) indexes.set(key, index);
+    });
+    await this.#finish(
+      all.filter(({ key }) => indexes.has(key)),
+      { kind: 'done', indexes, progress: 0 },
+    );
+    for (const writes of refused) await this.#write(termCheck, writes);
+  }
+
+  /** The requests of a rollback get the budget first, because writes are paused. */
+  get #consul(): Consul {
+    const { consul } = this.#options;
+    return this.locks.isRollingBack ? (this.#forStep ??= consul.with({ priority: 'step' })) : consul;
+  }
+
+  #batchId(): string {
+    const { gateway, rule } = this.#options;
+    return `${gateway.nodeId}:${rule.term}:${Math.floor(gateway.clock.fleetMs())}:${this.#nextBatch++}`;
   }
 
   /** A transaction that was under way when this gateway stopped, or whose response was lost. */
@@ -307,23 +385,12 @@ export class RuleCopyBack {
     for (const key of batch.keys) this.touched(key);
   }
 
-  /**
-   * Whether another client has written below the prefix since the last check. The prefix's index shows that, and costs less than
-   * a sweep.
-   */
-  async #othersWrote(): Promise<boolean> {
-    const { consul, rule, gateway } = this.#options;
-    const answer = await consul.reader.keys(rule.prefix, '/');
-    const index = answer.kind === 'keys' ? answer.meta.index : null;
-    this.#sweptMs = gateway.clock.monoMs();
-    const known = Math.max(this.#seenIndex, this.#ownIndex);
-    this.#seenIndex = index ?? -1;
-    return index === null || index !== known;
-  }
-
   #idle(): Promise<void> {
     const { gateway } = this.#options;
-    const waitMs = Math.min(sweepEveryMs, this.locks.nextMs - gateway.clock.monoMs());
+    const waitMs = Math.min(
+      this.#swept ? sweepEveryMs : backoff.firstMs,
+      this.locks.nextMs - gateway.clock.monoMs(),
+    );
     const idle = new AbortController();
     this.#wake = () => idle.abort();
     const stop = (): void => idle.abort();
@@ -393,7 +460,7 @@ export class RuleCopyBack {
   /** The entries of these keys at Consul; null for a key that is missing, or that no request may name. */
   async #readThere(keys: readonly string[]): Promise<ReadonlyMap<string, KvEntry | null>> {
     const entries = new Map<string, KvEntry | null>();
-    for (const [at, reading] of (await this.#options.consul.readKeys(keys)).entries()) {
+    for (const [at, reading] of (await this.#consul.readKeys(keys)).entries()) {
       const key = must(keys[at]);
       if (reading.kind === 'trouble') {
         if (reading.unnameable !== true) throw new Trouble(reading.why);
@@ -419,14 +486,14 @@ export class RuleCopyBack {
   }
 
   async #write(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
-    const { consul, gateway, store, rule } = this.#options;
-    const { prefix, term } = rule;
+    const { gateway, store, rule } = this.#options;
+    const [{ prefix }, consul] = [rule, this.#consul];
     const [first] = writes;
     if (first?.content && first.ops === undefined && first.content.value.length > txnValueBytesMax) {
       const write = { ...first, content: first.content };
       return this.#finish(writes, await writeLarge(consul, termCheck, write));
     }
-    const id = `${gateway.nodeId}:${term}:${Math.floor(gateway.clock.fleetMs())}:${this.#nextBatch++}`;
+    const id = this.#batchId();
     await store.write(keepBatch(prefix, { id, keys: writes.map(({ key }) => key) }));
     const progress = {
       key: gatewayKey.progress(gateway.nodeName, prefix),
@@ -459,7 +526,7 @@ export class RuleCopyBack {
         ...(outcome.progress > 0 ? [keepProgress(prefix, outcome.progress)] : []),
         dropBatch(prefix),
       );
-      this.#ownIndex = Math.max(this.#ownIndex, ...outcome.indexes.values());
+
       for (const { key } of writes) this.#oversized.delete(key);
       this.locks.written(writes);
       this.#countWrites(writes);

@@ -18,6 +18,12 @@ import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import type { ConsulIdentity } from '../../consul/cluster/consul-identity.ts';
 import { getNodeById, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
+import {
+  copiedMarkKey,
+  decodeCopiedMark,
+  wasCopied,
+  type CopiedMark,
+} from '../../consul/rules/copied-mark.ts';
 
 /** Thrown where a round cannot go on. The next round begins from what is known then. */
 export class Trouble extends Error {}
@@ -58,6 +64,8 @@ export class SourceContinuity {
   readonly #options: SourceContinuityOptions;
   /** Why what is known of single keys is out of date. */
   #broken: string | undefined;
+  /** What the gateways had received when the term key rose to this index. Undefined: it was not read yet. */
+  #cutover: { readonly mark: CopiedMark | undefined; readonly termKeyIndex: number } | undefined;
 
   constructor(options: SourceContinuityOptions) {
     this.#options = options;
@@ -71,9 +79,15 @@ export class SourceContinuity {
   get baseline(): Baseline {
     const { store, rule } = this.#options;
     const baseline = store.baseline(rule.prefix);
-    if (baseline?.term !== rule.term || baseline.ballot !== this.#ballot)
+    if (baseline?.term !== rule.term || baseline.ballot !== this.#ballot || this.#cutover === undefined)
       throw new Trouble('reverse replication has not started yet');
     return baseline;
+  }
+
+  /** Whether an entry was written directly at Consul shortly before the cutover, and did not reach the gateways. */
+  wasMissed(key: string, index: number): boolean {
+    const { mark, termKeyIndex = 0 } = this.#cutover ?? {};
+    return mark !== undefined && index <= termKeyIndex && !wasCopied(mark, key, index);
   }
 
   /**
@@ -91,6 +105,10 @@ export class SourceContinuity {
       throw new Trouble(`Consul knows term ${outcome.term}, this gateway ${term}: a later step was made`);
     }
     const { check } = outcome;
+    if (this.#cutover?.termKeyIndex !== check.index) {
+      const mark = decodeCopiedMark((await this.#options.consul.readText(copiedMarkKey(prefix))).value);
+      this.#cutover = { mark: mark?.step === rule.step - 1 ? mark : undefined, termKeyIndex: check.index };
+    }
     const baseline = store.baseline(prefix);
     const known = store.source(prefix);
     const now = {

@@ -19,11 +19,11 @@ export interface Write {
   readonly ops?: readonly LockOp[];
 }
 
-/** The key of this gateway that each of its transactions writes. `id` is its new value. */
+/** The key of this gateway that each of its transactions writes. `id` is its new value; without one, the key is only checked. */
 export interface ProgressWrite {
   readonly key: string;
   readonly index: number;
-  readonly id: string;
+  readonly id?: string;
 }
 
 /**
@@ -77,7 +77,10 @@ export async function writeTogether(
   progress: ProgressWrite,
   writes: readonly Write[],
 ): Promise<WriteOutcome> {
-  const progressOp = opOf({ key: progress.key, content: textContent(progress.id), index: progress.index });
+  const progressOp =
+    progress.id === undefined
+      ? `{"KV":{"Verb":"check-index","Key":${renderJsonString(progress.key)},"Index":${progress.index}}}`
+      : opOf({ key: progress.key, content: textContent(progress.id), index: progress.index });
   const ops = writes.flatMap((write) =>
     opsOf(write).map((text, i) => ({ key: write.key, text, checksIndex: i === 0 })),
   );

@@ -26,6 +26,8 @@ export interface SweepOptions extends Pick<
 
 export interface SweepResult {
   readonly compared: number;
+  /** About what was read from Consul. */
+  readonly bytes: number;
   readonly differing: number;
   /** Keys that are contested since this sweep. */
   readonly bypassed: number;
@@ -37,13 +39,15 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
   const { consul, gateway, rule, isOwn, store, decisions, baseline, isQueued, signal } = options;
   const { onDiffering, locks } = options;
   let compared = 0;
+  let bytes = 0;
   let differing = 0;
   let bypassed = 0;
   const uncopied: (UncopiedKey | undefined)[] = [];
   for await (const pairs of keyPairs(consul.reader, gateway.view, rule.prefix)) {
-    const changes: Change[] = [];
+    const changes: { readonly change: Change; readonly isOvertaken: () => boolean }[] = [];
     for (const { key, there, index } of pairs) {
       if (signal.aborted) throw new Trouble('stopped');
+      bytes += 2 * key.length + 1.4 * (there?.value.length ?? 0) + 100;
       if (!isOwn(key)) continue;
       locks.saw(key, there);
       if (store.isContested(key)) continue;
@@ -51,9 +55,11 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       const written = store.written(key);
       // The second condition means that this gateway wrote the key after Consul's response.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
+      const isOvertaken = (): boolean => isQueued(key) || store.written(key) !== written;
       const action = decisions.of(key, there ?? null, baseline);
       if (action.kind === 'same') {
-        if (written !== undefined && written !== action.index) changes.push(keepWritten(key, action.index));
+        if (written !== undefined && written !== action.index)
+          changes.push({ change: keepWritten(key, action.index), isOvertaken });
         continue;
       }
       if (action.kind === 'uncopied') {
@@ -64,7 +70,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       differing += 1;
       if (action.kind !== 'contested') onDiffering(key);
       else {
-        const change = await decisions.recheck(key).catch((error: unknown) => {
+        const change = await decisions.recheck(key, isOvertaken).catch((error: unknown) => {
           if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
           throw error;
         });
@@ -72,14 +78,15 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
         else if ('why' in change) uncopied.push(change);
         else {
           bypassed += 1;
-          changes.push(change);
+          changes.push({ change, isOvertaken });
         }
       }
     }
-    await store.write(...changes);
+    await store.write(...changes.flatMap(({ change, isOvertaken }) => (isOvertaken() ? [] : [change])));
   }
   return {
     compared,
+    bytes,
     differing,
     bypassed,
     uncopied: countUncopied(uncopied.filter((each) => each !== undefined)),

@@ -13,6 +13,8 @@ export interface SourceContent extends Content {
 export interface Known {
   /** Entries of Consul up to this index are from before the cutover. */
   readonly baseline: number;
+  /** Consul's entry is from before the cutover, but the gateways never received it. */
+  readonly unseen?: boolean;
   /** The index that our last write of the key got, 0 if it removed the key. Undefined: we did not write it since. */
   readonly written: number | undefined;
   /** No client has written the key at the gateways since the cutover, so Consul had it at the cutover. */
@@ -49,7 +51,9 @@ export function judge(here: Content | null, there: SourceContent | null, known: 
   if (known.written === undefined && known.uncopied) return { kind: 'uncopied' };
   const isByClient = !known.untouched && !known.unknown;
   const isExpected =
-    known.written === undefined ? isByClient && index <= known.baseline : index === known.written;
+    known.written === undefined
+      ? isByClient && index <= known.baseline && known.unseen !== true
+      : index === known.written;
   if (!isExpected) {
     const isNew = known.written === undefined ? !known.untouched && here === null : known.written === 0;
     return { kind: 'contested', why: isNew ? 'created' : 'changed' };

@@ -19,6 +19,8 @@ import {
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
+import { rowsInPages } from '../../../src/state/scan-rows.ts';
+import type { CatalogKind } from '../../consul/rules/canonical.ts';
 
 /** A node as Consul is to show it. */
 export interface WantedNode {
@@ -33,6 +35,15 @@ export interface WantedNode {
    * again: a session may have registered the status in between.
    */
   readonly checkIndexes?: ReadonlyMap<string, number>;
+  /** The entries that are still Consul's own, as `entryKey` names them. They are sent only if Consul has lost them. */
+  readonly copies?: ReadonlySet<string>;
+  /** The services and checks that were deregistered at the gateways, services first. */
+  readonly removed?: readonly { readonly kind: 'service' | 'check'; readonly id: string }[];
+}
+
+/** Names an entry among those of its node. Consul compares ids without case. */
+export function entryKey(kind: CatalogKind, id = ''): string {
+  return `${kind} ${id.toLowerCase()}`;
 }
 
 /**
@@ -82,43 +93,39 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
   return row && gatewayNode(view, { nodeName: nodeValue(row).node, alive });
 }
 
-/**
- * The nodes that were registered, changed or removed at the gateways after the catalog's cutover. Consul needs them for a
- * rollback. `isHere`: whether a row was written at the gateways.
- */
-export function* changedHere(
-  view: ReadView,
-  isHere: (row: Row) => boolean,
-): Steps<{ readonly nodes: readonly WantedNode[]; readonly removed: readonly RemovedEntry[] }> {
-  const kinds = [Kind.node, Kind.service, Kind.check];
-  const snapshot = view.snapshot();
-  try {
-    const changed = new Set<string>();
-    const removed: RemovedEntry[] = [];
-    for (const kind of kinds) {
-      yield* forEach(snapshot.range(kind, '', undefined), (row) => {
-        if (isGatewayVersion(row) || !isHere(row)) return;
-        const [node = '', id = ''] = row.key.split(keySeparator);
-        if (row.value === null) removed.push({ node, kind, id });
-        else changed.add(node);
-      });
-    }
-    const nodes: WantedNode[] = [];
-    yield* forEach(changed, (node) => {
-      const holder = getNode(snapshot, node);
-      if (holder !== undefined) nodes.push(wantedNode(snapshot, nodeValue(holder)));
+/** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written there. */
+export function* changedNodeNames(view: ReadView, isHere: (row: Row) => boolean): Steps<ReadonlySet<string>> {
+  const names = new Set<string>();
+  for (const kind of [Kind.node, Kind.service, Kind.check]) {
+    yield* forEach(rowsInPages(view, kind), (row) => {
+      if (!isGatewayVersion(row) && isHere(row)) names.add(row.key.split(keySeparator, 1)[0] ?? '');
     });
-    return { nodes, removed };
-  } finally {
-    snapshot.close();
   }
+  return names;
 }
 
-export interface RemovedEntry {
-  /** In lower case, as registers have it. */
-  readonly node: string;
-  readonly kind: typeof Kind.node | typeof Kind.service | typeof Kind.check;
-  readonly id: string;
+/** One of those nodes, which Consul needs for a rollback. Undefined: nothing has changed on it. */
+export function changedNode(
+  view: RowView,
+  name: string,
+  isHere: (row: Row) => boolean,
+): WantedNode | 'removed' | undefined {
+  const isChanged = (row: Row): boolean => !isGatewayVersion(row) && isHere(row);
+  const own = view.get(Kind.node, name);
+  if (!own?.value) return own !== undefined && isChanged(own) ? 'removed' : undefined;
+  const parts = [...servicesOfNode(view, name), ...checksOfNode(view, name)];
+  if (![own, ...parts].some(isChanged)) return undefined;
+  const copies = new Set(isChanged(own) ? [] : [entryKey('node')]);
+  const removed: NonNullable<WantedNode['removed']>[number][] = [];
+  for (const row of parts) {
+    const [kind, id] = [
+      row.kind === Kind.service ? 'service' : 'check',
+      row.key.slice(name.length + 1),
+    ] as const;
+    if (!isChanged(row)) copies.add(entryKey(kind, id));
+    else if (row.value === null) removed.push({ kind, id });
+  }
+  return { ...wantedNode(view, nodeValue(own)), copies, removed };
 }
 
 function wantedNode(view: RowView, value: NodeValue): WantedNode {

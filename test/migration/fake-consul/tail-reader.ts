@@ -1,6 +1,5 @@
 import { ConnectionError } from '../../../migration/consul/http/connection.ts';
 import type { ReadOptions, SourceSelf } from '../../../migration/consul/read/consul-reader.ts';
-import { encodeEntry } from '../../../migration/consul/read/decode-kv.ts';
 import type {
   CatalogItem,
   CatalogList,
@@ -8,6 +7,11 @@ import type {
   TailReader,
 } from '../../../migration/replication/reader/tail-reader.ts';
 import { FakeConsul } from './fake-consul.ts';
+
+type Item = Omit<CatalogItem, 'kind'>;
+
+const ofKind = (kind: CatalogItem['kind'], items: readonly Item[]): CatalogItem[] =>
+  items.map((item) => ({ ...item, kind }));
 
 /** The fake Consul as a `TailReader`, with blocking queries and a catalog. */
 export class FakeTailReader extends FakeConsul implements TailReader {
@@ -24,16 +28,22 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   /** False: no change ends a wait, so a tail learns only what it asks for at once. */
   takesWaits = true;
   lists = 0;
-  /** Lists that wait for a change. */
-  listsWaiting = 0;
+  /** Lists of names. */
+  probes = 0;
+  watchesMax = 47;
   gets = 0;
   /** Called before each list is answered. */
   beforeList: (prefix: string) => void = () => undefined;
-  nodeItems: CatalogItem[] = [];
-  serviceItems: (CatalogItem & { readonly name: string })[] = [];
-  checkItems: CatalogItem[] = [];
-  queryItems: CatalogItem[] = [];
+  nodeItems: Item[] = [];
+  serviceItems: (Item & { readonly name: string })[] = [];
+  checkItems: Item[] = [];
+  queryItems: Item[] = [];
   catalogIndex = 10;
+
+  /** Blocking queries that wait for a change. */
+  get waiting(): number {
+    return this.waiters.size;
+  }
 
   touchCatalog(): void {
     this.catalogIndex += 1;
@@ -42,6 +52,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
 
   readonly keys: TailReader['keys'] = async (prefix, separator, ask) => {
     await this.#wait(ask, () => this.prefixIndex(prefix));
+    this.probes += 1;
     return {
       kind: 'keys',
       meta: this.metaAt(this.prefixIndex(prefix)),
@@ -50,15 +61,14 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   };
 
   readonly list: TailReader['list'] = async (prefix, ask) => {
-    this.listsWaiting += 1;
-    await this.#wait(ask, () => this.prefixIndex(prefix)).finally(() => (this.listsWaiting -= 1));
+    await this.#wait(ask, () => this.prefixIndex(prefix));
     this.lists += 1;
     this.beforeList(prefix);
     const entries = this.under(prefix);
     if (entries.length > this.entriesMax) return { kind: 'too-large' };
     const bytes = entries.reduce((sum, { value }) => sum + value.length + 100, 0);
     const meta = this.metaAt(this.prefixIndex(prefix));
-    return { kind: 'list', meta, indexIsTable: prefix === '', entries: entries.map(encodeEntry), bytes };
+    return { kind: 'list', meta, indexIsTable: prefix === '', entries: entries, bytes };
   };
 
   readonly get: TailReader['get'] = async (key, ask) => {
@@ -71,27 +81,27 @@ export class FakeTailReader extends FakeConsul implements TailReader {
 
   readonly getAll: TailReader['getAll'] = (keys, ask) => Promise.all(keys.map((key) => this.get(key, ask)));
 
-  readonly nodes: TailReader['nodes'] = (ask) => this.#catalog(ask, this.nodeItems);
-  readonly checks: TailReader['checks'] = (ask) => this.#catalog(ask, this.checkItems);
-  readonly preparedQueries: TailReader['preparedQueries'] = (ask) => this.#catalog(ask, this.queryItems);
-  readonly service: TailReader['service'] = (name, ask) =>
-    this.#catalog(
-      ask,
-      this.serviceItems.filter((item) => item.name === name),
+  readonly indexOf: TailReader['indexOf'] = async (_, ask) => (await this.#catalog(ask, () => [])).meta;
+  readonly serviceIndex: TailReader['serviceIndex'] = (_, ask) => this.indexOf('instances', ask);
+  readonly nodes: TailReader['nodes'] = (ask) => this.#catalog(ask, () => ofKind('node', this.nodeItems));
+  readonly checks: TailReader['checks'] = (state, ask) =>
+    this.#catalog(ask, () =>
+      ofKind(
+        'check',
+        this.checkItems.filter(({ raw }) => state === 'any' || raw['Status'] === state),
+      ),
     );
-  readonly instanceVersions: TailReader['instanceVersions'] = async (ask) => {
-    await this.#wait(ask, () => this.catalogIndex);
-    const versions = this.serviceItems.map((item) => ({ ...item, service: item.name }));
-    return { meta: this.metaAt(this.catalogIndex), versions };
-  };
-
-  readonly serviceNames: TailReader['serviceNames'] = async (ask) => {
-    await this.#wait(ask, () => this.catalogIndex);
-    return {
-      meta: this.metaAt(this.catalogIndex),
-      names: [...new Set(this.serviceItems.map(({ name }) => name))],
-    };
-  };
+  readonly preparedQueries: TailReader['preparedQueries'] = (ask) =>
+    this.#catalog(ask, () => this.queryItems);
+  readonly service: TailReader['service'] = (name, ask) =>
+    this.#catalog(ask, () =>
+      this.serviceItems
+        .filter((item) => item.name === name)
+        .flatMap(({ node, id }) => this.#onNode(node, id)),
+    );
+  readonly node: TailReader['node'] = (name) => this.#catalog({}, () => this.#onNode(name));
+  readonly serviceNames: TailReader['serviceNames'] = (ask) =>
+    this.#catalog(ask, () => [...new Set(this.serviceItems.map(({ name }) => name))]);
 
   readonly self = async (): Promise<SourceSelf> => {
     this.#fail();
@@ -99,7 +109,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   };
   readonly servers = async (): Promise<readonly { readonly id: string; readonly node: string }[]> =>
     this.serverIds.map((id) => ({ id: this.hidesServerIds ? '' : id, node: `node-of-${id}` }));
-  readonly canWait: TailReader['canWait'] = () => this.takesWaits;
+  readonly canWait: TailReader['canWait'] = () => true;
   readonly mayRead: TailReader['mayRead'] = async (resources) =>
     resources.map((resource) => this.mayReadResource(resource));
   readonly put: TailReader['put'] = async (key, value) => {
@@ -108,9 +118,26 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   };
   readonly close = (): void => this.wake();
 
-  async #catalog(ask: ReadOptions, items: readonly CatalogItem[]): Promise<CatalogList> {
+  /** A node with all its entries, or with those that one instance shows. */
+  #onNode(name: string, instance?: string): readonly CatalogItem[] {
+    const isShown = (id: unknown): boolean => instance === undefined || !id || id === instance;
+    return [
+      ...ofKind('node', this.nodeItems),
+      ...ofKind(
+        'service',
+        this.serviceItems.filter(({ id }) => isShown(id)),
+      ),
+      ...ofKind(
+        'check',
+        this.checkItems.filter(({ raw }) => isShown(raw['ServiceID'])),
+      ),
+    ].filter(({ node }) => node.toLowerCase() === name.toLowerCase());
+  }
+
+  async #catalog<T>(ask: ReadOptions, itemsNow: () => readonly T[]): Promise<CatalogList<T>> {
     await this.#wait(ask, () => this.catalogIndex);
-    return { meta: this.metaAt(this.catalogIndex), items };
+    const items = itemsNow();
+    return { meta: this.metaAt(this.catalogIndex), items, bytes: items.length };
   }
 
   async #wait(ask: ReadOptions | undefined, now: () => number): Promise<void> {
@@ -122,6 +149,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     };
     check();
     if (waiting !== undefined && waiting.index > 0) {
+      waiting.watch?.onSend();
       const endMs = performance.now() + waiting.waitMs;
       while ((!this.takesWaits || now() <= waiting.index) && performance.now() < endMs) {
         await new Promise<void>((resolve) => {
@@ -138,6 +166,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
         check();
         this.#fail();
       }
+      waiting.watch?.onAnswer();
     } else {
       await new Promise<void>((resolve) => setImmediate(resolve));
     }

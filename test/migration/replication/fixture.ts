@@ -17,12 +17,10 @@ import { ConsulIdentity } from '../../../migration/consul/cluster/consul-identit
 import { systemClock } from '../../../src/io/host/clock.ts';
 
 export const fastLimits: Partial<TailLimits> = {
-  hotMinMs: 1,
-  coldPollMs: 30,
+  restMs: 1,
+  doubtMs: 30,
   tickMs: 10,
-  canaryMs: 50,
   identityMs: 50,
-  catalogMinMs: 5,
   waitMs: 2000,
 };
 

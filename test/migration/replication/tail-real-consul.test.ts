@@ -13,7 +13,7 @@ import { Disk, TailFixture, until } from './fixture.ts';
 jest.setTimeout(60_000);
 
 const waitMs = 30_000;
-const limits = { hotMinMs: 20, tickMs: 50, canaryMs: 500, waitMs: 3000, identityMs: 1000 };
+const limits = { restMs: 20, tickMs: 50, waitMs: 3000, identityMs: 1000 };
 
 describeRealConsul('the tail of a real Consul', () => {
   let consul: RealConsul;
@@ -98,14 +98,14 @@ describeRealConsul('the tail of a real Consul', () => {
     expect(fixture.counts).toMatchObject({ copied: 3006, deleted: 1 });
     const { lagMs } = fixture.tail.status() as { lagMs: { canary?: number } };
     expect(lagMs.canary).toBeGreaterThan(0);
-    const found = await fixture.tail.compareNow('kv', '', waitMs);
-    expect(found).toEqual({ entries: 3004, changed: 0 });
+    const found = await fixture.tail.compareNow('kv', '', { waitMs });
+    expect(found).toEqual({ entries: 3004, changed: 0, isWhole: true });
   });
 
   test('goes on with exact counts after the gateway was killed', async () => {
     await fill('app/', 1500);
     const disk = new Disk();
-    const killed = start(disk, { limits: { leafNamesMax: 200, batchRecordsMax: 50, listsAtOnce: 2 } });
+    const killed = start(disk, { limits: { leafNamesMax: 200, batchRecordsMax: 50 } });
     killed.beforeCommand = () => {
       if (killed.commands.length > 12) throw new Error('killed');
     };
@@ -191,10 +191,10 @@ describeRealConsul('the tail of a real Consul', () => {
   test('finds under a hold what was written, deleted and restored since the comparison before it', async () => {
     await fill('app/', 100);
     // One leaf waits for changes. The others are read only for a comparison.
-    const fixture = start(new Disk(), { limits: { leafNamesMax: 10, waitingMax: 7, coldPollMs: 3_600_000 } });
+    const fixture = start(new Disk(), { limits: { leafNamesMax: 10 } });
     fixture.step('kv', '', 'mirror');
     await until(() => fixture.tail.progress('kv', '')?.backfilled === true);
-    await fixture.tail.compareNow('kv', '', waitMs);
+    await fixture.tail.compareNow('kv', '', { waitMs });
     const before = fixture.keys();
     const snapshot = join(directory, 'before-the-hold.snap');
     expect((await consul.cli(['snapshot', 'save', snapshot])).code).toBe(0);
@@ -203,13 +203,13 @@ describeRealConsul('the tail of a real Consul', () => {
     await putByTxn(consul.url, written);
     await ask(consul.url, '/v1/kv/app/5/15', 'DELETE');
     await ask(consul.url, '/v1/kv/app/7?recurse', 'DELETE');
-    await fixture.tail.compareNow('kv', '', waitMs, true);
+    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
     const left = Object.entries(before).filter(([key]) => key !== 'app/5/15' && !key.startsWith('app/7'));
     expect(fixture.keys()).toEqual({ ...Object.fromEntries(left), ...written });
 
-    await fixture.tail.compareNow('kv', '', waitMs, true);
+    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
     expect((await consul.cli(['snapshot', 'restore', snapshot])).code).toBe(0);
-    await fixture.tail.compareNow('kv', '', waitMs, true);
+    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
     expect(fixture.keys()).toEqual(before);
   });
 });

@@ -3,9 +3,11 @@ import { ConnectionError } from '../../../migration/consul/http/connection.ts';
 import type { FakeTailReader } from '../fake-consul/tail-reader.ts';
 import { Disk, until } from './fixture.ts';
 import { Mirrored } from './mirrored.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 
 jest.setTimeout(60_000);
 
+const hourMs = 3_600_000;
 let all: Mirrored;
 let source: FakeTailReader;
 let start: Mirrored['start'];
@@ -34,7 +36,7 @@ describe('the tail', () => {
 
   test('waits while an operator pauses it', async () => {
     const fixture = await mirrored({ a: '1' });
-    await until(() => source.listsWaiting > 0);
+    await until(() => source.waiting > 0);
     fixture.tail.pause('lunch');
     const { lists } = source;
     source.set('a', '2');
@@ -78,7 +80,7 @@ describe('a tail that is killed', () => {
     const keys = Array.from({ length: 500 }, (_, at) => `app/${String(at % 10)}/${String(at)}`);
     for (const key of keys) source.set(key, 'v');
     const disk = new Disk();
-    const limits = { batchRecordsMax: 7, leafNamesMax: 60, listsAtOnce: 2 };
+    const limits = { batchRecordsMax: 7, leafNamesMax: 60 };
     let lives = 0;
     for (let kills = 0; kills < 5; kills += 1) {
       const fixture = start({ disk, limits });
@@ -96,6 +98,20 @@ describe('a tail that is killed', () => {
     const last = start({ disk, limits });
     await caughtUp(last);
     expect(last.counts).toMatchObject({ copied: 500, deleted: 0 });
+  });
+
+  test('reads only the values of leaves that have changed since', async () => {
+    const [disk, limits] = [new Disk(), { leafNamesMax: 1, waitMs: hourMs }];
+    const before = await mirrored({ a: '1', b: '2', c: '3' }, { disk, limits });
+    const cursor = (): string =>
+      Buffer.from(disk.state.store.get(Kind.sharedValue, 'tail/')?.value ?? []).toString();
+    await until(() => cursor() !== '' && !cursor().includes('true,0,'));
+    await before.tail.stop();
+    source.set('b', '4');
+    const listed = new Set<string>();
+    source.beforeList = (prefix) => listed.add(prefix);
+    await caughtUp(start({ disk, limits }));
+    expect([...listed]).toEqual(['b']);
   });
 
   test('is continued by another gateway, which reads everything once and counts only its own writes', async () => {
@@ -138,28 +154,54 @@ describe('the state of the tail', () => {
     source.set('a', '2');
     const { index } = source;
     await until(() => (fixture.tail.progress('kv', '')?.verifiedThroughIndex ?? 0) >= index);
-    const found = await fixture.tail.compareNow('kv', '', 2000);
-    expect(found).toEqual({ entries: 1, changed: 0 });
+    const found = await fixture.tail.compareNow('kv', '', { waitMs: 2000 });
+    expect(found).toEqual({ entries: 1, changed: 0, isWhole: true });
   });
 
-  test('has the time that a change takes, measured by the canary', async () => {
+  test('counts the time in which a change is being read as lag', async () => {
     const fixture = await mirrored({ a: '1' });
-    await until(() => {
-      const { lagMs } = fixture.tail.status() as { lagMs: { canary?: number } };
-      return lagMs.canary !== undefined;
+    const lagMs = (): number => fixture.tail.progress('kv', '')?.lagMs ?? Number.NaN;
+    const { list } = source;
+    const waiting: (() => void)[] = [];
+    const slow = jest.spyOn(source, 'list').mockImplementation(async (...ask) => {
+      await new Promise<void>((resolve) => waiting.push(resolve));
+      return list(...ask);
     });
-    expect(source.entries.has('_gw/canary/gateway')).toBe(true);
+    source.set('a', '2');
+    await until(() => waiting.length > 0);
+    fixture.skippedMs = hourMs;
+    const { gets } = source;
+    await until(() => source.gets > gets + 3);
+    expect(lagMs()).toBeGreaterThan(hourMs);
+    slow.mockRestore();
+    for (const resolve of waiting) resolve();
+    await until(() => lagMs() < hourMs);
+    expect(fixture.keys()).toEqual({ a: '2' });
   });
 
-  test('names a problem where the source takes the canary and does not show it', async () => {
-    const fixture = await mirrored({ a: '1' });
-    source.hidden = (key) => key.startsWith('_gw/canary/');
-    await until(
-      () => fixture.tail.progress('kv', '')?.problem?.includes('accepted _gw/canary/gateway') === true,
+  test('takes an unchanged table index as proof of polled leaves, and neither lists nor writes anything', async () => {
+    source.watchesMax = 0;
+    const fixture = await mirrored(
+      { a: '1', b: '2', c: '3' },
+      { limits: { leafNamesMax: 1, waitMs: 10 * hourMs } },
     );
+    await fixture.tail.compareNow('kv', '', { waitMs: 30_000 });
+    await until(() => fixture.tail.progress('kv', '')?.auditAgeMs !== undefined);
+    const { lists, index, gets } = source;
+    await until(() => source.gets > gets + 3);
+    const { probes } = source;
+    fixture.skippedMs = hourMs;
+    await until(() => (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs);
+    expect(source).toMatchObject({ lists, probes, index });
+  });
+
+  test('names a problem while the token may read no key', async () => {
+    const fixture = await mirrored({});
+    source.hidden = () => true;
+    await until(() => fixture.tail.progress('kv', '')?.problem !== undefined);
+    expect(fixture.tail.progress('kv', '')?.problem).toContain('permission to read');
     source.hidden = () => false;
     await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
-    expect(source.entries.has('_gw/canary/gateway')).toBe(true);
   });
 
   test('has no lag before this process has compared every leaf', async () => {
@@ -171,7 +213,7 @@ describe('the state of the tail', () => {
     };
     const next = start({ disk });
     await until(() => next.tail.progress('kv', '')?.problem === 'not yet');
-    expect(next.tail.progress('kv', '')).toMatchObject({ backfilled: true, lagMs: Infinity });
+    expect(next.tail.progress('kv', '')).toMatchObject({ lagMs: Infinity });
     source.beforeList = () => undefined;
     await until(() => Number.isFinite(next.tail.progress('kv', '')?.lagMs));
   });

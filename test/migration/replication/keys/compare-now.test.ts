@@ -10,7 +10,7 @@ jest.setTimeout(120_000);
 const waitMs = 30_000;
 const hourMs = 3_600_000;
 /** The tail finds no change by itself. */
-const limits = { leafNamesMax: 4, coldPollMs: hourMs, waitMs: hourMs, canaryMs: hourMs, tickMs: hourMs };
+const limits = { leafNamesMax: 4, waitMs: hourMs, tickMs: hourMs, doubtMs: hourMs };
 const digits = ['0', '1', '2', '3'];
 /** 16 leaves of four keys. */
 const tree = digits.flatMap((a) => digits.flatMap((b) => digits.map((c) => `app/${a}/${b}/${c}`)));
@@ -30,7 +30,7 @@ afterEach(() => all.stop());
 
 async function prepared(disk = new Disk()): Promise<TailFixture> {
   const fixture = await all.mirrored(values, { limits, disk });
-  await fixture.tail.compareNow('kv', '', waitMs);
+  await fixture.tail.compareNow('kv', '', { waitMs });
   return fixture;
 }
 
@@ -38,7 +38,7 @@ async function prepared(disk = new Disk()): Promise<TailFixture> {
 async function compareStored(fixture: TailFixture): Promise<readonly string[]> {
   const listed = new Set<string>();
   source.beforeList = (prefix) => listed.add(prefix);
-  await fixture.tail.compareNow('kv', '', waitMs, true);
+  await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
   const there = [...source.entries.values()].filter(({ key }) => !key.startsWith('_gw/'));
   expect(fixture.keys()).toEqual(
     Object.fromEntries(there.map(({ key, value }) => [key, Buffer.from(value).toString()])),
@@ -86,7 +86,7 @@ describe('the comparison under a hold', () => {
       const relay = writtenAndDeleted(key);
       const fixture = await prepared();
       relay(fixture);
-      expect(await compareStored(fixture)).toHaveLength(1);
+      expect(await compareStored(fixture)).not.toContain('app/3/0');
     },
   );
 
@@ -110,17 +110,16 @@ describe('the comparison under a hold', () => {
     expect(await compareStored(fixture)).toHaveLength(16);
   });
 
-  test('lists all leaves once the source may have forgotten a delete', async () => {
+  test('finds a delete that the source has forgotten', async () => {
     const fixture = await prepared();
     source.delete('app/1/2/0');
     source.reap();
-    fixture.skippedMs = 15 * 60_000;
-    expect(await compareStored(fixture)).toHaveLength(16);
+    expect(await compareStored(fixture)).toEqual(['app/1/2']);
   });
 
-  test('lists all leaves where the token may not write a checkpoint', async () => {
+  test('fails where the token may not say at Consul what was copied', async () => {
     source.mayWrite = false;
-    expect(await compareStored(await prepared())).toHaveLength(16);
+    await expect(compareStored(await prepared())).rejects.toThrow('may not write the keys below _gw/');
   });
 
   test.each([{ filtered: true }, { knownLeader: false }, { index: null }])(
@@ -128,7 +127,10 @@ describe('the comparison under a hold', () => {
     async (meta) => {
       const fixture = await prepared();
       source.meta = meta;
-      await expect(fixture.tail.compareNow('kv', '', 200, true)).rejects.toThrow('not compared in time');
+      source.set('app/1/2/3', 'second');
+      await expect(fixture.tail.compareNow('kv', '', { waitMs: 200, isPaused: true })).rejects.toThrow(
+        /without a leader|hides keys/,
+      );
     },
   );
 

@@ -1,6 +1,4 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
-import { Discovery } from '../../../../migration/replication/keys/discovery.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../src/state/migration/mirror.ts';
 import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
@@ -73,46 +71,52 @@ describe('the tail of keys', () => {
   test('joins leaves that have become small', async () => {
     const keys: Record<string, string> = {};
     for (let at = 0; at < 45; at += 1) keys[`app/${String(at % 3)}/k${String(at)}`] = 'v';
-    const fixture = await mirrored(keys, { limits: { leafNamesMax: 40 } });
+    const fixture = await mirrored(keys, { limits: { leafNamesMax: 28 } });
     const leaves = (): number =>
       (fixture.tail.status() as { rules: { leaves: number }[] }).rules[0]?.leaves ?? 0;
     expect(leaves()).toBeGreaterThan(1);
-    source.delete(...Object.keys(keys).slice(0, 36));
+    source.delete(...Object.keys(keys).slice(0, 40));
     await until(
       () => leaves() === 1,
       () => fixture.tail.status(),
     );
     source.set('zzz', '1');
     await caughtUp(fixture);
-    expect(fixture.counts).toMatchObject({ copied: 46, deleted: 36 });
+    expect(fixture.counts).toMatchObject({ copied: 46, deleted: 40 });
   });
 
-  test('does not join leaves that have many tombstones here', async () => {
-    const keys: Record<string, string> = {};
-    for (let at = 0; at < 45; at += 1) keys[`app/${String(at % 3)}/k${String(at)}`] = 'v';
-    const fixture = await mirrored(keys, { limits: { leafNamesMax: 40, joinedRowsMax: 20, tickMs: 10 } });
-    source.delete(...Object.keys(keys).slice(0, 36));
+  test.each([
+    ['a watch for every branch', 10_000, 10],
+    ['few watches', 2, 1],
+  ])('with %s a change costs the values of one branch', async (_, watchesMax, leaves) => {
+    source.watchesMax = watchesMax;
+    const keys = Array.from(
+      { length: 100 },
+      (__, at) => [`app/${at % 10}/k${at}`, 'v'.repeat(2000)] as const,
+    );
+    const fixture = await mirrored(Object.fromEntries(keys), { limits: { waitMs: 3_600_000 } });
+    const listed = new Set<string>();
+    source.beforeList = (prefix) => listed.add(prefix);
+    for (const phase of ['dual', 'shadow', 'local-reads'] as const) fixture.step('kv', '', phase);
+    source.set('app/3/k3', 'changed');
     await caughtUp(fixture);
-    const attempts = jest.spyOn(Discovery.prototype, 'join');
-    await until(() => attempts.mock.calls.length >= 10);
-    attempts.mockRestore();
-    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
+    expect([...listed]).toEqual(['app/3']);
+    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves }] });
   });
 
-  test('plans leaves by the tombstones here, too, so that no comparison goes through all of them', async () => {
-    const fixture = start({ limits: { leafNamesMax: 20, joinedRowsMax: 20 } });
-    for (let at = 0; at < 45; at += 1)
-      fixture.state.request(kvRoutes, 'PUT', `/v1/kv/app/${at % 3}/k${at}`, 'v');
-    fixture.state.request(kvRoutes, 'DELETE', '/v1/kv/app/?recurse');
-    fixture.step('kv', '', 'mirror');
+  test('finds other bytes although no index has moved', async () => {
+    const fixture = await mirrored({ a: '1' }, { limits: { waitMs: 50 } });
+    const entry = source.entries.get('a');
+    if (entry !== undefined) source.entries.set('a', { ...entry, value: Buffer.from('other') });
     await caughtUp(fixture);
-    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves: 3 }] });
+    expect(fixture.phases.source?.timeline).toBe(1);
   });
 
   test('polls the leaves without a connection where there are more leaves than connections', async () => {
+    source.watchesMax = 8;
     const keys: Record<string, string> = {};
     for (let at = 0; at < 200; at += 1) keys[`app/${String(at % 20)}/k${String(at)}`] = 'v';
-    const fixture = await mirrored(keys, { limits: { leafNamesMax: 10, waitingMax: 8 } });
+    const fixture = await mirrored(keys, { limits: { leafNamesMax: 10 } });
     for (let at = 0; at < 200; at += 7) source.set(`app/${String(at % 20)}/k${String(at)}`, 'w');
     source.delete('app/3/k3', 'app/4/k4');
     await caughtUp(fixture);
@@ -180,13 +184,13 @@ describe('a key that the source’s answer lacks', () => {
     await until(
       () => fixture.tail.progress('kv', '')?.problem?.startsWith('1 key under * cannot be read') === true,
     );
-    await expect(fixture.tail.compareNow('kv', '', 2000)).rejects.toThrow('cannot be read');
+    await expect(fixture.tail.compareNow('kv', '', { waitMs: 2000 })).rejects.toThrow('cannot be read');
     await until(() => fixture.marks.some((mark) => mark.startsWith('hidden: 1 key under')));
     source.hidden = () => false;
     source.set('a', '2');
     await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
     await until(() => fixture.marks.some((mark) => mark.startsWith('hidden-over')));
-    expect(await fixture.tail.compareNow('kv', '', 2000)).toMatchObject({ entries: 2 });
+    expect(await fixture.tail.compareNow('kv', '', { waitMs: 2000 })).toMatchObject({ entries: 2 });
   });
 
   test('is kept where the answer has no index or no leader', async () => {
@@ -194,10 +198,10 @@ describe('a key that the source’s answer lacks', () => {
     for (const meta of [{ index: null }, { knownLeader: false }]) {
       source.meta = meta;
       source.entries.delete('b');
-      const lists = source.lists;
+
       source.wake();
-      await expect(fixture.tail.compareNow('kv', '', 100)).rejects.toThrow('not compared');
-      expect(source.lists).toBeGreaterThan(lists);
+      await expect(fixture.tail.compareNow('kv', '', { waitMs: 100 })).rejects.toThrow('not compared');
+      await until(() => fixture.tail.progress('kv', '')?.problem?.includes('without a leader') === true);
       expect(fixture.keys()).toEqual({ a: '1', b: '2' });
     }
   });
@@ -244,6 +248,18 @@ describe('a key that the source’s answer lacks', () => {
     expect(fixture.tail.answerBreaker('', true)).toBe(true);
     await until(() => Object.keys(fixture.keys()).length === 20);
     await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+  });
+
+  test('waits for an operator where a tree of small leaves is gone, although it is a small share of all keys', async () => {
+    const keys = Array.from(
+      { length: 3000 },
+      (_, at) => [`app/${String(at).padStart(4, '0')}`, 'v'] as const,
+    );
+    source.watchesMax = 0;
+    const fixture = await mirrored(Object.fromEntries(keys), { limits: { leafNamesMax: 10 } });
+    source.deleteTree('app/00');
+    await until(() => fixture.tail.progress('kv', '')?.breaker !== undefined);
+    expect(Object.keys(fixture.keys('app/00')).length).toBeGreaterThanOrEqual(50);
   });
 
   test('waits for an operator also where many small leaves lose all keys', async () => {
@@ -298,7 +314,7 @@ describe('a source whose history is replaced', () => {
     source.reap();
     source.set('z', '2');
     await caughtUp(fixture);
-    await fixture.tail.compareNow('kv', '', 2000);
+    await fixture.tail.compareNow('kv', '', { waitMs: 2000 });
     expect(fixture.phases.source?.timeline).toBe(0);
   });
 
@@ -325,7 +341,7 @@ describe('a source whose history is replaced', () => {
     source.index = 3;
     source.set('a', 'other');
     source.set('c', 'other');
-    await expect(fixture.tail.compareNow('kv', '', 200)).rejects.toThrow('not compared');
+    await expect(fixture.tail.compareNow('kv', '', { waitMs: 200 })).rejects.toThrow('not compared');
     await until(() => fixture.tail.progress('kv', '')?.problem === 'other-cluster');
     expect(fixture.keys()).toEqual({ a: '1', b: '1' });
     expect(fixture.phases.source?.timeline).toBe(0);

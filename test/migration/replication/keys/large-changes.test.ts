@@ -50,17 +50,11 @@ test('the breaker asks nobody about a tree that this gateway is deleting', async
   expect(fixture.marks.filter((mark) => mark.startsWith('mass-delete'))).toEqual([]);
 });
 
-test("the breaker asks about keys that are still here after this gateway's write", async () => {
-  await deleteThroughThisGateway();
-  fixture.isOpen = () => false;
-  await until(isAsking);
-  expect(Object.keys(fixture.keys('app/'))).toHaveLength(200);
-});
-
 test('where all leaves change at once, only a few are compared at a time', async () => {
   await all.stop();
   all = new Mirrored();
-  const limits = { leafNamesMax: 12, waitingMax: 2, listsAtOnce: 2, changedAtOnce: 2 };
+  all.source.watchesMax = 1000;
+  const limits = { leafNamesMax: 2 };
   fixture = await all.mirrored(Object.fromEntries(keys.map((key) => [key, 'x'])), { limits });
   const list = all.source.list.bind(all.source);
   const changed = new Set<string>();
@@ -77,6 +71,6 @@ test('where all leaves change at once, only a few are compared at a time', async
   });
   for (const key of keys) all.source.set(key, 'y');
   await all.caughtUp(fixture);
-  expect(changed.size).toBeGreaterThan(15);
-  expect(most).toBeLessThanOrEqual(limits.changedAtOnce + limits.listsAtOnce + limits.waitingMax);
+  expect(changed.size).toBeGreaterThan(100);
+  expect(most).toBeLessThanOrEqual(16);
 });

@@ -1,10 +1,11 @@
-import { scheduler } from '../../../src/runtime/scheduler.ts';
-
-/** Requests to Consul at a time. */
-const atOnce = 8;
+import { scheduler } from '../../src/runtime/scheduler.ts';
 
 /** Runs `work` on all items, a bounded number at once. After an error it begins no other, and rejects once none runs. */
-export async function someAtOnce<T>(all: readonly T[], work: (each: T) => Promise<unknown>): Promise<void> {
+export async function someAtOnce<T>(
+  all: readonly T[],
+  work: (each: T) => Promise<unknown>,
+  atOnce = 8,
+): Promise<void> {
   const left = [...all];
   const worker = async (): Promise<void> => {
     try {

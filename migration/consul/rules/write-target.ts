@@ -1,10 +1,20 @@
 /**
- * What a write changes, as it is stored: a key (`k/…`), all keys below a prefix (`t/…`), or the catalog (`c/`, which is
- * never stored).
+ * What a write changes, as it is stored: a key (`k/…`), all keys below a prefix (`t/…`), or a node of the catalog (`c/…`,
+ * which is never stored).
  */
 export type WriteTarget = string;
 
-export const catalogTarget: WriteTarget = 'c/';
+/** Without a node: a prepared query, or a request that names no node. */
+export function catalogTarget(node = ''): WriteTarget {
+  return `c/${node.toLowerCase()}`;
+}
+
+/** Of a request that this gateway cannot decode. It is never stored. */
+export const unknownTarget: WriteTarget = '?/';
+
+export function isOfCatalog(target: WriteTarget): boolean {
+  return target.startsWith('c/');
+}
 
 export function keyTarget(key: string): WriteTarget {
   return `k/${key}`;
@@ -25,7 +35,7 @@ export function isTree(target: WriteTarget): boolean {
 
 /** Whether a write of this target may change keys below the prefix. */
 export function mayChangeBelow(target: WriteTarget, prefix: string): boolean {
-  if (target === catalogTarget) return false;
+  if (isOfCatalog(target)) return false;
   const path = pathOf(target);
   return path.startsWith(prefix) || (isTree(target) && prefix.startsWith(path));
 }

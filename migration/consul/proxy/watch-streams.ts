@@ -1,0 +1,166 @@
+import http2 from 'node:http2';
+import { isIP } from 'node:net';
+import tls from 'node:tls';
+import type { Clock } from '../../../src/kernel/clock.ts';
+import { lookup } from '../../../src/io/host/lookup.ts';
+
+export interface WatchStreamsOptions {
+  readonly clock: Clock;
+  readonly host: string;
+  readonly port: number;
+  /** It is asked for each new connection, since a reload changes the certificates. */
+  readonly tls: () => tls.ConnectionOptions;
+  readonly connectionsMax: number;
+}
+
+export interface WatchRequest {
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  /** How long the response may take to begin. */
+  readonly limitMs: number;
+}
+
+export interface WatchResponse {
+  readonly headers: http2.IncomingHttpHeaders;
+  readonly stream: http2.ClientHttp2Stream;
+}
+
+interface Connection {
+  readonly session: http2.ClientHttp2Session;
+  /** Streams that wait for their response. */
+  open: number;
+  /** Streams that were cancelled. Consul goes on counting each until its wait is over. */
+  cancelled: number;
+}
+
+/** Consul allows 250 streams on a connection, and frees the place of one a moment after its response. */
+const [streamsMax, spareStreams] = [250, 4];
+export const watchesPerConnection = streamsMax - spareStreams;
+/** A dead connection looks like a quiet Consul. So it is pinged, and closed after so many intervals without a reply. */
+const [pingMs, silentPingsMax] = [1000, 5];
+/** How soon an address is asked again whether it speaks HTTP/2, after it could not be reached. */
+const retryMs = 5000;
+const [crowdedStreams, crowdedMs] = [100, 3_600_000];
+
+/** Blocking queries to one HTTPS address of Consul, over HTTP/2. Ten thousand of them take about forty connections. */
+export class WatchStreams {
+  readonly #options: WatchStreamsOptions;
+  readonly #connections = new Set<Connection>();
+  /** 0: the address does not speak HTTP/2. Undefined: that is not known yet. */
+  #perConnection: number | undefined;
+  #askedMs = -Infinity;
+
+  constructor(options: WatchStreamsOptions) {
+    this.#options = options;
+  }
+
+  /** How many watches the address can carry over HTTP/2. The first call begins to find that out, and returns 0. */
+  capacity(): number {
+    const { clock, connectionsMax } = this.#options;
+    if (this.#perConnection === undefined && clock.monoMs() - this.#askedMs > retryMs) {
+      this.#askedMs = clock.monoMs();
+      this.#connect();
+    }
+    let cancelled = 0;
+    for (const connection of this.#connections) cancelled += connection.cancelled;
+    return Math.max(0, (this.#perConnection ?? 0) * connectionsMax - cancelled);
+  }
+
+  /** Resolves when the response begins. Undefined: there is no stream for the request. */
+  send({ path, headers, limitMs }: WatchRequest, signal: AbortSignal): Promise<WatchResponse> | undefined {
+    const connection = this.#withRoom();
+    if (connection === undefined) return undefined;
+    return new Promise((resolve, reject) => {
+      const stream = connection.session.request({ ...headers, ':path': path }, { signal });
+      let isCancelled = false;
+      connection.open += 1;
+      const timer = setTimeout(() => {
+        if (isCancelled) connection.cancelled -= 1;
+        else stream.destroy(new Error('no answer in time'));
+      }, limitMs).unref();
+      let isAnswered = false;
+      stream.once('response', (response) => {
+        isAnswered = true;
+        clearTimeout(timer);
+        resolve({ headers: response, stream });
+      });
+      stream.on('error', reject).once('close', () => {
+        connection.open -= 1;
+        if (isAnswered) return;
+        isCancelled = signal.aborted;
+        if (isCancelled) connection.cancelled += 1;
+        else clearTimeout(timer);
+        reject(new Error('ECONNRESET'));
+      });
+    });
+  }
+
+  /**
+   * To be called with an error response that may come from a proxy which opens a connection to Consul for each stream. Such a proxy
+   * uses up the connections that Consul allows it. Returns whether watches now do without HTTP/2 for a while.
+   */
+  refused(): boolean {
+    if ([...this.#connections].reduce((sum, { open }) => sum + open, 0) < crowdedStreams) return false;
+    this.reset();
+    this.#perConnection = undefined;
+    this.#askedMs = this.#options.clock.monoMs() + crowdedMs;
+    return true;
+  }
+
+  /** Fails all watches. Later ones make new connections. */
+  reset(): void {
+    for (const { session } of this.#connections) session.destroy();
+    this.#connections.clear();
+  }
+
+  #withRoom(): Connection | undefined {
+    const most = this.#perConnection ?? 0;
+    for (const each of this.#connections)
+      if (each.open + each.cancelled < most && !each.session.closed && !each.session.destroyed) return each;
+    return most > 0 && this.#connections.size < this.#options.connectionsMax ? this.#connect() : undefined;
+  }
+
+  #connect(): Connection {
+    const { host, port } = this.#options;
+    const socket = tls.connect({
+      host,
+      port,
+      lookup,
+      ...(isIP(host) === 0 && { servername: host }),
+      ...this.#options.tls(),
+      ALPNProtocols: ['h2', 'http/1.1'],
+    });
+    socket.once('secureConnect', () => {
+      if (socket.alpnProtocol === 'h2') return;
+      this.#perConnection = 0;
+      session.destroy();
+    });
+    const authority = `https://${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+    const session = http2.connect(authority, {
+      createConnection: () => socket,
+      peerMaxConcurrentStreams: streamsMax,
+      settings: { enablePush: false, initialWindowSize: 1 << 20 },
+    });
+    const connection = { session, open: 0, cancelled: 0 };
+    let [silent, idle] = [0, 0];
+    const pings = setInterval(() => {
+      idle = connection.open === 0 ? idle + 1 : 0;
+      if (session.destroyed) return;
+      if (++silent > silentPingsMax || idle > silentPingsMax)
+        session.destroy(new Error('the connection is silent'));
+      else if (!session.connecting) session.ping((error) => (silent = error === null ? 0 : silent));
+    }, pingMs).unref();
+    session.on('remoteSettings', ({ maxConcurrentStreams = streamsMax }) => {
+      this.#perConnection = Math.max(0, Math.min(streamsMax, maxConcurrentStreams) - spareStreams);
+      session.setLocalWindowSize(4 << 20);
+    });
+    // Each stream gets the error too.
+    session.on('error', () => undefined);
+    session.once('close', () => {
+      clearInterval(pings);
+      this.#connections.delete(connection);
+    });
+    this.#connections.add(connection);
+    return connection;
+  }
+}

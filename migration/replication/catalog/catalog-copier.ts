@@ -1,0 +1,195 @@
+import { compareVersions } from '../../../src/crdt/version.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import type { Row } from '../../../src/state/store.ts';
+import type { DeleteBreaker } from '../delete-breaker.ts';
+import type { TailDeps } from '../deps.ts';
+import type { CatalogItem, TailReader } from '../reader/tail-reader.ts';
+import {
+  absenceOf,
+  listedOf,
+  nameOfItem,
+  nameOfRow,
+  nodeOfName,
+  nodeOfRow,
+  parentOf,
+  recordOf,
+  rowNamed,
+  storedOf,
+  storedVersion,
+  type EntryName,
+} from './catalog-entries.ts';
+import { copiedEntries } from './copied-entries.ts';
+import { readNodes } from './read-nodes.ts';
+
+export interface CatalogCopierOptions {
+  readonly timeline: number;
+  /** The term under which the catalog is lent to Consul. */
+  readonly term: number;
+  readonly breaker: DeleteBreaker;
+  readonly store: (records: readonly MirrorRecord[]) => Promise<void>;
+}
+
+/** What a list of the catalog is responsible for. */
+export interface ListScope {
+  /** The rows that the list must have, unless they have changed or are gone. */
+  rows(): Iterable<Row>;
+  /**
+   * Whether the next change of an entry that this list stores is sure to be noticed. A service's list shows a critical check, but
+   * does not wake when it recovers, and the list of critical checks may have seen the recovery already.
+   */
+  follows(item: CatalogItem, isNew: boolean): boolean;
+}
+
+export interface ListResult {
+  /** The names of the entries about which the list disagrees with the replica. Their nodes must be read. */
+  readonly doubts: readonly EntryName[];
+  /** How many entries of each kind are copied. */
+  readonly counts: Readonly<Record<CatalogItem['kind'], number>>;
+  /** The entries that cannot be copied, each with the reason. */
+  readonly uncopied: readonly string[];
+}
+
+const task = 'replicating the catalog';
+
+/** Compares Consul's responses about the catalog with this replica, and stores what differs. A list alone never deletes. */
+export class CatalogCopier {
+  /**
+   * The nodes with an entry that was stored by anything but a list that follows it, and when. A relay may arrive after the list has
+   * seen the entry's removal, and then no probe changes. So each of these nodes is read once more.
+   */
+  readonly unchecked = new Map<string, number>();
+  /** Entries that two readings lacked, without a proof that they are gone. */
+  readonly withheld = new Set<EntryName>();
+  readonly #deps: TailDeps;
+  readonly #options: CatalogCopierOptions;
+  /** For each list that is being stored, the nodes of its records. */
+  readonly #storing = new Set<ReadonlySet<string>>();
+
+  constructor(deps: TailDeps, options: CatalogCopierOptions) {
+    this.#deps = deps;
+    this.#options = options;
+  }
+
+  /** To be called with each node that a commit has changed. */
+  touched(node: string): void {
+    for (const nodes of this.#storing) if (nodes.has(node)) return;
+    this.unchecked.set(node, this.#deps.gateway.clock.monoMs());
+  }
+
+  /** `isThorough`: contents are compared even where the indexes are equal. */
+  async storeList(
+    items: readonly CatalogItem[],
+    scope: ListScope,
+    isThorough: boolean,
+    signal: AbortSignal,
+  ): Promise<ListResult> {
+    const { records, unfollowed, creates, ...result } = await scheduler.run(
+      task,
+      this.#compare(items, scope, isThorough),
+      signal,
+    );
+    // The entries of an initial copy are not new at Consul, so they do not offset deletions.
+    if (!isThorough) this.#options.breaker.weigh({ deletes: [], creates });
+    const nodes = new Set(records.map(nodeOfRow));
+    this.#storing.add(nodes);
+    try {
+      await this.#options.store(records);
+    } finally {
+      this.#storing.delete(nodes);
+      for (const node of unfollowed) this.unchecked.set(node, this.#deps.gateway.clock.monoMs());
+    }
+    return result;
+  }
+
+  *#compare(
+    items: readonly CatalogItem[],
+    scope: ListScope,
+    isThorough: boolean,
+  ): Steps<ListResult & { records: MirrorRecord[]; unfollowed: string[]; creates: number }> {
+    const { view } = this.#deps.gateway;
+    const { timeline, term, breaker } = this.#options;
+    const copied = copiedEntries(this.#deps.gateway);
+    const [doubts, uncopied, unfollowed]: [EntryName[], string[], string[]] = [[], [], []];
+    const records: MirrorRecord[] = [];
+    const counts = { node: 0, service: 0, check: 0 };
+    let creates = 0;
+    const listed = new Map<EntryName, CatalogItem>();
+    yield* forEach(items, (item) => copied.has(item) && listed.set(nameOfItem(item), item));
+    /** Above 0: Consul's entry is newer. */
+    const order = (item: CatalogItem, row: Row): number =>
+      compareVersions({ term, timeline, stamp: item.modifyIndex }, storedVersion(row, term));
+    const isOfClient = (row: Row): boolean => storedVersion(row, term).term > term;
+    const isEqual = (item: CatalogItem, row: Row): boolean =>
+      row.value !== null &&
+      ((order(item, row) === 0 && !isThorough) || storedOf(row, term).digest === listedOf(item).digest);
+
+    const equal = new Set<EntryName>();
+    yield* forEach(scope.rows(), (row) => {
+      const name = nameOfRow(row);
+      const item = listed.get(name);
+      if (item !== undefined && order(item, row) === 0 && isEqual(item, row)) equal.add(name);
+      if (item !== undefined || row.value === null || isOfClient(row)) return;
+      if (copied.hasNode(nodeOfRow(row)) && !breaker.keeps(name)) doubts.push(name);
+    });
+    yield* forEach(listed, ([name, item]) => {
+      counts[item.kind] += 1;
+      this.#saw(name);
+      if (equal.has(name)) return;
+      const row = rowNamed(view, name);
+      if (row !== undefined && order(item, row) <= 0) {
+        if (!isOfClient(row) && !isEqual(item, row)) doubts.push(name);
+        return;
+      }
+      const record = recordOf(item);
+      const isOrphan =
+        item.kind === 'check' && !listed.has(parentOf(item)) && !rowNamed(view, parentOf(item))?.value;
+      if (!record.ok) uncopied.push(record.error);
+      else if (isOrphan) doubts.push(name);
+      else {
+        records.push(record.value);
+        if (!row?.value) creates += 1;
+        if (!scope.follows(item, !row?.value)) unfollowed.push(nodeOfName(name));
+      }
+    });
+    return { records, unfollowed, creates, doubts, counts, uncopied };
+  }
+
+  /** Reads whole nodes, and stores what differs, including deletions. */
+  async settle(names: Iterable<string>, reader: TailReader, signal: AbortSignal): Promise<void> {
+    const { gateway } = this.#deps;
+    const { timeline, term, breaker, store } = this.#options;
+    const askedMs = gateway.clock.monoMs();
+    const nodes = [...new Set(names)];
+    if (nodes.length === 0) return;
+    const isKept = (name: EntryName): boolean => breaker.keeps(name);
+    const options = { deps: this.#deps, reader, timeline, term, isKept, signal };
+    const found = await readNodes(nodes.filter(copiedEntries(gateway).hasNode), options);
+
+    const gone = found.flatMap(({ deletes }) => deletes.map(({ row }) => nameOfRow(row)));
+    breaker.weigh({ deletes: gone, creates: 0 });
+    const records: MirrorRecord[] = [];
+    await scheduler.run(
+      task,
+      forEach(found, ({ items, upserts, deletes, withheld }) => {
+        for (const item of items) this.#saw(nameOfItem(item));
+        for (const name of withheld) this.withheld.add(name);
+        for (const { row, index } of deletes) {
+          this.withheld.delete(nameOfRow(row));
+          if (!isKept(nameOfRow(row))) records.push(absenceOf(row, index));
+        }
+        // What cannot be copied is named by its list.
+        for (const record of upserts.map(recordOf)) if (record.ok) records.push(record.value);
+      }),
+    );
+    await store(records);
+    for (const node of nodes)
+      if ((this.unchecked.get(node) ?? Infinity) < askedMs) this.unchecked.delete(node);
+  }
+
+  #saw(name: EntryName): void {
+    this.#options.breaker.saw(name);
+    this.withheld.delete(name);
+  }
+}

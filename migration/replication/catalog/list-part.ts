@@ -1,0 +1,108 @@
+import { Slots } from '../../../src/kernel/slots.ts';
+import type { ReadMeta, ReadOptions } from '../../consul/read/consul-reader.ts';
+import type { TailDeps } from '../deps.ts';
+import { provenIndex, type Look, type LookOptions, type Part } from '../follow/part.ts';
+import { restAfter } from '../limits.ts';
+import type { CatalogList } from '../reader/tail-reader.ts';
+
+/** What came of storing a list. */
+export interface StoredList {
+  /** The entries that this list counts for the progress. */
+  readonly items: number;
+  /** The entries that cannot be copied, each with the reason. */
+  readonly uncopied: readonly string[];
+  /** False: the list must be read again soon, even if its index stays. */
+  readonly isCertain: boolean;
+}
+
+export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutsideTable'> {
+  /** For messages. */
+  readonly name: string;
+  /** Left out: the list is its own probe. */
+  readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
+  read(options: ReadOptions): Promise<CatalogList<Item>>;
+  /** `isThorough`: nothing is known from an earlier reading. */
+  store(list: CatalogList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
+  /** Left out: `restAfter`. */
+  readonly restMs?: (bytes: number) => number;
+}
+
+/** A longer audit is polled, because a watch sends the whole list when it times out. */
+const watchedAuditBytesMax = 256 * 1024;
+
+/** One list of Consul's catalog. */
+export class ListPart<Item = unknown> implements Part {
+  readonly role: Part['role'];
+  readonly table: Part['table'];
+  readonly isOutsideTable: boolean;
+  bytes = 0;
+  /** The index of the reading that is stored. Undefined: the next look reads the list. */
+  storedIndex: number | undefined;
+  /** Undefined: it was not read yet. */
+  stored: StoredList | undefined;
+  /** Consul said that it left entries out. They may never have been copied. */
+  isFiltered = false;
+  readonly #deps: TailDeps;
+  readonly #spec: ListSpec<Item>;
+  readonly #storing = new Slots(1);
+  #index = 0;
+
+  constructor(deps: TailDeps, spec: ListSpec<Item>) {
+    this.role = spec.role;
+    this.table = spec.table;
+    this.isOutsideTable = spec.isOutsideTable === true;
+    this.#deps = deps;
+    this.#spec = spec;
+  }
+
+  get probeBytes(): number {
+    return this.#spec.probe === undefined ? this.bytes : 0;
+  }
+
+  get waitIndex(): number {
+    return this.role === 'audit' && this.bytes > watchedAuditBytesMax ? 0 : this.#index;
+  }
+
+  forget(): void {
+    this.storedIndex = undefined;
+  }
+
+  async look(options: LookOptions): Promise<Look> {
+    const { limits, readSlots } = this.#deps;
+    const { signal, waiting } = options;
+    const spec = this.#spec;
+    const isUnread = this.storedIndex === undefined && waiting === undefined;
+    const probed = isUnread ? undefined : await spec.probe?.(options);
+    const own = spec.probe === undefined ? await spec.read(options) : undefined;
+    const seen = probed ?? own?.meta;
+    const index = seen && provenIndex(seen, spec.name);
+    let [bytes, isChanged] = [own?.bytes ?? 0, false];
+    const refresh = async (): Promise<void> => {
+      if (index !== undefined) this.#index = Math.max(1, index);
+      // The size of a list changes without its index when the token loses a permission.
+      if (index !== undefined && index === this.storedIndex && (own?.bytes ?? this.bytes) === this.bytes)
+        return;
+      const list = own ?? (await spec.read({ signal }));
+      [bytes, isChanged] = [list.bytes, true];
+      await this.#store(list, index ?? provenIndex(list.meta, spec.name), signal);
+    };
+    await this.#storing.run(
+      () => (this.role === 'data' ? readSlots.run(refresh, signal) : refresh()),
+      signal,
+    );
+    signal.throwIfAborted();
+    const isCertain = !this.isFiltered && this.stored?.isCertain !== false;
+    return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? restAfter(bytes, limits) };
+  }
+
+  async #store(list: CatalogList<Item>, index: number, signal: AbortSignal): Promise<void> {
+    const stored = await this.#spec.store(list, this.storedIndex === undefined, signal);
+    for (const entry of stored.uncopied.filter((each) => this.stored?.uncopied.includes(each) !== true))
+      this.#deps.gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
+    this.stored = stored;
+    this.bytes = list.bytes;
+    this.isFiltered = list.meta.filtered;
+    this.#index = Math.max(1, index);
+    this.storedIndex = stored.isCertain && !this.isFiltered ? index : undefined;
+  }
+}

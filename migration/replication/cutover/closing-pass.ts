@@ -1,0 +1,79 @@
+import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { ownEntryOf, type MirrorRecord } from '../../../src/state/migration/mirror.ts';
+import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
+import type { TxnOp } from '../../../src/state/kv/txn.ts';
+import { nodeOfRow } from '../catalog/catalog-entries.ts';
+import { CatalogTail, type CatalogTailOptions } from '../catalog/catalog-tail.ts';
+import type { TailDeps } from '../deps.ts';
+import type { Follower } from '../follow/follower.ts';
+import { stillStands, type Checkpoint } from './checkpoint.ts';
+
+/** What the copier knew of the catalog in the write pause. */
+export interface PausedCatalog extends Pick<CatalogTail, 'rule' | 'term'> {
+  readonly serviceIndexes: NonNullable<CatalogTailOptions['serviceIndexes']>;
+  readonly checkpoint: Checkpoint;
+}
+
+/**
+ * Finds the changes that were made directly in Consul's catalog and that a cutover has missed. The gateways own the catalog by now,
+ * so each change is written as a client would, and only if no client has written that entry since. Returns how many there were.
+ */
+export async function closingPass(
+  deps: TailDeps,
+  follower: Follower,
+  { rule, term, serviceIndexes, checkpoint }: PausedCatalog,
+  signal: AbortSignal,
+): Promise<number> {
+  const { gateway } = deps;
+  const failed = new AbortController();
+  const fail = (why: string): never => {
+    failed.abort(new Error(why));
+    throw failed.signal.reason;
+  };
+  let adopted = 0;
+  const adopt = async (records: readonly MirrorRecord[]): Promise<void> => {
+    const ops = records.flatMap((record) => operationOf(deps, record, term) ?? []);
+    if (ops.length === 0) return;
+    const outcome = await gateway.propose({ kind: 'txn', ops });
+    if (outcome.kind !== 'txn') throw new Error('the owner of the catalog cannot be reached');
+    if (outcome.errors.length === 0) adopted += ops.length;
+    // A client has changed one of the entries meanwhile, or has removed its node.
+    else if (records.length > 1) for (const record of records) await adopt([record]);
+  };
+  const store = async (records: readonly MirrorRecord[]): Promise<void> => {
+    if (records.length === 0) return;
+    if (deps.phases.catalog?.phase !== 'cutover') fail('the catalog is not in phase cutover');
+    if (!(await stillStands(deps, checkpoint))) fail('Consul was restored');
+    // An instance and its failing check must appear together.
+    for (const ofNode of Map.groupBy(records, nodeOfRow).values()) await adopt(ofNode);
+  };
+  const fork = (): never => fail('Consul was restored');
+  const tail = new CatalogTail(rule, { ...deps, fork }, follower, { term, serviceIndexes, store });
+  tail.start();
+  try {
+    await tail.parts.pass(AbortSignal.any([signal, failed.signal]));
+    if (tail.breaker.isTripped) throw new Error(tail.breaker.question);
+    return adopted;
+  } finally {
+    await tail.stop();
+  }
+}
+
+/** Undefined: the gateways' entry stays. Prepared queries were all compared in the pause. */
+function operationOf({ gateway, zones }: TailDeps, record: MirrorRecord, term: number): TxnOp | undefined {
+  const { kind, key, value } = record;
+  const row = gateway.view.get(kind, key);
+  if (row !== undefined && sourceIndexOf(zones(), row) === undefined) return undefined;
+  const entry = { value: value ?? row?.value ?? null };
+  if (entry.value === null) return undefined;
+  const op = {
+    verb: value === null ? 'delete-cas' : 'cas',
+    index: BigInt(row?.value ? row.modifyIndex : 0),
+  } as const;
+  if (kind === Kind.service) return { ...op, kind: 'service', service: serviceValue(entry) };
+  if (kind === Kind.check) return { ...op, kind: 'check', check: checkValue(entry) };
+  if (kind !== Kind.node || (value === null && ownEntryOf(gateway.view, key, term) !== undefined))
+    return undefined;
+  return { ...op, kind: 'node', node: nodeValue(entry) };
+}

@@ -1,0 +1,89 @@
+// Following Consul's changes, by one mechanism for keys and for the catalog.
+//
+// Promise: replication costs what has changed, and knows how far it may be behind.
+//
+// Mechanism: Consul has no list of changes. So its data is divided into *parts* (part.ts), each with a cheap probe. A part that
+// has a *watch* blocks on its probe. The others are polled in turns, and only after the index of their table has moved. The
+// transport only sets the number of watches.
+//
+// Rules:
+// F1. A look proves that the copy of its part has every change from before the look was sent.
+// F2. A table index that has not moved since a look extends that proof to the time when the index was asked for.
+// F3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
+//     only on F1 and F2 (`PartSet.pass`).
+// F4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
+
+import { Task } from '../../../src/kernel/task.ts';
+import type { TailDeps } from '../deps.ts';
+import { PartLoop, type Inherited } from './part-loop.ts';
+import type { Part, TableName } from './part.ts';
+import { Table } from './table.ts';
+import { Watches } from './watches.ts';
+
+/** What a request counts for in the pace of rule F4, beside its response. */
+const requestBytes = 2000;
+
+/** Follows the parts of all rules, which share the watches and the table indexes. */
+export class Follower {
+  readonly tables: Readonly<Record<TableName, Table>>;
+  readonly watches: Watches;
+  readonly #deps: TailDeps;
+  readonly #loops = new Set<PartLoop>();
+
+  constructor(deps: TailDeps, readIndex: (table: TableName) => Promise<number>) {
+    this.#deps = deps;
+    this.watches = new Watches(deps);
+    const table = (name: TableName): Table => new Table(deps, () => readIndex(name));
+    this.tables = { keys: table('keys'), instances: table('instances'), checks: table('checks') };
+  }
+
+  get size(): number {
+    return this.#loops.size;
+  }
+
+  add(part: Part, inherited: Inherited): PartLoop {
+    const table = this.tables[part.table];
+    const loop = new PartLoop(this.#deps, table, this.watches, part, inherited);
+    this.#loops.add(loop);
+    if (table.members.add(loop).size === 1) table.task.wake();
+    return loop;
+  }
+
+  remove(loop: PartLoop): void {
+    loop.stop();
+    this.#loops.delete(loop);
+    this.tables[loop.part.table].members.delete(loop);
+  }
+
+  /** Resolves when this gateway is no longer the copier. */
+  async run(): Promise<void> {
+    const { gateway, limits, signal } = this.#deps;
+    const assign = (): Promise<number> => {
+      this.watches.assign(this.#loops);
+      return Promise.resolve(2 * limits.tickMs);
+    };
+    const tasks = [
+      ...Object.values(this.tables).map(({ task }) => task),
+      new Task(gateway.clock, { round: assign, retryMs: limits.tickMs }),
+      new Task(gateway.clock, { round: () => this.#scrub(), retryMs: limits.waitMs }),
+    ];
+    await Promise.all(tasks.map((task) => task.runUntil(signal)));
+  }
+
+  /** Rule F4. A small Consul is compared about twice a minute, and one with 300 MB in four hours. */
+  async #scrub(): Promise<number> {
+    const { gateway, limits, signal } = this.#deps;
+    await gateway.clock.sleep(limits.waitMs, signal);
+    for (const loop of [...this.#loops]) {
+      if (!this.#loops.has(loop)) continue;
+      await gateway.clock.sleep(
+        (1000 * (loop.part.bytes + requestBytes)) / limits.scrubBytesPerSecond,
+        signal,
+      );
+      if (signal.aborted) break;
+      loop.part.forget();
+      loop.distrust();
+    }
+    return 0;
+  }
+}

@@ -1,0 +1,208 @@
+import type { Waiting } from '../../consul/read/consul-reader.ts';
+import type { TailDeps } from '../deps.ts';
+import { describe, isUnreachable, orAborted, retryMsAfter } from '../errors.ts';
+import type { Look, Part } from './part.ts';
+import type { Table, TableMember } from './table.ts';
+import type { Watcher, Watches } from './watches.ts';
+
+/** What a new part takes over from the parts that it replaces. */
+export interface Inherited {
+  readonly currentMs: number;
+  /** It already has a reading, so it can begin with a watch. */
+  readonly isRead?: boolean;
+}
+
+/** Follows one part, by a watch or by polling, and knows how current its copy is (rules F1 to F3 of follower.ts). */
+export class PartLoop implements TableMember, Watcher {
+  readonly part: Part;
+  /** Every change that Consul acknowledged before this time is stored, if a silent watch can be believed. -Infinity: not known. */
+  currentMs: number;
+  /** The same without that belief. */
+  provedMs = -Infinity;
+  changedMs = 0;
+  /** How long the last look took that was no watch. */
+  tookMs = 0;
+  problem: string | undefined;
+  readonly ended: Promise<void>;
+  readonly #deps: TailDeps;
+  readonly #table: Table;
+  readonly #watches: Watches;
+  readonly #stop = new AbortController();
+  /** The table index before the last look that proved the copy. */
+  #provedAt: number | undefined;
+  /** Counts the calls of `distrust`. A look that began before one proves nothing. */
+  #doubts = 0;
+  /** The next look must not block. */
+  #isDue: boolean;
+  #isCertain = true;
+  #isWatching = false;
+  /** When the watch was sent that Consul has not answered yet. */
+  #waitsSinceMs = Infinity;
+  #hasTimedOut = false;
+  #wake: (() => void) | undefined;
+
+  constructor(deps: TailDeps, table: Table, watches: Watches, part: Part, inherited: Inherited) {
+    this.part = part;
+    this.currentMs = inherited.currentMs;
+    this.#deps = deps;
+    this.#table = table;
+    this.#watches = watches;
+    this.#isDue = inherited.isRead !== true;
+    this.ended = this.#run();
+  }
+
+  stop(): void {
+    this.#stop.abort();
+    this.#wake?.();
+  }
+
+  get isWatching(): boolean {
+    return this.#isWatching;
+  }
+
+  /** Whether the table index has not moved since the part was proved. */
+  get isProved(): boolean {
+    return this.#provedAt !== undefined && this.#provedAt === this.#table.index;
+  }
+
+  renew(askedMs: number): void {
+    if (this.isProved) this.provedMs = Math.max(this.provedMs, askedMs);
+    const isSilent = this.#waitsSinceMs < askedMs && !this.#isDue;
+    if (this.isProved || isSilent) this.currentMs = Math.max(this.currentMs, askedMs);
+    this.#wake?.();
+  }
+
+  /** Has the part probed soon. It ages until then. */
+  distrust(): void {
+    this.#doubts += 1;
+    this.#provedAt = undefined;
+    this.provedMs = -Infinity;
+    if (this.#isDue) return;
+    this.#isDue = true;
+    this.#wake?.();
+    if (this.#isWatching) void this.#probeBesideWatch();
+  }
+
+  /** Probes at once, whatever the loop is doing. */
+  async lookNow(): Promise<void> {
+    await this.#look().catch((error: unknown) => {
+      if (!this.#stop.signal.aborted) throw error;
+    });
+  }
+
+  async #run(): Promise<void> {
+    const { gateway, paused } = this.#deps;
+    const { signal } = this.#stop;
+    for (let failures = 0; !signal.aborted;) {
+      await orAborted(paused(), signal);
+      try {
+        const look = await this.#next();
+        failures = 0;
+        if (look !== undefined) await gateway.clock.sleep(Math.max(look.restMs, this.#table.slowMs), signal);
+      } catch {
+        this.#isDue = true;
+        await gateway.clock.sleep(retryMsAfter(failures++, gateway), signal);
+      }
+    }
+  }
+
+  async #next(): Promise<Look | undefined> {
+    const { gateway, limits } = this.#deps;
+    const { signal } = this.#stop;
+    if (signal.aborted) return undefined;
+    if (this.#isDue) return this.#inTurn(false);
+    if (this.#watches.hasRoomFor(this)) return this.#watches.run(() => this.#watch());
+    if (!this.#isCertain) await gateway.clock.sleep(limits.doubtMs, signal);
+    else if (this.isProved || this.part.isOutsideTable === true || this.#table.index === undefined)
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    this.#wake = undefined;
+    return this.isProved ? undefined : this.#inTurn(true);
+  }
+
+  /** The many parts of a table take turns. Health and the lists do not wait for them. */
+  async #inTurn(isPoll: boolean): Promise<Look | undefined> {
+    const { signal } = this.#stop;
+    if (this.part.role !== 'data') return this.#look();
+    const turn = async (): Promise<Look | undefined> => {
+      if (!this.#isDue && (this.isProved || !isPoll)) return undefined;
+      const look = await this.#look();
+      const pauseMs = Math.max(this.#table.slowMs, isPoll ? this.#table.pauseAfter(look.bytes) : 0);
+      if (pauseMs > 0) await this.#deps.gateway.clock.sleep(pauseMs, signal);
+      return look;
+    };
+    return this.#table.turns.run(turn, signal);
+  }
+
+  async #probeBesideWatch(): Promise<void> {
+    const { gateway } = this.#deps;
+    const { signal } = this.#stop;
+    for (let failures = 0; this.#isDue && this.#isWatching && !signal.aborted; failures++)
+      await this.#inTurn(false).catch(() => gateway.clock.sleep(retryMsAfter(failures, gateway), signal));
+  }
+
+  async #watch(): Promise<Look> {
+    const { gateway, limits } = this.#deps;
+    const { monoMs } = gateway.clock;
+    this.#isWatching = true;
+    // A part that has just changed is likely to change again, and does not wait for those that begin their first watch.
+    const isUrgent = this.part.role !== 'data' || monoMs() - this.changedMs < limits.doubtMs;
+    const started = isUrgent ? undefined : await this.#watches.starts.take(this.#stop.signal);
+    // Watches that begin together must not time out together.
+    const spread = this.#hasTimedOut ? 1 : gateway.random();
+    const longMs = Math.round(limits.waitMs + spread * (this.#watches.waitMs - limits.waitMs));
+    const waitMs = this.#isCertain ? longMs : limits.doubtMs;
+    const index = this.part.waitIndex;
+    let sentMs = monoMs();
+    const onSend = (): void => {
+      started?.();
+      this.#waitsSinceMs = sentMs = monoMs();
+    };
+    const onAnswer = (): void => {
+      this.#waitsSinceMs = Infinity;
+      // The lists wake on the changes of polled parts too.
+      if (this.part.role === 'list') this.#table.task.wake();
+    };
+    try {
+      const look = await this.#look({ index, waitMs, watch: { onSend, onAnswer } });
+      this.#hasTimedOut = monoMs() - sentMs >= 0.9 * waitMs;
+      // When Consul restores a snapshot, it ends all watches with the state from before.
+      if (!this.#hasTimedOut && this.part.waitIndex === index) this.#isDue = true;
+      return look;
+    } catch (error) {
+      if (!this.#stop.signal.aborted) this.#watches.failedAfter(monoMs() - sentMs);
+      throw error;
+    } finally {
+      started?.();
+      this.#waitsSinceMs = Infinity;
+      this.#isWatching = false;
+    }
+  }
+
+  async #look(waiting?: Waiting): Promise<Look> {
+    const { gateway, recheckSource, noteLag, paused } = this.#deps;
+    const { signal } = this.#stop;
+    await orAborted(paused(), signal);
+    signal.throwIfAborted();
+    const [startMs, tableIndex, doubts] = [gateway.clock.monoMs(), this.#table.index, this.#doubts];
+    const look = await this.part.look({ signal, ...(waiting && { waiting }) }).catch((error: unknown) => {
+      if (isUnreachable(error)) recheckSource();
+      if (paused() === undefined || isUnreachable(error)) this.problem = describe(error);
+      if (!signal.aborted) this.distrust();
+      throw error;
+    });
+    const nowMs = gateway.clock.monoMs();
+    if (waiting === undefined) this.tookMs = nowMs - startMs;
+    if (look.isChanged && this.currentMs > -Infinity) {
+      this.changedMs = nowMs;
+      if (this.part.role !== 'audit') noteLag(nowMs - this.currentMs);
+    }
+    this.problem = undefined;
+    this.currentMs = Math.max(this.currentMs, startMs);
+    this.#isCertain = look.isCertain;
+    if (doubts !== this.#doubts || startMs < this.provedMs) return look;
+    if (waiting === undefined) this.#isDue = false;
+    this.provedMs = startMs;
+    this.#provedAt = look.isCertain && this.part.isOutsideTable !== true ? tableIndex : undefined;
+    return look;
+  }
+}

@@ -1,0 +1,83 @@
+import { Slots } from '../../../src/kernel/slots.ts';
+import { Task } from '../../../src/kernel/task.ts';
+import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
+import type { TailDeps } from '../deps.ts';
+import { describe, isUnreachable, orAborted } from '../errors.ts';
+
+/** What a table needs of the loop of one of its parts. */
+export interface TableMember {
+  /** The table index was read, by a request that was sent at `askedMs`. */
+  renew(askedMs: number): void;
+  /** Nothing that was proved about the part can be relied on any more. */
+  distrust(): void;
+}
+
+/** Parts of a table that are polled or copied at once. More would only wait for the request budget, ahead of urgent requests. */
+const looksAtOnce = 6;
+
+/** Reads one of Consul's table indexes regularly, and shares the polling of that table among its parts. */
+export class Table {
+  /** Undefined: the last read has failed. */
+  index: number | undefined;
+  problem: string | undefined;
+  readonly members = new Set<TableMember>();
+  readonly turns = new Slots(looksAtOnce);
+  readonly task: Task;
+  readonly #deps: TailDeps;
+  readonly #read: () => Promise<number>;
+  readonly #pollBytes: TokenBucket;
+  #askedMs = -Infinity;
+  #latencyMs = 0;
+
+  constructor(deps: TailDeps, read: () => Promise<number>) {
+    const { gateway, limits } = deps;
+    this.#deps = deps;
+    this.#read = read;
+    const rate = limits.pollBytesPerSecond;
+    this.#pollBytes = new TokenBucket(rate, 2 * rate, gateway.clock.monoMs());
+    this.task = new Task(gateway.clock, { round: () => this.#round(), retryMs: limits.tickMs });
+  }
+
+  /** Consul's latency if it is above the limit, and otherwise 0. */
+  get slowMs(): number {
+    return this.#latencyMs > this.#deps.limits.sourceLatencyMsMax ? this.#latencyMs : 0;
+  }
+
+  /** How long polling has to pause after it has read so many bytes. */
+  pauseAfter(bytes: number): number {
+    return this.#pollBytes.reserve(this.#deps.gateway.clock.monoMs(), bytes);
+  }
+
+  /** Reads the index now. */
+  async refresh(): Promise<number> {
+    const { gateway, throttles, recheckSource } = this.#deps;
+    const askedMs = gateway.clock.monoMs();
+    const before = this.index ?? 0;
+    const index = await this.#read().catch((error: unknown) => {
+      if (isUnreachable(error)) recheckSource();
+      this.index = undefined;
+      this.problem = describe(error);
+      throw error;
+    });
+    this.#latencyMs = 0.7 * this.#latencyMs + 0.3 * (gateway.clock.monoMs() - askedMs);
+    if (this.slowMs > 0) throttles.note('Consul responds slowly', 5000);
+    // Only a restored snapshot lowers a table index. Watches do not notice that.
+    if (index < before) for (const member of this.members) member.distrust();
+    if (askedMs < this.#askedMs) return index;
+    this.#askedMs = askedMs;
+    this.index = index;
+    this.problem = undefined;
+    for (const member of this.members) member.renew(askedMs);
+    return index;
+  }
+
+  async #round(): Promise<number> {
+    const { gateway, paused, limits, signal } = this.#deps;
+    await orAborted(paused(), signal);
+    if (this.members.size === 0) return Infinity;
+    await this.refresh();
+    // Wake-ups during this rest cause one read.
+    await gateway.clock.sleep(limits.restMs, signal);
+    return Math.max(1, limits.tickMs - limits.restMs);
+  }
+}

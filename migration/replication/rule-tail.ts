@@ -1,0 +1,32 @@
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import type { WriteTarget } from '../consul/rules/write-target.ts';
+import type { TailCounts } from './committer.ts';
+import type { DeleteBreaker } from './delete-breaker.ts';
+import type { PartSet } from './follow/part-set.ts';
+
+/** Replicates one rule from Consul, in one timeline and under fixed terms. When either changes, a new tail takes its place. */
+export interface RuleTail {
+  readonly rule: PhaseRule;
+  readonly timeline: number;
+  readonly parts: PartSet;
+  readonly breaker: DeleteBreaker;
+  readonly counts: TailCounts;
+  /** `total`: undefined while Consul's entries are not counted. `bytes`: of the values of keys. */
+  readonly size: { readonly items: number; readonly total: number | undefined; readonly bytes: number };
+  readonly uncopied?: UncopiedKeys;
+  /** Why the copy may differ from Consul although Consul responds. */
+  readonly uncertainty: string | undefined;
+  /** The part of that which stops a cutover, whatever gates are skipped. */
+  readonly doubt?: string | undefined;
+  start(): void;
+  stop(): Promise<void>;
+  /** To be called with the topics of every commit. */
+  committed(touched: ReadonlySet<string>): void;
+  /** An operator allows or forbids the deletions that are held back below a prefix. False: there are none. */
+  answerBreaker(prefix: string, allow: boolean): boolean;
+  /** Reads these targets at Consul, and the entries that were relayed to this replica and not compared since. */
+  recheck(targets: readonly WriteTarget[], signal: AbortSignal): Promise<void>;
+  /** Reads what Consul changes without a write of it, such as the locks of a session that has ended. */
+  recheckVolatile(signal: AbortSignal): Promise<void>;
+}

@@ -1,0 +1,109 @@
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import type { ReadView, Row } from '../../../src/state/store.ts';
+import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { lightAgentNames } from '../../ports/names-here.ts';
+import { someAtOnce } from '../../ports/some-at-once.ts';
+import { changedNode, changedNodeNames, lightAgentNode } from '../rules/wanted-nodes.ts';
+import type { SourceEntries } from './source-entries.ts';
+
+/** Nodes that one round compares with Consul, so that a change does not wait behind thousands. */
+const comparedPerRound = 50;
+
+/** Whether a row of the catalog was written at the gateways. Undefined: Consul owns the catalog, and only light agents are exported. */
+export type IsChanged = ((row: Row) => boolean) | undefined;
+
+/**
+ * Exports the nodes of light agents, and after the catalog's cutover the nodes on which clients have changed something. There may
+ * be thousands, so a round sends only what has changed. What Consul has lost is found by reading: each round also compares a part
+ * of a backlog. All names are in lower case.
+ */
+export class NodeExport {
+  readonly #view: ReadView;
+  readonly #entries: SourceEntries;
+  readonly #changed = new Set<string>();
+  readonly #backlog = new Set<string>();
+  /** The exported nodes, beginning with the one that was compared longest ago. */
+  readonly #known = new Map<string, 'host' | 'external'>();
+  /** The nodes of which Consul refuses an entry. */
+  readonly #refused = new Set<string>();
+
+  constructor(view: ReadView, entries: SourceEntries) {
+    this.#view = view;
+    this.#entries = entries;
+  }
+
+  get hasBacklog(): boolean {
+    return this.#backlog.size > 0;
+  }
+
+  /** How many nodes have changes that were not sent yet. */
+  get pending(): number {
+    return this.#changed.size;
+  }
+
+  wasHost(name: string): boolean {
+    return this.#known.get(name) === 'host';
+  }
+
+  noteChange(name: string): void {
+    this.#changed.add(name);
+  }
+
+  /** Another gateway does the export now. */
+  forget(): void {
+    for (const names of [this.#changed, this.#backlog, this.#known, this.#refused]) names.clear();
+  }
+
+  async compareAll(isChanged: IsChanged): Promise<void> {
+    const task = 'comparing the catalog for reverse replication';
+    const external = isChanged ? await scheduler.run(task, changedNodeNames(this.#view, isChanged)) : [];
+    for (const name of [...external, ...(await lightAgentNames(this.#view))]) this.#backlog.add(name);
+  }
+
+  /** Compares the hosts that Consul lacks, and the next few of all nodes. `atSource`: the nodes that Consul shows for the fleet. */
+  compareSome(atSource: ReadonlySet<string>): void {
+    for (const [at, [name, kind]] of [...this.#known].entries()) {
+      if (at < 2 * comparedPerRound || (kind === 'host' && !atSource.has(gatewayNodePrefix + name)))
+        this.#backlog.add(name);
+    }
+  }
+
+  /** Rejects when Consul cannot process writes at the moment. */
+  async round(isChanged: IsChanged): Promise<void> {
+    const names = new Set([
+      ...this.#changed,
+      ...this.#refused,
+      ...[...this.#backlog].slice(0, comparedPerRound),
+    ]);
+    await someAtOnce([...names], async (name) => {
+      this.#changed.delete(name);
+      const isCompared = this.#backlog.delete(name);
+      try {
+        if (await this.#export(name, isChanged, isCompared)) this.#refused.delete(name);
+        else if (!this.#refused.has(name)) {
+          // Consul may have lost the node or the service that the entry belongs to.
+          if (!isCompared) this.#backlog.add(name);
+          this.#refused.add(name);
+        }
+      } catch (error) {
+        (isCompared ? this.#backlog : this.#changed).add(name);
+        throw error;
+      }
+    });
+  }
+
+  /** Returns whether Consul has taken everything. */
+  async #export(name: string, isChanged: IsChanged, isCompared: boolean): Promise<boolean> {
+    const host = lightAgentNode(this.#view, name);
+    const wanted = host ?? (isChanged && changedNode(this.#view, name, isChanged));
+    if (isCompared || wanted === undefined) this.#known.delete(name);
+    if (wanted === undefined) {
+      this.#entries.forgetNode(name);
+      return true;
+    }
+    this.#known.set(name, host === undefined ? 'external' : 'host');
+    if (wanted === 'removed') return this.#entries.removeNode(name, isCompared);
+    if (isCompared) await this.#entries.compare(wanted);
+    return host === undefined ? this.#entries.registerNode(wanted) : this.#entries.replaceNode(wanted);
+  }
+}
