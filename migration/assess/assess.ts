@@ -94,6 +94,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       sessions: plan.sessions,
       preparedQueries: plan.preparedQueries,
       initialCopyMs: plan.backfillMsEstimated,
+      reads: plan.reads ?? [],
     },
     leftBehind: [
       ...(uncopied.count > 0 ? [`${uncopiedText(uncopied)}. Split, rename or delete them`] : []),

@@ -21,6 +21,8 @@ export interface Assessment {
     readonly sessions: number;
     readonly preparedQueries: number;
     readonly initialCopyMs: number;
+    /** What replication will read from Consul, in sentences. */
+    readonly reads?: readonly string[];
   };
   /** What no step moves, why, and what to do about it. */
   readonly leftBehind: readonly string[];

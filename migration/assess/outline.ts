@@ -59,6 +59,7 @@ const numbers = (...heads: readonly string[]): Table['columns'] =>
 function moves({ moves: moved, consul }: Assessment): Section {
   const lines = [
     `${plural(moved.keys, 'key')} (${bytes(moved.bytes)}). Their initial copy takes about ${duration(Math.max(1000, moved.initialCopyMs))}.`,
+    ...(moved.reads ?? []),
     `${plural(moved.services, 'service')} on ${plural(moved.nodes, 'node')}, ${plural(moved.sessions, 'session')}, ` +
       `${plural(moved.preparedQueries, 'prepared query', 'prepared queries')}.`,
     ...(consul.acl === 'off'

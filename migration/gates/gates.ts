@@ -350,14 +350,16 @@ function mirrorGate({ tail, prefix }: GateFacts): GateFinding {
   const entries = plural(tail.items, 'entry', 'entries');
   return tail.backfilled
     ? green(`the initial copy is complete, with ${entries}`)
-    : red(`the initial copy has ${entries} so far`);
+    : red(
+        `the initial copy has ${entries} so far${tail.parts ? `, in ${tail.parts.read} of ${tail.parts.all} parts` : ''}`,
+      );
 }
 
 function lagGate({ tail, lagMsMax }: GateFacts): GateFinding {
   if (tail === undefined || tail.lagMs === Infinity)
     return unknown('the lag of replication is not known yet');
   const text = `replication is ${Math.round(tail.lagMs)} ms behind Consul, and ${duration(lagMsMax)} is allowed`;
-  return tail.lagMs <= lagMsMax ? green(text) : red(text);
+  return tail.lagMs <= lagMsMax ? green(text) : red([text, ...tail.throttledBy].join('; '));
 }
 
 function breakerGate({ tail }: GateFacts): GateFinding {

@@ -22,7 +22,7 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import { hasConsul, type PartContext, type ConsulContext } from '../ports/parts.ts';
-import { keyTarget } from '../dual-write/write-target.ts';
+import { keyTarget } from '../consul/rules/write-target.ts';
 import { lacksForKeys, shownTo } from '../acl/shown-to.ts';
 import type { TakeOverCheck } from '../acl/take-over-check.ts';
 import type { CopyingPause } from '../fleet/copying-pause.ts';

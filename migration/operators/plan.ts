@@ -25,6 +25,8 @@ import { datacenterText, readFederation } from '../steps/federation.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
+import { readingForecast, type ConsulLink } from '../replication/forecast.ts';
+import { watchesAtBest } from '../consul/proxy/source-proxy.ts';
 
 /** A key with the session that holds its lock. The session's fields are empty where the token may not read it. */
 export interface PlannedLock {
@@ -71,6 +73,8 @@ export interface Plan {
   /** Endpoints that clients used through the gateways and that are refused here, with how often. */
   readonly refusedEndpoints: Readonly<Record<string, number>>;
   readonly backfillMsEstimated: number;
+  /** What replication will read from Consul, in sentences. Left out by earlier releases. */
+  readonly reads?: readonly string[];
   /** What the token may not see, and what could not be read. */
   readonly blind: readonly string[];
 }
@@ -119,7 +123,7 @@ export async function planMigration(
     if (known.some.length < someShown) known.some.push(key);
     remarks.set(what, known);
   };
-  let keys = 0;
+  let [keys, nameBytes] = [0, 0];
   const byPrefix = new Map<string, number>();
   const sample = { keys: 0, bytes: 0, tookMs: 0 };
   const locks: Pick<KvEntry, 'key' | 'session'>[] = [];
@@ -136,6 +140,7 @@ export async function planMigration(
       if (!oddities.has(remark)) note(remark, entry.key);
   };
   const countName = (name: string): void => {
+    nameBytes += name.length + 3;
     const first = name.slice(0, name.indexOf('/') + 1);
     byPrefix.set(first, (byPrefix.get(first) ?? 0) + 1);
     for (const oddity of keyOddities(name)) note(oddity, name);
@@ -180,6 +185,9 @@ export async function planMigration(
       note(remark, nameOfQuery({ id: stringOf(query, 'ID'), name: stringOf(query, 'Name') }));
     }
   }
+  const readChecks = async (): Promise<number> =>
+    (await context.consul.requests.getWhole('/v1/health/state/any?stale', defaultBounds.other)).body.length;
+  const checksBytes = await tried('checks', readChecks, 0);
   const federation = await readFederation(context);
   const share = sample.keys === 0 ? 0 : keys / sample.keys;
   return {
@@ -208,7 +216,20 @@ export async function planMigration(
     refusedEndpoints,
     // Reading takes the time: entries are stored while the next ones are read.
     backfillMsEstimated: Math.round(sample.tookMs * share),
+    reads: readingForecast(
+      { keys, nameBytes, valueBytes: sample.bytes * share, services, checksBytes },
+      linkOf(context),
+    ),
     blind,
+  };
+}
+
+/** `grapevine assess` has no gateway, and assumes the default limits. Consul speaks HTTP/2 on its HTTPS port. */
+function linkOf({ consul, settings }: SourceContext): ConsulLink {
+  const { requestsPerSecondMax = 200, connectionsMax = 64 } = settings.source ?? {};
+  return {
+    requestsPerSecondMax,
+    watchesMax: watchesAtBest(connectionsMax, consul.address.startsWith('https:')),
   };
 }
 

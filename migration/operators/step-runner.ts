@@ -208,10 +208,11 @@ export class StepRunner {
       if (names !== told.names || nowMs - told.atMs >= told.againMs) {
         const againMs = names === told.names ? Math.min(2 * told.againMs, retellMsMax) : retellMsFirst;
         told = { names, atMs: nowMs, againMs };
-        const left = duration(patienceMs - (nowMs - last.sinceMs));
-        this.say(
-          `${subjectText(step)}: waiting before ${step.phase}; stops in ${left} unless there is progress\n${text}`,
-        );
+        // A gate that counts down makes progress by itself.
+        const limit = blocking.some(({ passesAtMs }) => passesAtMs !== undefined)
+          ? ''
+          : `; stops if nothing changes for ${duration(patienceMs)}`;
+        this.say(`${subjectText(step)}: waiting before ${step.phase}${limit}\n${text}`);
       }
       await systemClock.sleep(pollMs);
     }

@@ -385,7 +385,8 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
       isTime: true,
       observed: (ms) =>
         `replication was up to ${msText(ms)} late (${msText(limits.tailLagP99MsMax ?? 0)} is allowed)`,
-      remedy: 'check the link to Consul',
+      remedy:
+        'check the link to Consul; a large Consul needs HTTPS, more connections or a higher migration.limits.lag',
       lastAt: operations?.lastLateAt,
     }),
     copyGate(operations?.copyTroubles),

@@ -80,6 +80,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
       : []),
     `Consul: ${body.source === null ? 'not identified yet' : body.source.id + (body.source.timeline === 0 ? '' : `, restored or replaced ${count(body.source.timeline, 'time')}`)}`,
     `Replicates from Consul: ${body.runner ?? 'nobody, because no live gateway has migration.source'}`,
+    ...readLines(body),
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
@@ -188,6 +189,15 @@ function noteOf(
   return steps.lastMove === null ? '' : `last cutover or rollback: ${steps.lastMove}`;
 }
 
+/** What the migration itself reads from Consul at all gateways, without the requests of clients. */
+function readLines({ gateways }: StatusBody): readonly string[] {
+  const rates = gateways.flatMap(({ status }) => status?.parts?.tail?.reads ?? []);
+  const [requests, size] = (['requestsPerSecond', 'bytesPerSecond'] as const).map((of) =>
+    rates.reduce((sum, rate) => sum + rate[of], 0),
+  ) as [number, number];
+  return size === 0 ? [] : [`Reads from Consul in the last minute: ${bytes(size)}/s, ${requests} requests/s`];
+}
+
 function isSet(text: string | null | undefined): boolean {
   return text !== null && text !== undefined;
 }
@@ -211,7 +221,11 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     const total = tail.itemsTotal === null || tail.itemsTotal === undefined ? '' : ` of ${tail.itemsTotal}`;
     parts.push(`${tail.items}${total} copied, ${Math.round(tail.itemsPerSecond)}/s`);
     parts.push(tail.lagMs === null ? 'lag not known' : `lag ${Math.round(tail.lagMs)} ms`);
+    if (tail.lagMs !== null && typeof tail.healthLagMs === 'number')
+      parts.push(`of health ${Math.round(tail.healthLagMs)} ms`);
+    if ((tail.auditAgeMs ?? 0) > 5000) parts.push(`last audit ${duration(tail.auditAgeMs ?? 0)} ago`);
     if (!tail.backfilled) {
+      if (tail.parts !== undefined) parts.push(`${tail.parts.read} of ${tail.parts.all} parts`);
       parts.push(
         tail.etaMs === null || tail.etaMs === undefined
           ? 'time left not known'
@@ -261,6 +275,7 @@ export function renderPlan(plan: Plan): string {
       `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
     `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
+    ...(plan.reads ?? []).map((sentence) => `Load on Consul: ${sentence}`),
     ...((plan.needs ?? []).length === 0
       ? []
       : [

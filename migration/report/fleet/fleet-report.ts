@@ -101,7 +101,9 @@ const stepSettleMs = 6000;
 
 export function openFleetReport(context: PartContext, parts: FleetReportParts): FleetReport {
   const { gateway, phases, settings, copier } = context;
-  const lags = new LagSamples();
+  // An operator who accepts more lag, as with a large Consul over plain HTTP, accepts it for both gates.
+  const lagMsMax = Math.max(settings.lagMsMax, defaultThresholds.gate.tailLagP99MsMax ?? 0);
+  const lags = new LagSamples(lagMsMax);
   const usage = openFleetUsage(context, parts.requests.usage);
   const probes = new Probes(
     context,
@@ -264,6 +266,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
       gate: {
         ...defaultThresholds.gate,
         windowMsMin: settings.reportWindowMs,
+        tailLagP99MsMax: lagMsMax,
         evidenceMs:
           query.evidence ??
           (isOfStep || isChosen ? null : highest([...told.values()].map(({ evidenceMs }) => evidenceMs))),

@@ -1,5 +1,4 @@
 import { isSameRule, type RuleRef } from '../evidence/window.ts';
-import { defaultThresholds } from '../thresholds.ts';
 import { recentMs } from '../traffic.ts';
 
 interface Sample {
@@ -11,13 +10,19 @@ interface Sample {
 export interface Lag {
   /** The 99th percentile. */
   readonly p99Ms: number;
-  /** When the lag last exceeded the default limit of the gate `tail-lag`. Undefined: it did not. */
+  /** When the lag last exceeded the limit of the gate `tail-lag`. Undefined: it did not. */
   readonly lastLateMs: number | undefined;
 }
 
 /** How far the replication of each rule was behind Consul in the last ten minutes. */
 export class LagSamples {
   readonly #rules: { readonly rule: RuleRef; readonly samples: Sample[] }[] = [];
+
+  readonly #limitMs: number;
+
+  constructor(limitMs: number) {
+    this.#limitMs = limitMs;
+  }
 
   add({ of, prefix }: RuleRef, sample: Sample): void {
     const samples = this.#of({ of, prefix });
@@ -32,9 +37,9 @@ export class LagSamples {
     const samples = kept.length === 0 && Number.isFinite(now.lagMs) ? [now] : kept;
     const sorted = samples.map(({ lagMs }) => lagMs).toSorted((a, b) => a - b);
     const p99Ms = sorted[Math.floor(sorted.length * 0.99)];
-    const limitMs = defaultThresholds.gate.tailLagP99MsMax ?? Infinity;
+
     if (p99Ms === undefined) return undefined;
-    return { p99Ms, lastLateMs: samples.findLast(({ lagMs }) => lagMs > limitMs)?.atMs };
+    return { p99Ms, lastLateMs: samples.findLast(({ lagMs }) => lagMs > this.#limitMs)?.atMs };
   }
 
   #of(rule: RuleRef): Sample[] | undefined {
