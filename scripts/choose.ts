@@ -21,6 +21,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     '': 'bench/run.ts',
     deployed: 'bench/deployed.ts',
     agents: 'bench/agents.ts',
+    large: 'bench/large/run.ts',
     migration: 'bench/migration/run.ts',
     soak: 'bench/soak.ts',
     start: 'bench/start.ts',

@@ -7,27 +7,22 @@ import type { Server } from '../wan/region-orders.ts';
 import { measureBackfill, measureExportImport } from './backfill.ts';
 import { fill, keyAt, prefix, valueOf } from './keys.ts';
 import { measureDualWrites } from './dual-writes.ts';
-import { type MigratingGateway, pause, startMigratingGateway } from './migrating-gateway.ts';
+import { type MigratingGateway, startMigratingGateway } from './migrating-gateway.ts';
 import { measureShadowReads, type ReadFigures } from './shadow-reads.ts';
 import { printHead, printRow, seconds, times } from './table.ts';
-import { measureTailLag } from './tail-lag.ts';
 
 // `npm run bench -- migration`: how fast a real Consul is migrated, and what that costs its clients, compared with Consul itself.
 //
 //   GRAPEVINE_BENCH_KEYS      how many keys are moved (100,000)
 //   GRAPEVINE_BENCH_IMPORT    how many of them `consul kv import` imports (4,000); the time for all is estimated
-//   GRAPEVINE_BENCH_SECONDS   how long keys are changed to measure the lag, for each pattern of changes (15)
 //   GRAPEVINE_BENCH_ROUND     milliseconds of a round of writes or reads (1,000)
 //   GRAPEVINE_BENCH_ONLY      `copy`, `writes` or `reads` alone
 
 const keys = Number(process.env['GRAPEVINE_BENCH_KEYS'] ?? 100_000);
 const imported = Number(process.env['GRAPEVINE_BENCH_IMPORT'] ?? 4000);
-const secondsOfChanges = Number(process.env['GRAPEVINE_BENCH_SECONDS'] ?? 15);
 const roundMs = Number(process.env['GRAPEVINE_BENCH_ROUND'] ?? 1000);
 const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
 
-const changesPerSecond = 500;
-const keysPerService = 100;
 const rounds = 5;
 
 const ends: (() => Promise<void>)[] = [];
@@ -89,31 +84,6 @@ async function copying(): Promise<void> {
   printRow('how many times as fast', (theirMs / ourMs).toFixed(1), '');
   printRow(`    export of ${keys}, import of ${part}`, '', `${seconds(exportMs)}, ${seconds(importMs)}`);
 
-  // In phase local-reads a client sees a change once the gateway has it.
-  await migrating.walk(prefix, ['dual', 'shadow', 'local-reads']);
-  printHead(`${changesPerSecond} changes/s at the source, seen here`, 'p50 / p99', 'changes/s, watched');
-  const services = Math.max(1, Math.floor(keys / keysPerService));
-  const kinds: readonly (readonly [string, (n: number) => number])[] = [
-    // A step that is a prime number, so that no key is changed twice.
-    ['all over the keys', (n) => (n * 7919) % keys],
-    [
-      'within 20 services',
-      (n) => (n % 20) * keysPerService * Math.floor(services / 20) + (Math.floor(n / 20) % 100),
-    ],
-  ];
-  for (const [name, keyOf] of kinds) {
-    const lag = await measureTailLag(serverOf(source), migrating.gateway.url, keyOf, {
-      perSecond: changesPerSecond,
-      seconds: secondsOfChanges,
-    });
-    const told = `${Math.round(lag.perSecond)}, ${lag.watched}${lag.missing === 0 ? '' : `, ${lag.missing} never seen`}`;
-    printRow(name, times(lag), told, {
-      text: 'p99 ≤ 1,000 ms',
-      value: lag.missing > 0 ? Infinity : lag.p99,
-      max: 1000,
-    });
-    await pause(2000);
-  }
   await endAll();
 }
 

@@ -96,7 +96,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a cutover raises no term key',
     file: move,
-    change: ['await actions.raiseTermKey(leftMs());', ''],
+    change: [', actions.raiseTermKey(waitMs)]', ']'],
     caughtBy: 'simulator',
   },
   {
@@ -296,9 +296,33 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: "deregistrations after the catalog's cutover do not reach Consul",
-    file: 'migration/reverse/catalog/catalog-export.ts',
-    change: ['of [true, false])', 'of [true])'],
+    file: 'migration/reverse/rules/wanted-nodes.ts',
+    change: ['removed.push({ kind, id })', 'continue'],
     caughtBy: 'simulator',
+  },
+  {
+    name: 'large: reverse replication overwrites a direct write that the cutover has missed',
+    file: 'migration/reverse/rules/reverse-action.ts',
+    change: [' && known.unseen !== true', ''],
+    caughtBy: ['sim/large-cutover', 'nobody crashes'],
+  },
+  {
+    name: "large: the gateways' records of writes are not read",
+    file: 'migration/replication/cutover/comparison.ts',
+    change: ['return targets ?? [];', 'return [];'],
+    caughtBy: ['sim/large-cutover', 'every write through a gateway'],
+  },
+  {
+    name: 'large: a restore before the write pause goes unnoticed',
+    file: 'migration/replication/cutover/comparison.ts',
+    change: [' || !(await stillStands(this.#deps, checkpoint))', ''],
+    caughtBy: ['sim/large-cutover', 'has been restored'],
+  },
+  {
+    name: 'large: the write pause expires while the term key is raised',
+    file: move,
+    change: ['const resetMs = 5000;', 'const resetMs = 0;'],
+    caughtBy: ['sim/large-cutover', 'fails no write'],
   },
   {
     name: 'a rebuilt host is refused for good',

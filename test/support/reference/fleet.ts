@@ -18,6 +18,8 @@ export interface FleetOptions {
   readonly system?: 'grapevine' | 'consul';
   /** By default one datacenter with both regions. */
   readonly layout?: 'one region' | 'two regions' | 'two datacenters';
+  /** 1: a lone server in place of three, for data that the machine cannot hold three times. */
+  readonly serversMax?: number;
   /** The region of each host. They are named `web-1`, `web-2` and so on. */
   readonly hosts?: readonly Region[];
   /** A fleet of Consul to migrate. The gateways use its CA, tokens and site, and `swap` takes over its hosts. */
@@ -162,7 +164,7 @@ export class ReferenceFleet {
       const peers = this.servers.filter(({ datacenter }) => datacenter === server.datacenter);
       return (
         (await this.#system.isHealthy(server, AbortSignal.timeout(5000))) &&
-        this.#system.isWhole(server, peers)
+        (this.#options.serversMax === 1 || this.#system.isWhole(server, peers))
       );
     };
     await Promise.all(this.servers.map((server) => eventually(() => isWhole(server), msMax)));
@@ -190,7 +192,8 @@ export class ReferenceFleet {
     const { layout, source, hosts = [] } = this.#options;
     const isFederated = layout === 'two datacenters';
     for (const region of layout === 'one region' ? (['eu'] as const) : (['eu', 'us'] as const))
-      for (const name of this.#system.serverNames(region, isFederated)) await this.#add(name, region, true);
+      for (const name of this.#system.serverNames(region, isFederated).slice(0, this.#options.serversMax))
+        await this.#add(name, region, true);
     for (const [n, region] of hosts.entries()) await this.#add(`web-${n + 1}`, region, false);
     await allOf(this.#serversOf('eu').map((server) => this.#boot(server)));
     // So Consul's leader is in the first region too.
@@ -242,6 +245,8 @@ export class ReferenceFleet {
       hostToken: this.hostTokens.get(machine.name),
     });
     machine.write('y-test.json', JSON.stringify((machine.isServer ? serverConfig : hostConfig) ?? {}));
+    if (machine.isServer && this.#options.serversMax === 1)
+      machine.write('y-lone.json', JSON.stringify({ bootstrap_expect: this.servers.length === 1 ? 1 : 0 }));
     prepare?.(machine);
     return machine.start([...(program?.() ?? this.#system.program()), 'agent', '-config-dir=.']);
   }

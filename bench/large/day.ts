@@ -1,0 +1,313 @@
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { StatusBody } from '../../migration/status.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { eventually, ReferenceFleet, type FleetOptions } from '../../test/support/reference/fleet.ts';
+import type { Machine } from '../../test/support/reference/machine.ts';
+import { residentMib } from '../memory.ts';
+import { BusyClients } from './clients.ts';
+import { LargeData, range } from './data.ts';
+
+export interface DayOptions {
+  readonly scale: number;
+  /** Clients work as at this scale. */
+  readonly rate: number;
+  /** How long each rate is measured. */
+  readonly windowMs: number;
+  readonly gateways: Pick<FleetOptions, 'serversMax' | 'serverConfig'>;
+
+  /** The gateways reach Consul over plain HTTP, and the day ends after the measurements in `local-reads`. */
+  readonly isPlain?: boolean;
+  readonly say: (line: string) => void;
+}
+
+/** What happened during some time. `requests` and `bytes` are the migration's own, at Consul. */
+export interface Usage {
+  readonly seconds: number;
+  readonly requests: number;
+  readonly bytes: number;
+  readonly consulCpuSeconds: number;
+  readonly gatewayCpuSeconds: number;
+}
+
+export interface DayFigures {
+  readonly usage: Partial<Record<'before' | 'copy' | 'busy' | 'idle', Usage>>;
+  /** From Consul's acknowledgement of a direct write until a gateway serves it. */
+  readonly lagsMs: Record<'health' | 'instance' | 'key', number[]>;
+  /** What `migrate run` has printed about each write pause, and about each step that it had to repeat. */
+  readonly pauses: string[];
+  /** The size of Consul's lists of all keys and of all services with their health. */
+  dataBytes: number;
+  /** Writes at Consul for 30 changed checks, in `cutover`. */
+  reverseWrites: number;
+  peakMib: number;
+  diskMib: number;
+  ledgerWrites: number;
+  /** Lost writes, lost locks and failed requests. */
+  readonly harm: string[];
+}
+
+/** Migrates a large, busy Consul with TLS and ACLs by the runbook's commands, with a rollback in between. */
+export class LargeDay {
+  readonly figures: DayFigures = {
+    usage: {},
+    lagsMs: { health: [], instance: [], key: [] },
+    pauses: [],
+    dataBytes: 0,
+    reverseWrites: 0,
+    peakMib: 0,
+    diskMib: 0,
+    ledgerWrites: 0,
+    harm: [],
+  };
+  readonly #options: DayOptions;
+  readonly #data: LargeData;
+  readonly #clients: BusyClients;
+  #source: ReferenceFleet | undefined;
+  #gateways: ReferenceFleet | undefined;
+
+  constructor(options: DayOptions) {
+    this.#options = options;
+    this.#data = new LargeData(options.scale);
+    this.#clients = new BusyClients(this.#data, []);
+  }
+
+  get fleet(): ReferenceFleet {
+    return must(this.#gateways);
+  }
+
+  get #consul(): Machine {
+    return must(this.#source?.servers[0]);
+  }
+
+  async close(): Promise<void> {
+    await this.#clients.stop();
+    await this.#gateways?.close();
+    await this.#source?.close();
+  }
+
+  /** Fills Consul, and takes everything to `local-reads`. */
+  async replicate(): Promise<void> {
+    const { rate, windowMs, say, gateways, isPlain } = this.#options;
+    const clients = this.#clients;
+    const serverConfig = { performance: { raft_multiplier: 1 }, ...(isPlain && { ports: { http: 8500 } }) };
+    const source = await ReferenceFleet.start({
+      system: 'consul',
+      layout: 'one region',
+      serversMax: 1,
+      serverConfig,
+    });
+    this.#source = source;
+    const consul = this.#consul;
+    say('filling Consul');
+    await this.#data.fill(consul.api);
+    const services = Object.keys(await consul.api.json<object>('/v1/catalog/services'));
+    for (const path of ['kv/?recurse', ...services.map((name) => `health/service/${name}`)])
+      this.figures.dataBytes += (await consul.api.get(`/v1/${path}`)).text.length;
+    clients.servers = [consul.api];
+    clients.hostsUse = consul.api;
+    clients.start(rate);
+    await this.#measure('before', () => delay(windowMs));
+    await clients.stop();
+
+    this.#gateways = await ReferenceFleet.start({
+      ...gateways,
+      source,
+      layout: 'one region',
+      prepare: (server) => {
+        const site = readFileSync(join(server.directory, 'x-site.json'), 'utf8');
+        if (isPlain) server.write('x-site.json', site.replace(consul.url, `http://${consul.address}:8500`));
+      },
+    });
+    clients.servers = this.fleet.servers.map(({ api }) => api);
+    clients.start(rate);
+    await this.#type('acl', 'set-agent-token', 'dns', source.tokens.dns);
+    say((await this.#type('migrate', 'plan')).match(/^Load on Consul.*$/gm)?.join('\n') ?? '');
+    await this.#measure('copy', () => this.#run('dual'));
+    await this.#run('local-reads');
+    await this.#measure('busy', () => this.#timeLags());
+    say(await this.#type('migrate', 'status'));
+    await clients.stop();
+    // The last changes are followed by one more audit.
+    const stoppedMs = performance.now();
+    await eventually(async () => {
+      await delay(500);
+      const tails = (await this.#statuses()).flatMap(({ rules }) => rules.flatMap(({ tail }) => tail ?? []));
+      return tails.every(
+        ({ auditAgeMs, lagMs }) =>
+          Math.max(auditAgeMs ?? 0, lagMs ?? Infinity) < performance.now() - stoppedMs,
+      );
+    });
+    await this.#measure('idle', () => delay(windowMs));
+    await this.#audit('local-reads', [consul]);
+  }
+
+  /** Cuts over, rolls back, cuts over again and finishes. */
+  async finish(): Promise<void> {
+    const { rate, windowMs } = this.#options;
+    const [clients, consul] = [this.#clients, this.#consul];
+    clients.hostsUse = undefined;
+    clients.start(rate);
+    // The direct writes that measured the lag have bypassed the gateways.
+    await this.#type('migrate', 'report', '-restart', '-reason=no more direct writes');
+    await this.#run('cutover');
+    await this.#audit('the cutover', this.fleet.servers);
+
+    const sent = async (): Promise<number> => {
+      const isSent = async (): Promise<boolean> =>
+        (await this.#statuses()).every(({ rules }) => rules.every(({ reverse }) => !reverse?.pending));
+      await eventually(isSent);
+      const parts = (await this.#statuses()).map((status) => status.parts as { catalog?: { sent: number } });
+      return parts.reduce((sum, { catalog }) => sum + (catalog?.sent ?? 0), 0);
+    };
+    const before = await sent();
+    for (const n of range(30))
+      await must(clients.servers[0]).json(
+        '/v1/catalog/register',
+        this.#data.nodeCheck(n, 'warning', 'thirty'),
+      );
+    await eventually(
+      async () => (await consul.api.get('/v1/health/state/warning')).text.split('thirty').length === 31,
+    );
+    await delay(windowMs);
+    this.figures.reverseWrites = (await sent()) - before;
+
+    clients.start(rate);
+    await this.#run('local-reads');
+    await this.#audit('the rollback', [consul]);
+    clients.start(rate);
+    await this.#run('cutover');
+    const finished = await this.#type('migrate', 'finish', '-yes', `-from=${consul.url}`);
+    if (!finished.includes('Consul can be turned off')) throw new Error(finished);
+    await consul.kill();
+    await this.#audit('Consul is off', this.fleet.servers);
+    const { size, secret } = this.#data;
+    const last = must(this.fleet.servers[0]).client(secret(size.tokens - 1));
+    await last.json(`/v1/kv/config/svc-${(size.tokens - 1) % size.policies}/?keys`);
+  }
+
+  /** A snapshot and its restore, a new server, and in a group the loss of the leader. */
+  async operate(): Promise<void> {
+    const { fleet } = this;
+    const { say } = this.#options;
+    const leader = await fleet.leader();
+    const isGroup = fleet.servers.length > 1;
+    const archive = join(leader.directory, 'backup.snap');
+    await this.#type('snapshot', 'save', archive);
+    await leader.api.ask('DELETE', '/v1/kv/config/?recurse');
+    await this.#type('snapshot', 'restore', archive);
+    await this.#audit('a restore', [leader]);
+    say('adding a server');
+    const added = await fleet.addServer('eu-4', 'eu');
+    await eventually(async () => (await added.api.get('/v1/grapevine/ready')).status === 200, 600_000);
+    await this.#audit('a new server', [added]);
+    if (!isGroup) return;
+    say('killing the leader');
+    const killed = await fleet.leader();
+    await killed.kill();
+    fleet.forget(killed);
+    await eventually(async () => (await added.api.put('/v1/kv/after-failover', 'x')).text === 'true');
+    await this.#audit('a failover', [must(fleet.servers[0])]);
+  }
+
+  #type(...args: readonly string[]): Promise<string> {
+    this.#options.say(`grapevine ${args.slice(0, 3).join(' ')}`);
+    return this.fleet.run(args);
+  }
+
+  async #run(phase: string): Promise<void> {
+    const output = await this.#type('migrate', 'run', `-to=${phase}`, '-evidence=2s', '-yes');
+    this.#options.say(output);
+    this.figures.pauses.push(...(output.match(/^.*(writes paused for|Trying again).*$/gm) ?? []));
+  }
+
+  async #audit(after: string, servers: readonly Machine[]): Promise<void> {
+    const { figures } = this;
+    await this.#clients.stop();
+    const harm = this.#clients.failures.splice(0);
+    for (const { api, name } of servers)
+      harm.push(...(await this.#clients.audit(api)).map((what) => `${name} has another ${what}`));
+    figures.harm.push(...harm.map((what) => `${after}: ${what}`));
+    figures.ledgerWrites = this.#clients.writes;
+    for (const { process, dataDir } of this.fleet.servers) {
+      const sizes = readdirSync(dataDir).map(
+        (name) => statSync(join(dataDir, name), { throwIfNoEntry: false })?.size ?? 0,
+      );
+      figures.diskMib = Math.max(figures.diskMib, sizes.reduce((sum, size) => sum + size) / 2 ** 20);
+      figures.peakMib = Math.max(figures.peakMib, residentMib(process.pid, 'peak'));
+    }
+    this.#options.say(
+      `checked ledger and locks after ${after}: ${harm.length} faults, peak ${Math.round(figures.peakMib)} MiB`,
+    );
+  }
+
+  /** Writes directly at Consul twenty times in a window, and waits for each write at a gateway. */
+  async #timeLags(): Promise<void> {
+    const [data, { api }] = [this.#data, this.#consul];
+    const time = async (
+      kind: keyof DayFigures['lagsMs'],
+      write: Promise<unknown>,
+      path: string,
+      mark: string,
+    ): Promise<void> => {
+      await write;
+      const startMs = performance.now();
+      await must(this.fleet.servers.at(-1)).api.untilAnswer(
+        `/v1/${path}`,
+        ({ text }) => text.includes(mark),
+        300_000,
+      );
+      this.figures.lagsMs[kind].push(performance.now() - startMs);
+    };
+    const round = async (n: number): Promise<void> => {
+      await delay(((n + 1) * this.#options.windowMs) / 20);
+      const [mark, key] = [`lag-${n}-mark`, data.flatKey(-1 - n)];
+      const added = data.instance(data.size.big + ((n * 97) % data.size.services), { release: mark });
+      await Promise.all([
+        time(
+          'health',
+          api.json('/v1/catalog/register', data.nodeCheck(n, 'warning', mark)),
+          `health/node/host-${n}?stale`,
+          mark,
+        ),
+        time(
+          'instance',
+          api.json('/v1/catalog/register', added),
+          `catalog/node/${added.Node}?stale`,
+          added.Service.ID,
+        ),
+        time('key', api.putKey(key, mark), `kv/${key}?raw&stale`, mark),
+      ]);
+    };
+    await Promise.all(range(20).map(round));
+  }
+
+  async #statuses(): Promise<readonly NonNullable<StatusBody['gateways'][number]['status']>[]> {
+    const body = await this.#gateways?.servers[0]?.api.json<StatusBody>('/v1/grapevine/migration/status');
+    return body?.gateways.map(({ status }) => must(status ?? undefined, 'every gateway has a status')) ?? [];
+  }
+
+  async #measure(name: keyof DayFigures['usage'], work: () => Promise<unknown>): Promise<void> {
+    const totals = async (): Promise<Usage> => {
+      const reads = (await this.#statuses()).flatMap(({ parts }) => parts?.tail?.reads ?? []);
+      return {
+        seconds: performance.now() / 1000,
+        requests: reads.reduce((sum, { requests }) => sum + requests, 0),
+        bytes: reads.reduce((sum, { bytes }) => sum + bytes, 0),
+        consulCpuSeconds: cpuSeconds(this.#consul),
+        gatewayCpuSeconds: Math.max(0, ...(this.#gateways?.servers.map(cpuSeconds) ?? [])),
+      };
+    };
+    const from = await totals();
+    await work();
+    const used = { ...(await totals()) };
+    for (const of of Object.keys(used) as (keyof Usage)[]) used[of] -= from[of];
+    this.figures.usage[name] = used;
+  }
+}
+
+function cpuSeconds({ process }: Machine): number {
+  const fields = readFileSync(`/proc/${process.pid}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? [];
+  return (Number(fields[11]) + Number(fields[12])) / 100;
+}

@@ -1,0 +1,91 @@
+// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain]`: see docs/performance.md.
+
+import { parseArgs } from 'node:util';
+import { LargeDay, type DayFigures, type Usage } from './day.ts';
+
+const { values } = parseArgs({
+  options: {
+    scale: { type: 'string', default: '1' },
+    gateways: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '70' },
+    plain: { type: 'boolean', default: false },
+  },
+});
+const [scale, seconds] = [Number(values.scale), Number(values.seconds)];
+if (!(scale >= 0.1 && seconds > 0) || !['1', '3'].includes(values.gateways))
+  throw new Error('--scale must be at least 0.1, --seconds above 0, and --gateways 1 or 3');
+
+const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(bytes < 1e7 ? 2 : 0);
+const percent = (usage: Usage | undefined, of: 'consulCpuSeconds' | 'gatewayCpuSeconds'): string =>
+  usage === undefined ? '-' : `${Math.round((100 * usage[of]) / usage.seconds)} %`;
+const rate = (usage: Usage | undefined): string =>
+  usage === undefined
+    ? '-'
+    : `${megabytes(usage.bytes / usage.seconds)} MB/s, ${Math.round(usage.requests / usage.seconds)} requests/s`;
+const p95 = (all: readonly number[]): string =>
+  `${Math.round(all.toSorted((a, b) => a - b)[Math.ceil(0.95 * all.length) - 1] ?? Number.NaN)} ms`;
+
+function print({ usage, lagsMs, ...figures }: DayFigures): void {
+  const { before, copy, busy, idle } = usage;
+  const rows = [
+    ['a change of health reaches the gateways, p95', p95(lagsMs.health)],
+    ['a new instance; a directly written key, p95', `${p95(lagsMs.instance)}; ${p95(lagsMs.key)}`],
+    ['read from Consul under steady changes', rate(busy)],
+    ['read from Consul while nothing changes', rate(idle)],
+    [
+      'initial copy',
+      `${Math.round(copy?.seconds ?? 0)} s, ${megabytes(copy?.bytes ?? 0)} MB read for ${megabytes(figures.dataBytes)} MB of data`,
+    ],
+    ['writes at Consul for 30 changed checks', String(figures.reverseWrites || '-')],
+    [
+      "Consul's CPU before; initial copy; steady; idle",
+      [before, copy, busy, idle].map((each) => percent(each, 'consulCpuSeconds')).join('; '),
+    ],
+    [
+      "busiest gateway's CPU: initial copy; steady; idle",
+      [copy, busy, idle].map((each) => percent(each, 'gatewayCpuSeconds')).join('; '),
+    ],
+    [
+      'peak memory; disk of a gateway',
+      `${Math.round(figures.peakMib)} MiB; ${Math.round(figures.diskMib)} MiB`,
+    ],
+    ['entries in the ledger; faults', `${figures.ledgerWrites}; ${figures.harm.length}`],
+  ];
+  console.log(
+    [
+      ...rows.map(([name = '', text]) => name.padEnd(52) + text),
+      ...figures.pauses,
+      ...figures.harm.slice(0, 20),
+    ].join('\n'),
+  );
+}
+
+const day = new LargeDay({
+  scale,
+  rate: scale,
+  windowMs: 1000 * seconds,
+  isPlain: values.plain,
+  gateways: {
+    serversMax: Number(values.gateways),
+    ...(values.plain && { serverConfig: { migration: { limits: { lag: '3m' } } } }),
+  },
+  say: (text) =>
+    console.log(
+      `${String(Math.round(performance.now() / 1000)).padStart(5)} s  ${text.trimEnd().replaceAll('\n', '\n         ')}`,
+    ),
+});
+try {
+  await day.replicate();
+  if (!values.plain) {
+    await day.finish();
+    await day.operate();
+  }
+} catch (error) {
+  console.error(error);
+  console.error(day.fleet.output());
+  process.exitCode = 1;
+} finally {
+  print(day.figures);
+  await day.close();
+}
+if (day.figures.harm.length > 0) process.exitCode = 1;
