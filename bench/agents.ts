@@ -22,9 +22,9 @@ const { values } = parseArgs({
     agents: { type: 'string', default: '5000' },
     // So many agents start at once.
     batch: { type: 'string', default: '50' },
-    // Seconds before the idle figures. Each agent looks for a better gateway once in its first two minutes.
-    settle: { type: 'string', default: '120' },
-    seconds: { type: 'string', default: '20' },
+    // Seconds before the idle figures, and for them.
+    settle: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '10' },
     // Leaves out the comparison of one host with Consul's agent.
     'group-only': { type: 'boolean', default: false },
   },
@@ -188,11 +188,18 @@ async function consulFigures(
   }
 }
 
+// `npm run bench` has just built it. A source that is saved meanwhile must not make the servers run through tsx.
+process.env['GRAPEVINE_DIST'] = '1';
 // Waiting for an agent's end does not keep this process alive.
 setInterval(() => undefined, 60_000);
 if (!values['group-only']) await oneHost();
-await manyHosts({ agents, batch: Number(values.batch), settle: Number(values.settle), seconds });
-process.exit(0);
+const isCarried = await manyHosts({
+  agents,
+  batch: Number(values.batch),
+  settle: Number(values.settle),
+  seconds,
+});
+process.exit(isCarried ? 0 : 1);
 
 async function oneHost(): Promise<void> {
   const server = await filled(await startRealConsul());
