@@ -11,6 +11,10 @@ import type { GateFinding } from '../../../migration/gates/gates.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { startConsulHost } from '../../support/consul-host.ts';
+import { until } from '../../support/until.ts';
+import { publishing } from '../../../compat/light/attachment.ts';
+import { deadHealth } from '../../../compat/agent/own-catalog-entries.ts';
 import type { ConsulContext } from '../../../migration/ports/parts.ts';
 
 async function readAt<T>(url: string, read: (context: ConsulContext) => Promise<T>): Promise<T> {
@@ -55,6 +59,30 @@ describeRealConsul('what stays at Consul', () => {
         warns: true,
         detail: expect.stringContaining('could not be checked'),
       });
+  });
+
+  test('an agent that Consul counts as alive is ignored only while a light agent of its name passes', async () => {
+    const server = await startRealConsul();
+    const host = await startConsulHost(server, '', { node_name: 'Web-1' });
+    const gateway = new LiveGateway();
+    const state = async (): Promise<string> =>
+      judgeClientAgents(await readAt(server.url, (context) => readLeftBehind(context, gateway.view))).state;
+    const attach = (name: string): Promise<unknown> => {
+      const node = { node: name, id: name, address: '127.0.0.1', taggedAddresses: null, meta: null };
+      const standing = { digest: undefined, tokenProblem: undefined, reconnect: undefined };
+      return gateway.propose(publishing('attach', 1, { node, services: [], checks: [] }, standing));
+    };
+    try {
+      await attach('other');
+      await until(async () => (await state()) === 'red');
+      await attach('Web-1');
+      expect(await state()).toBe('green');
+      await gateway.propose({ kind: 'attached-node', op: 'fail', health: deadHealth('Web-1') });
+      expect(await state()).toBe('red');
+    } finally {
+      await host.stop();
+      await server.stop();
+    }
   });
 });
 
