@@ -34,7 +34,7 @@ import { RecentEvents } from './recent-events.ts';
 import { failedHealth } from './stranded-hosts.ts';
 import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
 import type { Fitness } from './fitness.ts';
-import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
+import { isSecretOf, publishedEntries, secretDigest, stillPublished } from './host-secret.ts';
 import { generationOf } from '../../src/state/catalog/own-node-version.ts';
 import {
   isSameHost,
@@ -156,8 +156,10 @@ export class Attachments {
         : `this gateway is in datacenter ${JSON.stringify(this.#options.datacenter)}, the agent in ` +
           `${JSON.stringify(datacenter)}: correct datacenter or grapevine.gateways`);
     if (problem !== undefined) return { kind: 'refused', problem };
-    const isProved = isSecretOf(view, node, request.secret);
-    const resolution = await (isProved ? this.#inTime(resolve(token)) : resolve(token));
+    const hasSecret = (): boolean => isSecretOf(view, node, request.secret);
+    const resolution = await (hasSecret() ? this.#inTime(resolve(token)) : resolve(token));
+    // The secret may have been ended meanwhile.
+    const isProved = hasSecret();
     const why =
       resolution === unresolved
         ? 'the permissions of the token are not known yet'
@@ -265,7 +267,9 @@ export class Attachments {
   async #checkToken(attachment: Attachment): Promise<void> {
     if (attachment.isCheckingToken) return;
     attachment.isCheckingToken = true;
+    const { token } = attachment;
     const refusal = await this.#nodeRefusal(attachment).finally(() => (attachment.isCheckingToken = false));
+    if (token !== attachment.token) return;
     const why = refusal?.blocked[0]?.why;
     if (refusal?.isPending === true || why === attachment.tokenProblem || !this.#byId.has(attachment.id))
       return;
@@ -405,6 +409,7 @@ export class Attachments {
     if (turn !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
     const retagged = retaggedServices(attachment.entries, admitted.entries);
     attachment.entries = admitted.entries;
+    if (refusal === undefined) attachment.tokenProblem = undefined;
     await this.#publish(attachment, retagged);
     return admitted;
   }
@@ -421,14 +426,14 @@ export class Attachments {
     });
   }
 
-  /** Gives the attachment up if a later one has written to the node. */
+  /** Gives the attachment up if a later one has written to the node, or if the node of a host without a token was removed. */
   async #publish(attachment: Attachment, retagged: readonly string[]): Promise<void> {
-    const { generation, entries, key, id } = attachment;
-    const outcome = await this.#propose({
-      ...publishing('update', generation, entries, attachment),
-      retagged,
-    });
-    if (outcome.kind === 'catalog' || !this.#byId.has(id)) return;
+    const { generation, entries: all, key, id } = attachment;
+    const entries = attachment.tokenProblem === undefined ? all : stillPublished(this.#options.view, all);
+    const outcome =
+      entries &&
+      (await this.#propose({ ...publishing('update', generation, entries, attachment), retagged }));
+    if (outcome?.kind === 'catalog' || !this.#byId.has(id)) return;
     this.#drop(attachment);
     this.nodeChanged(key);
   }

@@ -218,6 +218,43 @@ test("what clients write to a host's node is undone, except for tags that it let
   expect(liveRows(other, host)).toEqual(before);
 });
 
+test('what an operator deregisters of a host without a token stays away until the host has one again', async () => {
+  const world = await worldWith(2, 0);
+  const [host, other, { resolve }] = [world.addHost(0, [world.gateway(1)]).start(), world.gateway(0), world];
+  await world.pass(1000);
+  const before = liveRows(other, host);
+  for (const [serviceId, left] of [
+    ['web', ['host-0/serfhealth', 'host-0']],
+    ['', []],
+  ] as const) {
+    world.resolve = () => ({ kind: 'refused', message: 'ACL not found' });
+    await world.pass(5000);
+    propose(other, { kind: 'catalog-deregister', node: host.name, serviceId, checkId: '' });
+    await world.pass(1000);
+    host.set('web', 'warning');
+    await world.pass(5000);
+    expect(liveRows(other, host)).toEqual(left);
+    world.resolve = resolve;
+    await world.pass(10_000);
+    expect(liveRows(other, host)).toEqual(before);
+  }
+});
+
+test('a secret that is ended while its host attaches does not come back', async () => {
+  const world = await worldWith(1, 0);
+  const [host, { attachments }] = [world.addHost(0), world.agentsOf(world.gateway(0))];
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const first = attachments.attach({ ...request, generation: 1, secret: '' });
+  await world.pass(1000);
+  const { secret } = (await first) as { secret: string };
+  world.resolve = () => new Promise(() => {});
+  const second = attachments.attach({ ...request, generation: 2, secret });
+  await world.pass(100);
+  void attachments.revoke(host.name);
+  await world.pass(1000);
+  expect(await second).toMatchObject({ kind: 'refused' });
+});
+
 test('hosts return to a restarted gateway over time', async () => {
   const world = await worldWith(2, 20);
   world.gateway(1).crash('simulated');

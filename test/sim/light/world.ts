@@ -1,6 +1,7 @@
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import type { RunnerPorts } from '../../../compat/checks/runner-ports.ts';
 import { isLive } from '../../../compat/fleet/member-status.ts';
+import type { Resolve } from '../../../compat/light/admitted-entries.ts';
 import { GatewayLink, type GatewayCalls } from '../../../compat/light/gateway-link.ts';
 import { LightAgents } from '../../../compat/light/light-agents.ts';
 import { answerMsMax, type HostState } from '../../../compat/light/protocol.ts';
@@ -40,6 +41,7 @@ export class World {
   readonly alerts: string[] = [];
   /** The share of requests that arrive only after their sender has given them up. */
   lateShare = 0;
+  resolve: Resolve = (secret) => noAccessControl.resolve(secret);
   /** Called after each commit of a gateway. */
   onCommit: (gateway: SimGateway, touched: ReadonlySet<string>) => void = () => {};
   readonly #options: WorldOptions;
@@ -117,7 +119,7 @@ export class World {
       searchNames: () => Promise.resolve([]),
       isOwn: (row) => machine.replica.isOwnRow(row),
       writerOf: (row) => machine.replica.writer(row.origin)?.nodeId,
-      resolve: (secret) => noAccessControl.resolve(secret),
+      resolve: (secret) => this.resolve(secret),
       datacenter: 'dc1',
       problem: () => port.waiting || undefined,
       coordinate: () => undefined,
