@@ -11,6 +11,7 @@ import { isSwapped, takeOver } from '../../migration/swap/take-over.ts';
 import { undo, undoFindings } from '../../migration/swap/undo.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
 import { openLightAgent } from '../light/light-agent.ts';
+import { missingNodeText } from '../../migration/swap/swap-order.ts';
 
 export interface SwapOptions extends TokenFlags {
   readonly dryRun?: boolean;
@@ -65,8 +66,11 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   const replaced = note(
     "this host was swapped before. The registrations of Consul's agent replace those of that light agent",
   );
-  if (!passes([...inspection.findings, ...(isSwapped(config) ? [replaced] : [])], isForced))
-    return isConsulRunning ? refusedCode : 1;
+  const notes = [
+    ...(isSwapped(config) ? [replaced] : []),
+    ...(isConsulRunning ? [note(missingNodeText)] : []),
+  ];
+  if (!passes([...inspection.findings, ...notes], isForced)) return isConsulRunning ? refusedCode : 1;
   const { services, checks } = inspection.host;
   const moving = `${plural(services.length, 'service')} and ${plural(checks.length, 'check')}`;
   if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);

@@ -13,10 +13,7 @@ export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
 const selfForm = z.object({
   Config: z.object({ Datacenter: z.string(), NodeName: z.string(), NodeID: z.string(), Server: z.boolean() }),
   Member: z.object({ Addr: z.string() }),
-  Stats: z.object({
-    agent: z.object({ services: z.string(), checks: z.string() }),
-    serf_lan: z.optional(z.object({ members: z.string() })),
-  }),
+  Stats: z.object({ agent: z.object({ services: z.string(), checks: z.string() }) }),
 });
 export type Self = z.infer<typeof selfForm>;
 
@@ -42,8 +39,6 @@ const answerMsMax = 10_000;
 /** The agent that listens where the configuration says: Consul's, or a light agent. No other address is ever asked. */
 export class RunningAgent {
   readonly address: string;
-  /** The size of Consul's gossip pool, as `identify` found it. */
-  members = 0;
   readonly #listener: Listener;
   readonly #tls: ClientFlags;
   /** The tokens that may be allowed to make the agent leave. */
@@ -117,7 +112,6 @@ export class RunningAgent {
       // An agent that cannot tell, for lack of ACLs or of servers, may still leave.
       if (verdict.status === 403 || verdict.text.replaceAll(/\s/g, '').includes('"Allow":false')) continue;
       this.#tokens = [token];
-      this.members = Number(self.Stats.serf_lan?.members ?? 0);
       return self;
     }
     throw new StartupError(

@@ -10,3 +10,11 @@ export function nodeNameText(name: string): string {
     `grapevine-${name}.node.consul, and its services under their usual names. Gateways and swapped hosts resolve ${name}.node.consul`
   );
 }
+
+/**
+ * Ending Consul's agent sooner would avoid this. But its sessions would then outlive the swap by some seconds, in which a standby can
+ * take a lock only to lose it.
+ */
+export const missingNodeText =
+  "Consul's agent serves for three seconds after it has left, and then says that its own node does not exist. A consul-template " +
+  'that reads this node exits: stop it during the swap, or let its service manager restart it';

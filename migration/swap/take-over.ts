@@ -25,7 +25,7 @@ import type { Publication } from '../../compat/light/gateway-link.ts';
 //
 //   1. The light agent takes over the registrations and the results of the checks. It opens no port.
 //   2. It publishes them, and waits until Consul shows them under grapevine-NAME.
-//   3. Consul's agent leaves. Consul removes NAME some seconds later.
+//   3. Consul's agent leaves. Consul removes NAME.
 //   4. Once its port is closed, its files are read a last time, and the light agent listens.
 //
 // During 2 and 3 programs still use Consul's agent, so its files are followed.
@@ -171,22 +171,15 @@ function unshown(
   );
 }
 
-/** Resolves when Consul's agent has closed its port. */
+/** Resolves when Consul's agent has closed its port. It serves for some seconds after it has left. */
 async function dismissConsul(
   follower: Follower,
-  { agent, config, timeoutMs }: TakeOverOptions,
+  { agent, timeoutMs }: TakeOverOptions,
   log: Log,
 ): Promise<void> {
   log.info("telling Consul's agent to leave");
-  // The agent announces its intent to leave in the next round of gossip, and its end in a later round. Consul then removes the node,
-  // while the agent would serve for three more seconds: consul-template exits when its own node is missing. A second request to
-  // leave ends the agent at once. It is sent after the first round, so Consul removes the node only when it misses the agent.
-  // With four to nine members the end may follow in the second round already, and otherwise in the third.
-  const rounds = agent.members >= 4 && agent.members <= 9 ? 1 : 1.25;
   let refusal: string | undefined;
   void agent.leave().then((why) => (refusal = why));
-  await delay(rounds * config.gossip.lan.gossipIntervalMs);
-  if (refusal === undefined) await agent.leave();
   let warnAtMs = performance.now() + timeoutMs;
   for (let followAtMs = 0; await agent.isListening(); await delay(portMs)) {
     if (refusal !== undefined) throw new StartupError(`it refuses to leave: ${refusal}`);

@@ -187,7 +187,9 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     expect(await host.run('-dry-run')).toEqual({
       code: 0,
       stdout: 'h-passthrough can be swapped, with 2 services and 2 checks.\n',
-      stderr: expect.stringMatching(/^Warning: .* NXDOMAIN for h-passthrough\.node\.consul.*\n$/),
+      stderr: expect.stringMatching(
+        /^Warning: .* NXDOMAIN for h-passthrough\.node\.consul.*\nWarning: .* consul-template .*\n$/,
+      ),
     });
   });
 
@@ -211,8 +213,6 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     const gaps = await gapsDuring(service, sides, async () => {
       await host.swap(...down);
       expect(await host.consul.exited()).toBe(0);
-      // The second request has ended it. Otherwise it would have served for three seconds without its node.
-      expect(host.consul.output()).toContain('Leave already in progress');
       if (phase === 'final') return;
       // In so small a pool its goodbye may reach only agents that have left, and Consul would keep the node as failed.
       await atConsul.put(`/v1/agent/force-leave/h-${phase}`);
@@ -287,15 +287,10 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
     );
     await atConsul.untilAnswer('/v1/catalog/nodes', ({ text }) => !text.includes('grapevine-h-local-reads'));
 
+    // Consul's agent serves for three seconds after it was told to leave.
     const swapping = host.swap();
     await until(() => existsSync(join(host.consul.dataDir, 'agent.db')));
-    // The port is closed for a moment between the two agents.
-    await until(() =>
-      ask(host, 'agent/service/register', { Name: 'app-meanwhile' }).then(
-        () => true,
-        () => false,
-      ),
-    );
+    await ask(host, 'agent/service/register', { Name: 'app-meanwhile' });
     await swapping;
     await expectKept('app-meanwhile');
     await untilPassing(gateway, 'app-meanwhile');
