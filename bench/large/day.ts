@@ -302,7 +302,7 @@ export class LargeDay {
     const from = await totals();
     await work();
     const used = { ...(await totals()) };
-    for (const of of Object.keys(used) as (keyof Usage)[]) used[of] -= from[of];
+    for (const each of Object.keys(used) as (keyof Usage)[]) used[each] -= from[each];
     this.figures.usage[name] = used;
   }
 }

@@ -57,6 +57,9 @@ export const windowRestartsMax = 200;
 /** How long a write in `local-reads` waits for a silent server of its group. */
 export const writtenMsMax = 1000;
 
+/** How long a cutover looks for the direct writes that its write pause has missed. */
+export const closingMsMax = 150_000;
+
 export const calls = {
   // The fleet
 
@@ -137,9 +140,9 @@ export const calls = {
   /** The copier adopts the direct changes of the catalog that its cutover has missed, and replies with their number. */
   closeCatalog: call({
     topic: 'close-catalog',
-    request: z.object({ waitMs }),
+    request: nothing,
     reply: count,
-    limitMs: waitAndMargin,
+    limitMs: () => closingMsMax + marginMs,
     isLong: true,
   }),
   /** Waits until reverse replication has written everything under a rule to Consul. */

@@ -155,6 +155,7 @@ export class StepRunner {
       this.say(
         `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
       );
+      if (report.directWrites !== undefined) this.#warnOnce(report.directWrites);
       if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
       return;
     }

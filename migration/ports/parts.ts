@@ -135,8 +135,8 @@ export interface TailControl {
   answerBreaker(prefix: string, allow: boolean): boolean;
   /** Makes the copy of a prefix's rule equal to Consul, for a cutover (replication/cutover/comparison.ts). */
   compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared>;
-  /** Adopts the direct changes of the catalog that its cutover has missed, and returns their number. */
-  closeCatalog(waitMs: number): Promise<number>;
+  /** Waits until the direct changes that the catalog's cutover has missed are adopted, and returns their number. */
+  closeCatalog(): Promise<number>;
 }
 
 export interface CompareOptions {

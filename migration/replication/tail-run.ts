@@ -18,6 +18,8 @@ import { KeyTail } from './keys/key-tail.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { RuleTail } from './rule-tail.ts';
 import { SourceAgreement } from './source-agreement.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
+import { closingMsMax } from '../calls/table.ts';
 
 export interface TailRunOptions extends Pick<
   TailDeps,
@@ -51,6 +53,7 @@ export class TailRun {
   #prefixes: ReadonlySet<string> = new Set();
   /** Set if the last write pause of the catalog had no whole pass. */
   #pausedCatalog: PausedCatalog | undefined;
+  #closing: Promise<number> | undefined;
   #running: Promise<void> = Promise.resolve();
   #changing: Promise<void> = Promise.resolve();
 
@@ -172,6 +175,7 @@ export class TailRun {
     if (tail instanceof CatalogTail) {
       const { rule, term, serviceIndexes } = tail;
       const { checkpoint } = comparison;
+      this.#closing = undefined;
       this.#pausedCatalog =
         isWhole || checkpoint === undefined ? undefined : { rule, term, serviceIndexes, checkpoint };
     }
@@ -179,12 +183,31 @@ export class TailRun {
   }
 
   /** As `TailControl.closeCatalog`. */
-  async closeCatalog(waitMs: number): Promise<number> {
+  async closeCatalog(): Promise<number> {
+    await this.#changing;
+    if (this.#closing === undefined) throw new Error('the gateway that replicates from Consul has changed');
+    return this.#closing;
+  }
+
+  /** The copier begins the closing pass by itself, because the coordinator of the step may have died. */
+  #beginClosing(): void {
+    const { gateway, phases, signal: stopped } = this.#deps;
     const paused = this.#pausedCatalog;
+    if (paused === undefined || phases.catalog?.phase !== 'cutover' || stopped.aborted) return;
     this.#pausedCatalog = undefined;
-    if (paused === undefined) throw new Error('the gateway that replicates from Consul has changed');
     const whyLate = (): string => this.agreement.problem ?? 'Consul is slow';
-    return this.#within(waitMs, whyLate, (signal) => closingPass(this.#deps, this.#follower, paused, signal));
+    this.#closing = this.#within(closingMsMax, whyLate, (signal) =>
+      closingPass(this.#deps, this.#follower, paused, signal),
+    );
+    this.#closing.then(
+      (entries) =>
+        gateway.log.info({ entries }, 'direct changes of the catalog during its cutover were copied'),
+      (error: unknown) =>
+        gateway.log.warn(
+          { why: errorText(error) },
+          'direct changes of the catalog during its cutover may be missing',
+        ),
+    );
   }
 
   /** Rejects when the time is over, also if a request of the work still hangs. */
@@ -256,6 +279,7 @@ export class TailRun {
     }
     for (const name of ended.keys()) this.#tails.delete(name);
     this.#tellOfRulesBelow();
+    this.#beginClosing();
     for (const rule of wanted()) {
       const name = nameOf(rule.of, rule.prefix);
       if (this.#tails.has(name)) continue;

@@ -137,8 +137,8 @@ class LiveTail implements Tail {
     return this.#running().compare(of, prefix, options);
   }
 
-  async closeCatalog(waitMs: number): Promise<number> {
-    return this.#running().closeCatalog(waitMs);
+  async closeCatalog(): Promise<number> {
+    return this.#running().closeCatalog();
   }
 
   #running(): TailRun {

@@ -113,7 +113,7 @@ export type MoveOutcome =
 /** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
 export const learnMs = 1000;
 /** How long the work before the write pause may take, milliseconds. A million keys take more than a minute. */
-export const prepareMs = 300_000;
+const prepareMs = 300_000;
 /** The part of a write pause that is kept for the step itself, milliseconds. Guess. */
 const stepMs = 100;
 /** The longest write pause that gateways accept, milliseconds. */

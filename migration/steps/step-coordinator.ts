@@ -15,7 +15,6 @@ import { leaseMs } from '../dual-write/leased-writes.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import {
   moveAuthority,
-  prepareMs,
   type MoveActions,
   type MoveOutcome,
   type MoveStage,
@@ -29,7 +28,7 @@ import { holdMsOf, type StepOrder } from './step-order.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
 import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
 import { ask } from '../calls/calls.ts';
-import { calls } from '../calls/table.ts';
+import { calls, closingMsMax } from '../calls/table.ts';
 import type { LogPosition } from '../calls/schemas.ts';
 import type { StepsStatus } from '../status.ts';
 import { plural } from '../../compat/cli/terminal/format.ts';
@@ -62,6 +61,8 @@ export interface StepReport {
   readonly message: string;
   /** How long writes were paused; null: they were not. */
   readonly heldMs: number | null;
+  /** What a cutover has found out about writes that bypassed the gateways meanwhile. The message ends with it too. */
+  readonly directWrites?: string;
 }
 
 export type StepResult = StepReport | { readonly refused: string; readonly status: number };
@@ -236,7 +237,7 @@ export class StepCoordinator {
       rule,
       heldMs: pausedMs,
       waitingFor,
-      message: message + closed,
+      ...(closed === '' ? { message } : { message: `${message}. ${closed}`, directWrites: closed }),
       result: isDone ? 'done' : 'waiting',
     };
   }
@@ -246,26 +247,26 @@ export class StepCoordinator {
     const { gateway, copier } = this.#context;
     const { reverse } = this.#parts;
     this.#stage = 'compare';
-    const waitMs = prepareMs / 2;
+
     if (of === 'kv') {
-      if (!(await until(gateway.clock, () => Number.isFinite(reverse.state(prefix)?.lagMs), waitMs)))
-        return '. The search for keys that were written directly at Consul goes on: see "grapevine migrate status"';
+      if (!(await until(gateway.clock, () => Number.isFinite(reverse.state(prefix)?.lagMs), closingMsMax)))
+        return 'The search for keys that were written directly at Consul goes on: see "grapevine migrate status"';
       const contested = reverse.state(prefix)?.quarantined ?? 0;
       return contested === 0
         ? ''
-        : `. Written directly at Consul meanwhile: ${plural(contested, 'key')}; see "grapevine migrate quarantine"`;
+        : `Written directly at Consul meanwhile: ${plural(contested, 'key')}; see "grapevine migrate quarantine"`;
     }
     try {
-      const adopted = await ask(gateway, copier.nodeName ?? gateway.nodeName, calls.closeCatalog, { waitMs });
+      const adopted = await ask(gateway, copier.nodeName ?? gateway.nodeName, calls.closeCatalog, {});
       return adopted === 0
         ? ''
-        : `. Written directly at Consul meanwhile, and copied: ${plural(adopted, 'entry', 'entries')}`;
+        : `Written directly at Consul meanwhile, and copied: ${plural(adopted, 'entry', 'entries')}`;
     } catch (error) {
       const text =
         `Registrations that were sent directly to Consul during this command may be missing (${errorText(error)}): ` +
         'repeat them at a gateway, or roll back';
       gateway.log.warn({}, text);
-      return `. ${text}`;
+      return text;
     }
   }
 

@@ -97,9 +97,9 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
     interceptor.takeRecord(id, of, prefix, isFirst),
   );
 
-  serve(gateway, calls.closeCatalog, async ({ waitMs }) => {
+  serve(gateway, calls.closeCatalog, async () => {
     if (tail === undefined) throw new Error('it has no migration.source');
-    return tail.closeCatalog(waitMs);
+    return tail.closeCatalog();
   });
 
   serve(

@@ -137,8 +137,10 @@ describeRealConsul('a reload during a migration', () => {
         `-http-addr=${gateway.url}`,
       ]);
       expect(run).toMatchObject({ code: 0 });
-      // Only the copier writes this, with the migration's token.
-      await eventually(async () => (await fetch(`${consul.url}/v1/kv/_gw/canary/?keys`)).ok);
+      // Only the copier reads this, with the migration's token. Consul refuses the deleted one.
+      await admin.putKey('after-the-reload', 'x');
+      const status = `${gateway.url}/v1/grapevine/migration/status?token=root`;
+      await eventually(async () => /"copiedBytes":\s*1\b/.test(await (await fetch(status)).text()));
     } finally {
       admin.close();
       next.remove();

@@ -46,6 +46,8 @@ export class ListPart<Item = unknown> implements Part {
   readonly #spec: ListSpec<Item>;
   readonly #storing = new Slots(1);
   #index = 0;
+  /** Counts the calls of `forget`. A comparison that began before one is not enough. */
+  #forgotten = 0;
 
   constructor(deps: TailDeps, spec: ListSpec<Item>) {
     this.role = spec.role;
@@ -64,6 +66,7 @@ export class ListPart<Item = unknown> implements Part {
   }
 
   forget(): void {
+    this.#forgotten += 1;
     this.storedIndex = undefined;
   }
 
@@ -96,6 +99,7 @@ export class ListPart<Item = unknown> implements Part {
   }
 
   async #store(list: CatalogList<Item>, index: number, signal: AbortSignal): Promise<void> {
+    const forgotten = this.#forgotten;
     const stored = await this.#spec.store(list, this.storedIndex === undefined, signal);
     for (const entry of stored.uncopied.filter((each) => this.stored?.uncopied.includes(each) !== true))
       this.#deps.gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
@@ -103,6 +107,7 @@ export class ListPart<Item = unknown> implements Part {
     this.bytes = list.bytes;
     this.isFiltered = list.meta.filtered;
     this.#index = Math.max(1, index);
-    this.storedIndex = stored.isCertain && !this.isFiltered ? index : undefined;
+    this.storedIndex =
+      stored.isCertain && !this.isFiltered && forgotten === this.#forgotten ? index : undefined;
   }
 }

@@ -63,15 +63,16 @@ export class Comparison {
     const passed = new AbortController();
     const follow = async (): Promise<void> => {
       let open: readonly WriteTarget[] = [];
-      for (let isLast = false; !signal.aborted && !(isLast && open.length === 0);) {
-        await gateway.clock.sleep(limits.tickMs, isLast ? signal : passed.signal);
-        isLast = passed.signal.aborted;
+      while (!passed.signal.aborted) {
+        await gateway.clock.sleep(limits.tickMs, passed.signal);
         const targets = [...new Set([...open, ...(await this.#collect())])];
+        // Trouble at Consul may be over when the pass is.
         open = await this.tail.recheck(targets, signal).then(
           () => [],
           () => targets,
         );
       }
+      await this.tail.recheck([...open, ...(await this.#collect())], signal);
     };
     try {
       await Promise.all([this.#pass(signal).finally(() => passed.abort()), follow()]);

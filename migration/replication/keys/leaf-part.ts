@@ -86,6 +86,8 @@ export class LeafPart implements Part, Leaf {
   readonly #host: LeafHost;
   readonly #reading = new Slots(1);
   #index = 0;
+  /** `forget` was called since the last reading of all values began. */
+  #isForgotten = false;
   /** Many branches had changed at the last look. Reading all values is then cheaper than probing each branch. */
   #isBusy = false;
 
@@ -121,6 +123,7 @@ export class LeafPart implements Part, Leaf {
   }
 
   forget(): void {
+    this.#isForgotten = true;
     this.fingerprint = undefined;
   }
 
@@ -187,6 +190,7 @@ export class LeafPart implements Part, Leaf {
   async #readAll(signal: AbortSignal): Promise<number> {
     const { deps, copier } = this.#host;
     const read = async (): Promise<number | undefined> => {
+      this.#isForgotten = false;
       const askedMs = deps.gateway.clock.monoMs();
       const list = await this.#list(signal);
       if (list.kind === 'too-large') return undefined;
@@ -258,7 +262,7 @@ export class LeafPart implements Part, Leaf {
   #settle(fingerprint: Fingerprint, content: LeafContent): void {
     this.content = content;
     this.#index = fingerprint.index;
-    this.fingerprint = this.isCertain ? fingerprint : undefined;
+    this.fingerprint = this.isCertain && !this.#isForgotten ? fingerprint : undefined;
   }
 
   #noteBusy(changedBranches: number): void {

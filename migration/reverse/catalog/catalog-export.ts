@@ -254,7 +254,8 @@ class CatalogExport implements CatalogExportPart {
     if (phase === 'cutover') {
       const step = phases.catalog?.step;
       // Between two cutovers clients have written at Consul, so what Consul acknowledged in the first one may no longer hold.
-      if (step !== this.#cutoverStep) this.#comparesAll = true;
+      if (step !== this.#cutoverStep) this.#nodes.forgetExternal();
+      this.#comparesAll ||= step !== this.#cutoverStep;
       this.#cutoverStep = step;
     }
     const before = this.#behindMs;

@@ -54,6 +54,11 @@ export class NodeExport {
     for (const names of [this.#changed, this.#backlog, this.#known, this.#refused]) names.clear();
   }
 
+  /** Consul has owned the external nodes meanwhile. */
+  forgetExternal(): void {
+    for (const [name, kind] of this.#known) if (kind === 'external') this.#entries.forgetNode(name);
+  }
+
   async compareAll(isChanged: IsChanged): Promise<void> {
     const task = 'comparing the catalog for reverse replication';
     const external = isChanged ? await scheduler.run(task, changedNodeNames(this.#view, isChanged)) : [];

@@ -54,7 +54,7 @@ describeRealConsul(
         },
       });
       fixture.tail.start();
-      for (const of of ['kv', 'catalog'] as const) fixture.step(of, '', 'mirror');
+      for (const kind of ['kv', 'catalog'] as const) fixture.step(kind, '', 'mirror');
       await until(() => progress().every((each) => each?.backfilled), progress);
     }
 

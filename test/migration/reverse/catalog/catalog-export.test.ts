@@ -106,6 +106,28 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     expect(isCritical((await source.get('/v1/health/state/critical')).text)).toBe(true);
   });
 
+  test('sends one write for a changed check, and repairs by reading what Consul has lost', async () => {
+    phase('cutover');
+    exported.start();
+    const node = { Node: 'counted', Address: '192.0.2.7' };
+    const sent = async (isCompared: boolean): Promise<number> => {
+      expect(await exported.drained(20_000, isCompared)).toBe(true);
+      return (exported.status() as { sent: number }).sent;
+    };
+    for (const name of ['one', 'two', 'three'])
+      await register({
+        ...node,
+        Service: { Service: name },
+        Check: { Name: name, ServiceID: name, Status: 'passing' },
+      });
+    const before = await sent(false);
+    await register({ ...node, Check: { Name: 'one', ServiceID: 'one', Status: 'warning' } });
+    expect([await sent(false), await sent(true)]).toEqual([before + 1, before + 1]);
+    await source.put('/v1/catalog/deregister', JSON.stringify({ Node: 'counted', ServiceID: 'two' }));
+    expect(await sent(true)).toBe(before + 3);
+    expect((await source.get('/v1/health/checks/two')).text).toContain('passing');
+  });
+
   /** Publishes a light agent's node with one service, whose check has this status. */
   const attach = async (node: string, status: string, generation = 1): Promise<void> => {
     const check = {

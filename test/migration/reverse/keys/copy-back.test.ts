@@ -458,6 +458,40 @@ describeRealConsul('after a cutover', () => {
       expect(part.contested(prefix, '', 10)).toEqual([]);
     });
 
+    test.each(['applied', 'delayed'])(
+      'hands over many locks although a parallel transaction is %s without a response',
+      async (fate) => {
+        const id = await session();
+        const keys = Array.from({ length: 70 }, (_, n) => `lock-${n}`);
+        for (const key of keys) await lock(key, id, true);
+        part.start();
+        expect(await part.drained(prefix, 30_000)).toBe(true);
+        const { ask } = proxy;
+        const lost: Parameters<typeof ask>[0][] = [];
+        proxy.ask = async (question) => {
+          if (
+            lost.length > 0 ||
+            question.body?.toString().includes('"check-index","Key":"_gw/progress/') !== true
+          )
+            return ask.call(proxy, question);
+          lost.push(question);
+          if (fate === 'applied') await ask.call(proxy, question);
+          return { kind: 'unknown', why: 'a test' };
+        };
+        await part.handOver(prefix, false, 30_000);
+        expect(new Set(await Promise.all(keys.map(holder)))).toEqual(new Set([id]));
+        expect(await Promise.all(lost.map((question) => ask.call(proxy, question)))).toMatchObject([
+          { status: 409 },
+        ]);
+
+        part.keepAuthority(prefix);
+        for (const key of keys) await put(key, 'changed');
+        expect(await part.drained(prefix, 30_000)).toBe(true);
+        expect(new Set(await Promise.all(keys.map((key) => there(key))))).toEqual(new Set(['changed']));
+        expect(part.contested(prefix, '', 10)).toEqual([]);
+      },
+    );
+
     test('the keeper gets a lock back though the source does not answer at first', async () => {
       const id = await session();
       await lock('leader', id, true);
