@@ -13,6 +13,8 @@ const unwaitedMs = 5000;
  * A pause for answers that are made of the whole catalog. It may change all the time, and each answer holds up others.
  */
 export const wholeCatalogMs = 1000;
+/** After a long response the pause grows, so that a page reads about 2 MB/s at most from a busy catalog. */
+const charactersPerMs = 2000;
 const failedMsMax = 15_000;
 
 /** What a gateway answers to a question, kept up to date. */
@@ -84,7 +86,7 @@ async function follow<T>(
     failures = 0;
     if (answer.index === '' || answer.index !== index) tell({ value: answer.body as T, problem: undefined });
     index = answer.index;
-    await pause(pauseMs ?? (index === '' ? unwaitedMs : 0), stop);
+    await pause(Math.max(pauseMs ?? (index === '' ? unwaitedMs : 0), answer.length / charactersPerMs), stop);
   }
 }
 
@@ -113,7 +115,7 @@ function pause(ms: number, stop: AbortSignal): Promise<void> {
 }
 
 export type Answer<T = unknown> =
-  | { readonly ok: true; readonly body: T; readonly index: string }
+  | { readonly ok: true; readonly body: T; readonly index: string; readonly length: number }
   | { readonly ok: false; readonly problem: Problem };
 
 interface Question {
@@ -194,7 +196,7 @@ export async function askText(path: string, question: Question): Promise<Answer<
       return { ok: false, problem: { status: response.status, text: text || `status ${response.status}` } };
     }
     const found = response.headers.get('X-Consul-Index') ?? '';
-    return { ok: true, body: text, index: found };
+    return { ok: true, body: text, index: found, length: text.length };
   } catch {
     const text = late.aborted ? 'the gateway did not answer in time' : 'the gateway cannot be reached';
     return { ok: false, problem: { status: 0, text } };

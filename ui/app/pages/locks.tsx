@@ -12,7 +12,9 @@ export function LocksPage() {
   const [allKeys, setAllKeys] = useState<Answer>();
   const readAllKeys = async (): Promise<void> => {
     const answer = await ask('/v1/kv/?recurse', { secret: token.get() });
-    setAllKeys(!answer.ok && answer.problem.status === 404 ? { ok: true, body: [], index: '' } : answer);
+    setAllKeys(
+      !answer.ok && answer.problem.status === 404 ? { ok: true, body: [], index: '', length: 0 } : answer,
+    );
   };
   const locked =
     allKeys?.ok === true ? (allKeys.body as readonly KeyEntry[]).filter(({ Session }) => Session) : undefined;
