@@ -117,6 +117,7 @@ async function catalog(keys: number): Promise<void> {
     'catalog/nodes',
     'catalog/services',
     'health/state/any',
+    'health/state/critical',
     'internal/ui/nodes',
     'internal/ui/services',
     'health/service/large',

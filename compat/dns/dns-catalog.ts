@@ -5,7 +5,7 @@ import { IndexMax, instancesOf, withChecks } from '../../src/state/catalog/reads
 import { getNode, nodeValue, serviceValue } from '../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView, Row, RowView } from '../../src/state/store.ts';
+import type { ReadView, RowView, ScannedRow, Snapshot } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { CheckedInstance } from '../prepared-query/instances.ts';
@@ -126,27 +126,27 @@ function weightOf(service: ServiceValue, checks: readonly CheckValue[]): number 
 }
 
 type Groups<T> = Steps<ReadonlyMap<string, readonly T[]>>;
-type ReadGroups<T> = (view: RowView, dependencies: Dependencies) => Groups<T>;
+type ReadGroups<T> = (view: Snapshot, dependencies: Dependencies) => Groups<T>;
 
-function nodesByDots(view: RowView, dependencies: Dependencies): Groups<string> {
+function nodesByDots(view: Snapshot, dependencies: Dependencies): Groups<string> {
   dependencies.add(topic.nodes);
-  return grouped(view.live(Kind.node), (row) => [
+  return grouped(view, 'node-dots', Kind.node, (row) => [
     row.key.includes('.') ? 'dots' : undefined,
     nodeValue(row).node,
   ]);
 }
 
-function nodesByAddress(view: RowView, dependencies: Dependencies): Groups<string> {
+function nodesByAddress(view: Snapshot, dependencies: Dependencies): Groups<string> {
   dependencies.add(topic.nodes);
-  return grouped(view.live(Kind.node), (row) => {
+  return grouped(view, 'node-addresses', Kind.node, (row) => {
     const { address, node } = nodeValue(row);
     return [canonicalIp(address), node];
   });
 }
 
-function servicesByAddress(view: RowView, dependencies: Dependencies): Groups<InstanceNames> {
+function servicesByAddress(view: Snapshot, dependencies: Dependencies): Groups<InstanceNames> {
   dependencies.add(topic.services);
-  return grouped(view.live(Kind.service), (row) => {
+  return grouped(view, 'service-addresses', Kind.service, (row) => {
     const { address, service, node } = serviceValue(row);
     return [canonicalIp(address), { service, node }];
   });
@@ -154,15 +154,20 @@ function servicesByAddress(view: RowView, dependencies: Dependencies): Groups<In
 
 /** Groups rows by the key that `entryOf` finds. Rows without a key are left out. */
 function* grouped<T>(
-  rows: Iterable<Row>,
-  entryOf: (row: Row) => readonly [string | undefined, T],
+  view: Snapshot,
+  name: string,
+  kind: Kind,
+  entryOf: (row: ScannedRow) => readonly [string | undefined, T],
 ): Groups<T> {
   const groups = new Map<string, T[]>();
-  for (const row of rows) {
-    yield;
-    if (row.value === null) continue;
+  const map = (row: ScannedRow): readonly [string, T] | undefined => {
+    if (row.value === null) return undefined;
     const [key, entry] = entryOf(row);
-    if (key === undefined) continue;
+    return key === undefined ? undefined : [key, entry];
+  };
+  const entries = yield* view.project({ name: `dns/${name}`, kind, rows: () => view.scanLive(kind), map });
+  for (const [key, entry] of entries.values()) {
+    yield;
     const held = groups.get(key);
     if (held === undefined) groups.set(key, [entry]);
     else held.push(entry);

@@ -1,6 +1,7 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import type { SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Version } from '../crdt/version.ts';
+import type { Steps } from '../kernel/steps.ts';
 import type { Kind } from './kinds.ts';
 
 /** A register as a replica stores it: the replicated fields, then those that only this gateway uses. */
@@ -49,6 +50,8 @@ export interface RowView {
   liveByIndex(kind: NodePart | typeof Kind.session, ix: string): Iterable<Row>;
   /** As `range`, without the tombstones that have a secondary key: those of services and of their checks. */
   liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row>;
+  /** The live checks that are not passing, and maybe a few others, ordered by key. Use it through `nonPassingChecks`. */
+  suspectChecks(): Iterable<Row>;
   /** The highest modify index among the tombstones with a secondary key, or in a range; 0 if there is none. */
   deletedIndex(kind: NodePart | typeof Kind.session, among: Among): number;
   /** Highest modify index that a kind ever had, 0 when it never had a row. It does not fall when tombstones are removed. */
@@ -66,9 +69,27 @@ export interface Snapshot extends RowView {
   scanLive(kind: Kind): Scan<ScannedRow>;
   /** As `scan`, without values. It is the only read that does not check its rows for damage. */
   scanKeys(kind: Kind, from?: string, to?: string): Scan<KeyRow>;
+  /** The store caches the result, so a later call reads only the rows that were written since. Not for the snapshot of a range. */
+  project<T, R extends Pick<Row, 'key'>>(projection: Projection<T, R>): Steps<Projected<T>>;
   /** For the snapshot of a range: keys before this one will not be read again, so their old rows need not be kept. */
   forgetBefore(key: string): void;
   close(): void;
+}
+
+/** An item for some of the rows of a kind. Projections with the same name must be the same. */
+export interface Projection<T, R = Row> {
+  readonly name: string;
+  readonly kind: Kind;
+  /** At least the rows that have an item. */
+  readonly rows: (view: Snapshot) => Iterable<R>;
+  /** Depends on the row alone, which may be any of the kind, or a tombstone. */
+  readonly map: (row: R | Row) => T | undefined;
+}
+
+/** The items of a projection, by the keys of their rows and in that order. */
+export interface Projected<T> {
+  get(key: string): T | undefined;
+  values(from?: string): Iterable<T>;
 }
 
 export interface KeyRange {

@@ -1,6 +1,7 @@
 import { assert } from '../../src/kernel/assert.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
-import type { Kind } from '../../src/state/kinds.ts';
+import { checkValue } from '../../src/state/catalog/catalog.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import {
   conflictsMax,
@@ -89,6 +90,7 @@ export class MemoryStore implements Store {
         firstOf((next, most) => this.byIndex(kind, ix, next, most), from, limit, isLive ? hasValue : isAny),
       live: (kind, from, to, limit) =>
         firstOf((next, most) => this.range(kind, next, to, most), from, limit, hasValue),
+      suspectChecks: (from, limit) => this.suspectChecks(from, limit),
       tombstonesAmong: (kind, among, limit) => this.#tombstonesAmong(kind, among).slice(0, limit),
       rowPages: (kind, to, isLive) => (from) => {
         const read = (next: string, most: number): Iterable<Row> => this.range(kind, next, to, most);
@@ -156,6 +158,12 @@ export class MemoryStore implements Store {
 
   liveRange(kind: Kind, from: string, to: string | undefined): readonly Row[] {
     return [...this.range(kind, from, to)].filter(isInLiveRange);
+  }
+
+  suspectChecks(from = '', limit = Infinity): readonly Row[] {
+    const read = (next: string, most: number): Iterable<Row> =>
+      MemoryStore.prototype.range.call(this, Kind.check, next, undefined, most);
+    return firstOf(read, from, limit, (row) => hasValue(row) && checkValue(row).status !== 'passing');
   }
 
   deletedIndex(kind: Kind, among: Among): number {

@@ -1,13 +1,13 @@
 import {
   allServicesOfNode,
-  allServiceTags,
   findNode,
   IndexMax,
   tableIndex,
   type Instance,
-  type ServiceTags,
 } from '../../../src/state/catalog/reads.ts';
 import { nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { allRows, instanceSummaries, valueOf } from '../../../src/state/catalog/projections.ts';
+import type { NodeValue, ServiceValue } from '../../../src/state/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -40,10 +40,10 @@ import {
   type Selection,
 } from './selection.ts';
 import { finderOf, type Lookup } from './instances.ts';
+import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
-import { nodesByKey } from './whole-catalog.ts';
 
 const missingService = failure(400, 'Missing service name');
 const missingNode = failure(400, 'Missing node name');
@@ -64,7 +64,7 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const selection = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const key = `nodes:${caller.shares}:${selection.key}`;
+  const key = `nodes:${audienceOf(caller)}:${selection.key}`;
   const nodes = readInSteps(key, selection.pretty, function* (view, dependencies) {
     dependencies.add(topic.nodes);
     const index = tableIndex(view, Kind.node);
@@ -86,7 +86,7 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
   const { caller } = request;
-  const key = `services:${caller.shares}:${selection.key}`;
+  const key = `services:${audienceOf(caller)}:${selection.key}`;
   const services = readInSteps(key, selection.pretty, function* (view, dependencies) {
     dependencies.add(topic.services);
     const visible = new Visible(caller);
@@ -94,9 +94,9 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
     const needsNodes = keep !== undefined || nodeMeta.size > 0;
     if (needsNodes) dependencies.add(topic.nodes);
     const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
-    const instances = yield* needsNodes
-      ? selectedInstances(view, visible, selection, context.gateway.datacenter)
-      : allServiceTags(context.view, view.scanLive(Kind.service));
+    const instances = needsNodes
+      ? yield* selectedInstances(view, visible, selection, context.gateway.datacenter)
+      : (yield* view.project(instanceSummaries)).values();
     const tagsOf = new Map<string, Set<string>>();
     yield* each(instances, ({ node, service, tags }) => {
       if (!visible.seesInstance(service, node)) return;
@@ -110,6 +110,8 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   return { ...services, effectiveConsistency: true };
 }
 
+type ServiceTags = Pick<ServiceValue, 'node' | 'service' | 'tags'>;
+
 /** The instances that a filter and their nodes' metadata leave. */
 function* selectedInstances(
   view: Snapshot,
@@ -117,16 +119,26 @@ function* selectedInstances(
   { keep, nodeMeta }: Selection,
   datacenter: string,
 ): Steps<Iterable<ServiceTags>> {
-  const rows = view.scanLive(Kind.service);
-  const nodes = yield* nodesByKey(view.scanLive(Kind.node));
+  const nodes = new Map<string, NodeValue>();
+  yield* each((yield* view.project(allRows(Kind.node))).values(), (row) => {
+    const node = row.value && valueOf(row, nodeValue);
+    if (node !== null && matchesMeta({ nodeMeta }, node.meta)) nodes.set(row.key, node);
+  });
+  if (nodes.size === 0) return [];
+  if (keep === undefined) {
+    const all = (yield* view.project(instanceSummaries)).values();
+    return yield* collected(
+      each(all, (instance) => (nodes.has(catalogKey(instance.node)) ? instance : undefined)),
+    );
+  }
   const instances: ServiceTags[] = [];
-  yield* eachLive(rows, (row) => {
+  yield* eachLive(view.scanLive(Kind.service), (row) => {
     const service = serviceValue(row);
     const node = nodes.get(catalogKey(service.node));
-    if (node === undefined || !matchesMeta({ nodeMeta }, node.value.meta)) return;
+    if (node === undefined) return;
     // A filter must not tell of what is hidden.
     if (!visible.seesInstance(service.service, service.node)) return;
-    if (keep?.(JSON.parse(renderServiceNode(service, node.value, datacenter, row))) === false) return;
+    if (!keep(JSON.parse(renderServiceNode(service, node, datacenter, row)))) return;
     instances.push(service);
   });
   return instances;
@@ -149,7 +161,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   const selection = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const key = `${lookup}:${caller.shares}:${selection.key}:${name}`;
+  const key = `${lookup}:${audienceOf(caller, lookup === 'service' ? name : undefined)}:${selection.key}:${name}`;
   return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);
@@ -218,7 +230,7 @@ function nodeServices(
   const { key, pretty, keep } = parsed.value;
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const readKey = `${route}:${caller.shares}:${key}:${name.toLowerCase()}`;
+  const readKey = `${route}:${audienceOf(caller)}:${key}:${name.toLowerCase()}`;
   return catalogRead(readKey, pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);

@@ -8,6 +8,13 @@ import {
 import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
+import type { Steps } from '../../../src/kernel/steps.ts';
+import {
+  checkSummaries,
+  instanceSummaries,
+  type CheckSummary,
+  type InstanceSummary,
+} from '../../../src/state/catalog/projections.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { RowView, ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -20,6 +27,8 @@ import { renderJson, renderJsonString } from '../../wire/go-json.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { each, eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/stepped-answer.ts';
 import { parseSelection } from './selection.ts';
+import { audienceOf } from './audience.ts';
+import type { RowFilter } from '../../filter/filter.ts';
 import type { RouteContext } from '../context.ts';
 import { Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
@@ -28,8 +37,8 @@ import { allSessions } from '../../wire/read-scope.ts';
 
 // What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
 
-function keyOf({ caller, query }: ApiRequest, name: string): string {
-  return `console-${name}:${caller.shares}:${query.has('pretty') ? 'pretty' : ''}`;
+function keyOf({ caller, query }: ApiRequest, name: string, audience = audienceOf(caller)): string {
+  return `console-${name}:${audience}:${query.has('pretty') ? 'pretty' : ''}`;
 }
 
 /** A read that depends on all of the catalog. */
@@ -57,20 +66,18 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   const { keep, key } = parsed.value;
   const { datacenter } = context.gateway;
   return wholeRead(request, `services:${key}`, function* (view, visible) {
-    const [serviceRows, checkRows] = [view.scanLive(Kind.service), scanChecks(view)];
-    const nodes = yield* nodesByKey(keep === undefined ? [] : view.scanLive(Kind.node));
-    // Those of a node itself are under an empty service.
-    const checks = yield* grouped(checkRows, (row) => catalogKey(nodeKeyOf(row), checkValue(row).serviceId));
+    const matching = keep && (yield* matchingInstances(view, visible, keep, datacenter));
+    const checks = yield* checksByOwner(view);
     const summaries = new Map<string, Summary>();
-    yield* eachLive(serviceRows, (row) => {
-      const value = serviceValue(row);
-      if (!visible.seesInstance(value.service, value.node)) return;
-      const found = ['', value.id].flatMap((id) => checks.get(catalogKey(value.node, id)) ?? []);
-      if (keep?.(wholeInstance(nodes.get(nodeKeyOf(row)), { row, value }, found, datacenter)) === false)
-        return;
-      const summary = summaries.get(value.service) ?? new Summary(value.service);
-      summaries.set(value.service, summary);
-      summary.add(value, found);
+    yield* each((yield* view.project(instanceSummaries)).values(), (instance) => {
+      const { service, node } = instance;
+      if (!visible.seesInstance(service, node) || matching?.has(instance.key) === false) return;
+      const summary = summaries.get(service) ?? new Summary(service);
+      summaries.set(service, summary);
+      summary.add(instance, [
+        ...(checks.get(nodeKeyOf(instance)) ?? []),
+        ...(checks.get(instance.key) ?? []),
+      ]);
     });
     const sorted = [...summaries.values()].toSorted((a, b) => compareUtf8(a.name, b.name));
     yield* enclosed(
@@ -80,8 +87,45 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   });
 }
 
+function* checksByOwner(view: Snapshot): Steps<ReadonlyMap<string, readonly CheckSummary[]>> {
+  const byOwner = new Map<string, CheckSummary[]>();
+  const add = (check: CheckSummary): void => {
+    const held = byOwner.get(check.owner);
+    if (held === undefined) byOwner.set(check.owner, [check]);
+    else held.push(check);
+  };
+  const members = yield* view.project(checkSummaries(Kind.memberHealth));
+  yield* each(members.values(), add);
+  yield* each((yield* view.project(checkSummaries(Kind.check))).values(), (check) => {
+    if (members.get(check.key) === undefined) add(check);
+  });
+  return byOwner;
+}
+
+/** The keys of the visible instances that a filter leaves. It may name any field, so all rows are read. */
+function* matchingInstances(
+  view: Snapshot,
+  visible: Visible,
+  keep: RowFilter,
+  datacenter: string,
+): Steps<ReadonlySet<string>> {
+  const nodes = yield* nodesByKey(view.scanLive(Kind.node));
+  // Those of a node itself are under an empty service.
+  const checks = yield* grouped(scanChecks(view), (row) =>
+    catalogKey(nodeKeyOf(row), checkValue(row).serviceId),
+  );
+  const keys = new Set<string>();
+  yield* eachLive(view.scanLive(Kind.service), (row) => {
+    const value = serviceValue(row);
+    if (!visible.seesInstance(value.service, value.node)) return;
+    const found = ['', value.id].flatMap((id) => checks.get(catalogKey(value.node, id)) ?? []);
+    if (keep(wholeInstance(nodes.get(nodeKeyOf(row)), { row, value }, found, datacenter))) keys.add(row.key);
+  });
+  return keys;
+}
+
 /** The key of the node that a service or a check is on. */
-function nodeKeyOf({ key }: ScannedRow): string {
+function nodeKeyOf({ key }: Pick<ScannedRow, 'key'>): string {
   return key.slice(0, key.indexOf(keySeparator));
 }
 
@@ -112,14 +156,13 @@ class Summary {
     this.name = name;
   }
 
-  add({ node, tags, meta, extra }: ServiceValue, checks: readonly ScannedRow[]): void {
+  add({ node, tags, externalSource, extra }: InstanceSummary, checks: readonly CheckSummary[]): void {
     this.#isNative ||= parseServiceExtra(extra).connect.includes('"Native":true');
     this.#instances += 1;
     this.#nodes.add(node);
     for (const tag of tags) this.#tags.add(tag);
-    const source = meta?.['external-source'];
-    if (source !== undefined) this.#externalSources.add(source);
-    for (const check of checks) this.#checks.set(check.key, checkValue(check).status);
+    if (externalSource !== undefined) this.#externalSources.add(externalSource);
+    for (const check of checks) this.#checks.set(check.key, check.status);
   }
 
   toJson(datacenter: string): object {
@@ -224,7 +267,7 @@ function* renderWhole(node: WholeNode, visible: Visible, { gateway }: RouteConte
 
 /** GET /v1/grapevine/locks — every live session, with the keys that it holds. */
 function locksRoute(request: ApiRequest): RouteResult {
-  const [key, kinds] = [keyOf(request, 'locks'), [Kind.session, Kind.kv]];
+  const [key, kinds] = [keyOf(request, 'locks', request.caller.shares), [Kind.session, Kind.kv]];
   const locks = readInSteps(key, request.query.has('pretty'), function* (view, dependencies) {
     dependencies.add(topic.sessions);
     dependencies.add(topic.keyPrefix(''));

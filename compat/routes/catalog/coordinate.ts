@@ -22,6 +22,7 @@ import { refusalReply } from '../../wire/refusal-reply.ts';
 import { eachLive, enclosed, readInSteps } from '../../wire/stepped-answer.ts';
 import { jsonAnswer } from './selection.ts';
 import { decodeBody, undecodable } from './write.ts';
+import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { noPathToDatacenter } from '../datacenter.ts';
 import { lacks, Visible } from '../rights.ts';
@@ -70,7 +71,7 @@ function nodesRoute(request: ApiRequest): RouteResult {
   const { query, caller } = request;
   const pretty = query.has('pretty');
   const wanted = inSegment(query);
-  const key = `coordinates:${caller.shares}:${pretty}:${segmentKey(query)}`;
+  const key = `coordinates:${audienceOf(caller)}:${pretty}:${segmentKey(query)}`;
   return readInSteps(key, pretty, function* (view, dependencies) {
     dependencies.add(topic.coordinates);
     const index = view.tableIndex(Kind.coordinate);

@@ -1,12 +1,15 @@
 import {
   allChecksOfNode,
   IndexMax,
+  partsOfService,
   tableIndex,
   withChecks,
   type InstanceWithChecks,
 } from '../../../src/state/catalog/reads.ts';
+import type { Steps } from '../../../src/kernel/steps.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
-import { checkValue, getService, nodeFloorKey } from '../../../src/state/catalog/catalog.ts';
+import { valueOf } from '../../../src/state/catalog/projections.ts';
+import { checkValue, nodeFloorKey } from '../../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
@@ -29,10 +32,11 @@ import {
   type Selection,
 } from './selection.ts';
 import { finderOf, type Lookup } from './instances.ts';
+import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { lacks, Visible } from '../rights.ts';
 import type { Route } from '../route.ts';
-import { nodesByKey, scanChecks } from './whole-catalog.ts';
+import { scanChecks } from './whole-catalog.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
 // the checks alone, and then ask for the addresses and ports of the services.
@@ -41,11 +45,17 @@ import { nodesByKey, scanChecks } from './whole-catalog.ts';
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const node = request.rest;
   if (node === '') return failure(400, 'Missing node name');
-  return checksRead(request, context, `health-node:${node.toLowerCase()}`, (view, dependencies, index) => {
-    dependencies.add(topic.node(node));
-    index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
-    return { rows: allChecksOfNode(view, index, node), onNode: () => true };
-  });
+  return checksRead(
+    request,
+    context,
+    `health-node:${node.toLowerCase()}`,
+    function* (view, dependencies, index) {
+      dependencies.add(topic.node(node));
+      index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
+      const rows = yield* collected(allChecksOfNode(view, index, node));
+      return { rows, parent: (key) => view.get(Kind.service, key), onNode: () => true };
+    },
+  );
 }
 
 /** GET /v1/health/checks/:service — the checks of a service's instances, without those of their nodes. */
@@ -53,15 +63,20 @@ function checksRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const service = request.rest;
   if (service === '') return failure(400, 'Missing service name');
   const name = service.toLowerCase();
-  return checksRead(request, context, `health-checks:${name}`, (view, dependencies, index, selection) => {
-    dependencies.add(topic.service(name));
-    index.add(view.get(Kind.indexFloor, name));
-    index.raise(view.deletedIndex(Kind.check, name));
-    return {
-      rows: view.liveByIndex(Kind.check, name),
-      onNode: nodeMatcher(view, dependencies, index, selection),
-    };
-  });
+  return checksRead(
+    request,
+    context,
+    `health-checks:${name}`,
+    function* (view, dependencies, index, selection) {
+      dependencies.add(topic.service(name));
+      index.add(view.get(Kind.indexFloor, name));
+      index.raise(view.deletedIndex(Kind.check, name));
+      return {
+        ...(yield* partsOfService(view, Kind.check, name)),
+        onNode: nodeMatcher(view, dependencies, index, selection),
+      };
+    },
+  );
 }
 
 /** GET /v1/health/state/:state — `any`, or the status of a check. */
@@ -72,35 +87,36 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const parsed = parseSelection(request, context, healthCheckShape);
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
-  const key = `health-state:${state ?? ''}:${request.caller.shares}:${selection.key}`;
+  const key = `health-state:${state ?? ''}:${audienceOf(request.caller)}:${selection.key}`;
   const checks = readInSteps(key, selection.pretty, function* (view, dependencies) {
-    const needsNodes = selection.nodeMeta.size > 0;
-    dependencies.add(state === undefined ? topic.checks : topic.checksInState(state));
+    // A migration asks for `unknown` to learn the table's index, so a cached response must not outlast any change of a check.
+    const isUsual = state === 'passing' || state === 'warning' || state === 'critical';
+    dependencies.add(isUsual ? topic.checksInState(state) : topic.checks);
     dependencies.add(topic.memberChecks);
     dependencies.add(topic.services);
-    if (needsNodes) dependencies.add(topic.nodes);
-    const index = tableIndex(
-      view,
-      Kind.service,
-      Kind.check,
-      Kind.memberHealth,
-      ...(needsNodes ? [Kind.node] : []),
-    );
+    const index = new IndexMax();
+    index.raise(tableIndex(view, Kind.service, Kind.check, Kind.memberHealth));
     const visible = new Visible(request.caller);
-    const all = scanChecks(view);
-    const nodes = yield* nodesByKey(needsNodes ? view.scanLive(Kind.node) : []);
-    const rows = eachLive(all, (row) => {
+    const onNode = nodeMatcher(view, dependencies, index, selection);
+    const rows = eachLive(scanChecks(view, state), (row) => {
       const check = checkValue(row);
       const isShown =
         (state === undefined || check.status === state) &&
-        matchesMeta(selection, nodes.get(catalogKey(check.node))?.value.meta ?? null) &&
+        onNode(check.node) &&
         visible.seesCheck(check.serviceName, check.node);
       return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
     });
     yield* listOf(selected(view, dependencies, selection, rows));
-    return { index, ...visible.headers };
+    return { index: index.orTableIndex(view, Kind.check), ...visible.headers };
   });
   return { ...checks, effectiveConsistency: true };
+}
+
+interface FoundChecks {
+  readonly rows: Iterable<Row>;
+  /** The row of an instance, by its key. */
+  readonly parent: (key: string) => Row | undefined;
+  readonly onNode: (node: string) => boolean;
 }
 
 function checksRead(
@@ -112,20 +128,22 @@ function checksRead(
     dependencies: Dependencies,
     index: IndexMax,
     selection: Selection,
-  ) => { readonly rows: Iterable<Row>; readonly onNode: (node: string) => boolean },
+  ) => Steps<FoundChecks>,
 ): RouteResult {
   const parsed = parseSelection(request, context, healthCheckShape);
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
-  const readKey = `${key}:${request.caller.shares}:${selection.key}`;
+  const readKey = `${key}:${audienceOf(request.caller)}:${selection.key}`;
   return catalogRead(readKey, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(request.caller);
-    const { rows, onNode } = find(view, dependencies, index, selection);
-    const checks = eachLive(index.adding(rows), (row) => {
-      const check = checkValue(row);
+    const { rows, parent, onNode } = yield* find(view, dependencies, index, selection);
+    const checks = each(index.adding(rows), (row) => {
+      if (row.value === null) return undefined;
+      const check = valueOf(row, checkValue);
       // An instance that registers again, on another port say, wakes those who wait for its checks.
-      if (check.serviceId !== '') index.add(getService(view, check.node, check.serviceId));
+      const instance = check.serviceId === '' ? undefined : parent(catalogKey(check.node, check.serviceId));
+      if (instance?.value) index.add(instance);
       const isShown = onNode(check.node) && visible.seesCheck(check.serviceName, check.node);
       return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
     });
@@ -153,7 +171,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
   }
   const { datacenter } = context.gateway;
   const { caller } = request;
-  const key = `health-${lookup}:${caller.shares}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
+  const key = `health-${lookup}:${audienceOf(caller, lookup === 'service' ? service : undefined)}:${passingOnly ? 'p' : ''}:${selection.key}:${service.toLowerCase()}`;
   return catalogRead(key, selection.pretty, function* (view, dependencies) {
     const index = new IndexMax();
     const visible = new Visible(caller);

@@ -1,17 +1,14 @@
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
-import {
-  allServiceTags,
-  instancesOf,
-  type IndexMax,
-  type Instance,
-  type ServiceTags,
-} from '../../../src/state/catalog/reads.ts';
+import { instancesOf, type IndexMax, type Instance } from '../../../src/state/catalog/reads.ts';
+import { instanceSummaries, type InstanceSummary } from '../../../src/state/catalog/projections.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Snapshot } from '../../../src/state/store.ts';
 import { topic, type Dependencies } from '../../../src/state/topics.ts';
 import { each } from '../../wire/stepped-answer.ts';
 import { copiedInstances } from '../../../src/state/sharing/copied-services.ts';
 import type { RouteContext } from '../context.ts';
+
+type Registered = Pick<InstanceSummary, 'service' | 'extra'>;
 
 interface MeshFields {
   readonly Kind?: string;
@@ -20,7 +17,7 @@ interface MeshFields {
 }
 
 /** The service, in lower case, for which an instance was registered as a proxy or as native to the mesh. */
-function destinationOf({ service, extra }: ServiceTags): string | undefined {
+function destinationOf({ service, extra }: Registered): string | undefined {
   if (extra === '') return undefined;
   const fields = JSON.parse(extra) as MeshFields;
   if (fields.Kind === 'connect-proxy') return fields.Proxy?.DestinationServiceName?.toLowerCase();
@@ -38,10 +35,7 @@ type Finder = (
 ) => ReturnType<typeof instancesOf>;
 
 /** How a read finds instances. A Consul without a mesh finds registered proxies, too. */
-export function finderOf(
-  lookup: Lookup,
-  { view: store, servicesOf }: Pick<RouteContext, 'view' | 'servicesOf'>,
-): Finder {
+export function finderOf(lookup: Lookup, { servicesOf }: Pick<RouteContext, 'servicesOf'>): Finder {
   if (servicesOf !== undefined) {
     return (view, dependencies, index, service) =>
       copiedInstances(view, dependencies, index, servicesOf, service);
@@ -51,9 +45,9 @@ export function finderOf(
     // Any service may become a proxy of this one.
     dependencies.add(topic.services);
     index.raise(view.tableIndex(Kind.service));
-    const serves = (instance: ServiceTags): boolean => destinationOf(instance) === service.toLowerCase();
+    const serves = (instance: Registered): boolean => destinationOf(instance) === service.toLowerCase();
     const names = new Set<string>();
-    yield* each(yield* allServiceTags(store, view.scanLive(Kind.service)), (instance) => {
+    yield* each((yield* view.project(instanceSummaries)).values(), (instance) => {
       if (serves(instance)) names.add(instance.service.toLowerCase());
     });
     const proxies: Instance[] = [];

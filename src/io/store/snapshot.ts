@@ -1,8 +1,20 @@
 import { assert, must } from '../../kernel/assert.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
-import type { Kind } from '../../state/kinds.ts';
-import type { Among, KeyRange, KeyRow, Row, Scan, ScannedRow, Snapshot } from '../../state/store.ts';
+import type { Steps } from '../../kernel/steps.ts';
+import { Kind } from '../../state/kinds.ts';
+import type {
+  Among,
+  KeyRange,
+  KeyRow,
+  Projected,
+  Projection,
+  Row,
+  Scan,
+  ScannedRow,
+  Snapshot,
+} from '../../state/store.ts';
 import { BeforeImages, isWithin } from './before-images.ts';
+import type { Projections } from './projections.ts';
 
 /** Reads the next rows of a range from a key on: as many as take about a millisecond, and `limit` at most. None: the range ends. */
 export type PageReader<T> = (from: string, limit?: number) => readonly T[];
@@ -16,6 +28,7 @@ export interface PresentRows {
   range(kind: Kind, from: string, to: string | undefined, limit: number, isLive: boolean): readonly Row[];
   byIndex(kind: Kind, ix: string, from: string, limit: number, isLive: boolean): readonly Row[];
   live(kind: Kind, from: string, to: string | undefined, limit: number): readonly Row[];
+  suspectChecks(from: string, limit: number): readonly Row[];
   rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow>;
   /** The newest first. */
   tombstonesAmong(kind: Kind, among: Among, limit: number): readonly Pick<Row, 'key' | 'modifyIndex'>[];
@@ -31,17 +44,20 @@ export class StoreSnapshot implements Snapshot {
   readonly tableIndexes: readonly number[];
   readonly close: () => void;
   readonly #present: PresentRows;
+  readonly #projections: Projections;
   readonly #images = new Map<Kind, BeforeImages>();
   /** Undefined: everything. */
   #scope: KeyRange | undefined;
 
   constructor(
     present: PresentRows,
+    projections: Projections,
     tableIndexes: readonly number[],
     scope: KeyRange | undefined,
     close: () => void,
   ) {
     this.#present = present;
+    this.#projections = projections;
     this.tableIndexes = tableIndexes;
     this.#scope = scope;
     this.close = close;
@@ -105,6 +121,16 @@ export class StoreSnapshot implements Snapshot {
 
   liveRange(kind: Kind, from: string, to: string | undefined): Iterable<Row> {
     return this.#rows(kind, from, to, Infinity, undefined, true);
+  }
+
+  suspectChecks(): Iterable<Row> {
+    const pages: PageReader<Row> = (next) => this.#present.suspectChecks(next, rowsPerPage);
+    return this.#scan(Kind.check, '', undefined, pages, (row) => (row.value === null ? [] : row));
+  }
+
+  project<T, R extends Pick<Row, 'key'>>(projection: Projection<T, R>): Steps<Projected<T>> {
+    assert(this.#scope === undefined, 'a projection needs a snapshot of everything');
+    return this.#projections.read(this, projection);
   }
 
   deletedIndex(kind: Kind, among: Among): number {

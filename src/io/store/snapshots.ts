@@ -1,5 +1,6 @@
 import { Kind } from '../../state/kinds.ts';
 import type { KeyRange, Row } from '../../state/store.ts';
+import { Projections } from './projections.ts';
 import { StoreSnapshot, type PresentRows } from './snapshot.ts';
 
 /** Memory of a before-image without its key and value, and of an empty snapshot, in bytes. Guess. */
@@ -20,6 +21,7 @@ export class Snapshots {
   /** Set while a commit is not on disk yet: the state before it, which is the state that readers see. */
   flushed: StoreSnapshot | undefined;
   readonly #present: PresentRows;
+  readonly #projections = new Projections();
   readonly #open = new Set<StoreSnapshot>();
   /** The oldest first. */
   readonly #retained: { readonly snapshot: StoreSnapshot; bytes: number }[] = [];
@@ -49,6 +51,7 @@ export class Snapshots {
 
   /** Call it before each write of a row, which `read` returns. */
   beforeWrite(kind: Kind, key: string, read: () => Row | undefined): void {
+    this.#projections.written(kind, key);
     for (const snapshot of this.#open) snapshot.keep(kind, key, read);
     if (this.#retained.at(-1)?.snapshot.keep(kind, key, read) === true) this.#charge(bytesOf(key, read()));
   }
@@ -62,8 +65,12 @@ export class Snapshots {
   /** `earlier`: the chain from the wanted state to the present one. */
   #created(scope: KeyRange | undefined, earlier: readonly StoreSnapshot[]): StoreSnapshot {
     const tableIndexes = earlier[0]?.tableIndexes ?? this.#present.tableIndexes.slice();
-    const snapshot: StoreSnapshot = new StoreSnapshot(this.#present, tableIndexes, scope, () =>
-      this.#open.delete(snapshot),
+    const snapshot: StoreSnapshot = new StoreSnapshot(
+      this.#present,
+      this.#projections,
+      tableIndexes,
+      scope,
+      () => this.#open.delete(snapshot),
     );
     for (const link of earlier) snapshot.rewindTo(link);
     return snapshot;

@@ -1,12 +1,20 @@
 import type { Steps } from '../../kernel/steps.ts';
 import { compareUtf8 } from '../../kernel/utf8-order.ts';
-import { getNode, keysOfNode, livePartsOfNode, nodeFloorKey, nodeValue, serviceValue } from './catalog.ts';
+import { checkValue, getNode, keysOfNode, livePartsOfNode, nodeValue, serviceValue } from './catalog.ts';
 import type { Dependencies } from '../topics.ts';
 import { Kind } from '../kinds.ts';
-import type { ReadView, Row, RowView, ScannedRow } from '../store.ts';
+import type { NodePart, Row, RowView, ScannedRow, Snapshot } from '../store.ts';
 import { topic } from '../topics.ts';
 import { catalogKey } from './key.ts';
-import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from '../values.ts';
+import {
+  allRows,
+  projectedHealth,
+  rowsOfService,
+  storedHealth,
+  valueOf,
+  type HealthRows,
+} from './projections.ts';
+import type { CheckValue, NodeValue, ServiceValue } from '../values.ts';
 
 // Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
 // answer depends on, with tombstones and index floors. So the index grows with every change of the answer and with
@@ -63,6 +71,35 @@ export interface Instance extends FoundService {
   readonly node: FoundNode;
 }
 
+/** From so many instances on, a service is read from projections. Smaller ones are not worth the memory. */
+const largeService = 256;
+
+function isSnapshot(view: RowView): view is Snapshot {
+  return 'project' in view;
+}
+
+/**
+ * The live instances or checks of a service, whose name is in lower case, and how to get the rows that they belong to: the nodes
+ * of instances, or the instances of checks.
+ */
+export function* partsOfService(
+  view: RowView,
+  kind: NodePart,
+  name: string,
+): Steps<{ readonly rows: Iterable<Row>; readonly parent: (key: string) => Row | undefined }> {
+  const ofParents = kind === Kind.service ? allRows(Kind.node) : rowsOfService(Kind.service, name);
+  const stored = (key: string): Row | undefined => view.get(ofParents.kind, key);
+  const rows: Row[] = [];
+  for (const row of view.liveByIndex(kind, name)) {
+    yield;
+    if (rows.push(row) < largeService || !isSnapshot(view)) continue;
+    const parents = yield* view.project(ofParents);
+    const all = yield* view.project(rowsOfService(kind, name));
+    return { rows: all.values(), parent: (key) => parents.get(key) ?? stored(key) };
+  }
+  return { rows, parent: stored };
+}
+
 /** The live instances of a service, ordered by node and id. */
 export function* instancesOf(
   view: RowView,
@@ -76,16 +113,17 @@ export function* instancesOf(
   const nodes = new Map<string, FoundNode | undefined>();
   const instances: Instance[] = [];
   index.raise(view.deletedIndex(Kind.service, name));
-  for (const row of view.liveByIndex(Kind.service, name)) {
+  const { rows, parent } = yield* partsOfService(view, Kind.service, name);
+  for (const row of rows) {
     yield;
     index.add(row);
-    const value = serviceValue(row);
+    const value = valueOf(row, serviceValue);
     const key = catalogKey(value.node);
     if (!nodes.has(key)) {
       dependencies.add(topic.nodeLevel(value.node));
-      const found = view.get(Kind.node, key);
+      const found = parent(key);
       index.add(found);
-      nodes.set(key, found?.value ? { row: found, value: nodeValue(found) } : undefined);
+      nodes.set(key, found?.value ? { row: found, value: valueOf(found, nodeValue) } : undefined);
     }
     const node = nodes.get(key);
     if (node !== undefined) instances.push({ row, value, node });
@@ -106,7 +144,8 @@ export function* withChecks(
 ): Steps<readonly InstanceWithChecks[]> {
   const byNode = new Map<FoundNode, NodeChecks>();
   const checked: InstanceWithChecks[] = [];
-  const names = new Set<string>();
+  const byName = new Map<string, HealthRows>();
+  const isLarge = instances.length >= largeService && isSnapshot(view);
   for (const instance of instances) {
     yield;
     // A copy from another datacenter has brought its checks.
@@ -115,13 +154,15 @@ export function* withChecks(
       continue;
     }
     const { row, value, node } = instance;
-    names.add(value.service);
-    const ofNode = byNode.get(node) ?? (yield* checksForService(view, index, node.value.node, value.service));
+    const name = value.service.toLowerCase();
+    const rowsOn = byName.get(name) ?? (isLarge ? yield* projectedHealth(view, name) : storedHealth(view));
+    byName.set(name, rowsOn);
+    const ofNode = byNode.get(node) ?? (yield* checksForService(rowsOn(node.value.node), index, name));
     byNode.set(node, ofNode);
     const checks = [...ofNode.ownChecks, ...(ofNode.byService.get(value.id.toLowerCase()) ?? [])];
     checked.push({ row, value, node, checks });
   }
-  for (const name of names) index.raise(view.deletedIndex(Kind.check, name.toLowerCase()));
+  for (const name of byName.keys()) index.raise(view.deletedIndex(Kind.check, name));
   return checked;
 }
 
@@ -131,17 +172,20 @@ interface NodeChecks {
   readonly byService: ReadonlyMap<string, readonly FoundCheck[]>;
 }
 
-function* checksForService(view: RowView, index: IndexMax, node: string, service: string): Steps<NodeChecks> {
-  const name = service.toLowerCase();
+function* checksForService(
+  { checks, member, floor }: ReturnType<HealthRows>,
+  index: IndexMax,
+  name: string,
+): Steps<NodeChecks> {
   const ownChecks: FoundCheck[] = [];
   const byService = new Map<string, FoundCheck[]>();
-  index.add(view.get(Kind.indexFloor, nodeFloorKey(node)));
-  for (const row of checkRows(view, node)) {
+  index.add(floor);
+  for (const row of withMember(checks, member)) {
     yield;
     if (row.ix !== null && row.ix !== name) continue;
     index.add(row);
     if (row.value === null) continue;
-    const value = decodeValue<CheckValue>(row.value);
+    const value = valueOf(row, checkValue);
     if (row.ix === null) {
       ownChecks.push({ row, value });
       continue;
@@ -163,13 +207,12 @@ export function allServicesOfNode(view: RowView, index: IndexMax, node: string):
 /** As `allServicesOfNode`, for checks. Some tombstones are among the rows. */
 export function allChecksOfNode(view: RowView, index: IndexMax, node: string): Iterable<Row> {
   index.raise(view.deletedIndex(Kind.check, keysOfNode(node)));
-  return index.adding(checkRows(view, node));
+  const member = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'));
+  return index.adding(withMember(livePartsOfNode(view, Kind.check, node), member));
 }
 
 /** The serfHealth that membership gives a gateway replaces a registered one. */
-function checkRows(view: RowView, node: string): Iterable<Row> {
-  const rows = livePartsOfNode(view, Kind.check, node);
-  const member = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'));
+function withMember(rows: Iterable<Row>, member: Row | undefined): Iterable<Row> {
   return member === undefined ? rows : mergedChecks(rows, [member]);
 }
 
@@ -223,37 +266,9 @@ export function* findNode(
   return { row: found, value };
 }
 
-/** What the list of services and the search for proxies need of an instance. */
-export type ServiceTags = Pick<ServiceValue, 'node' | 'service' | 'tags' | 'extra'>;
-
-interface KnownTags extends ServiceTags {
-  readonly modifyIndex: number;
-}
-
-const knownTags = new WeakMap<ReadView, ReadonlyMap<string, KnownTags>>();
-
-/**
- * Name and tags of every live instance, ordered by node and id. The list of services has many watchers and changes
- * with every write to any service, so values that were decoded for the last call are kept for the next one.
- * `rows`: those of all services.
- */
-export function* allServiceTags(view: ReadView, rows: Iterable<ScannedRow>): Steps<Iterable<ServiceTags>> {
-  const before = knownTags.get(view);
-  const now = new Map<string, KnownTags>();
-  for (const row of rows) {
-    yield;
-    const { key, value, modifyIndex } = row;
-    if (value === null) continue;
-    const known = before?.get(key);
-    if (known?.modifyIndex === modifyIndex) {
-      now.set(key, known);
-      continue;
-    }
-    const { node, service, tags, extra } = serviceValue(row);
-    now.set(key, { node, service, tags, extra, modifyIndex });
-  }
-  knownTags.set(view, now);
-  return now.values();
+/** The registered checks of any status but `passing`, ordered by node and id. The number of others does not affect its cost. */
+export function* nonPassingChecks(view: RowView): Iterable<Row> {
+  for (const row of view.suspectChecks()) if (checkValue(row).status !== 'passing') yield row;
 }
 
 /** The node of this name, for the metadata shown beside a check or a coordinate. */

@@ -5,8 +5,9 @@ import { join } from 'node:path';
 import { MemoryStore } from '../../support/memory-store.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { atOnce } from '../../../src/kernel/steps.ts';
 import { Kind } from '../../../src/state/kinds.ts';
-import type { Row, RowView, Store } from '../../../src/state/store.ts';
+import type { Projection, Row, RowView, Store } from '../../../src/state/store.ts';
 
 const kind = Kind.service;
 const dir = mkdtempSync(join(tmpdir(), 'grapevine-test-snapshot-'));
@@ -95,6 +96,48 @@ test.each<[string, () => Store]>([
     expect([read(snapshot), stamps(snapshot.scanLive(kind))]).toEqual([expected, allLive]);
   }
   snapshot.close();
+  store.close();
+});
+
+test('a projection shows its own snapshot, whichever was projected before it, across rollbacks and slices', () => {
+  const store = new SqliteStore({ file: join(dir, 'projected') });
+  const stamps: Projection<number> = {
+    name: 'stamps',
+    kind,
+    rows: (view) => view.byIndex(kind, 'a'),
+    map: (row) => (row.ix === 'a' ? row.stamp : undefined),
+  };
+  const take = () => ({
+    snapshot: store.snapshot(),
+    expected: Array.from(store.byIndex(kind, 'a'), (row) => row.stamp),
+  });
+  const check = ({ snapshot, expected }: ReturnType<typeof take>): void =>
+    expect([...atOnce(snapshot.project(stamps)).values()]).toEqual(expected);
+  store.transact(() => write(store, 600));
+  const first = take();
+  const paused = first.snapshot.project(stamps);
+  paused.next();
+  for (const change of [
+    () => store.transact(() => write(store, 40)),
+    () => store.transact(() => store.attempt(() => ({ keep: false, value: write(store, 40) }))),
+    () => expect([...atOnce(paused).values()]).toEqual(first.expected),
+    () =>
+      must(store.disk).transact(
+        () => void write(store, 40),
+        () => undefined,
+      ),
+    () => must(store.disk).hurry(),
+    () => {
+      const slice = must(store.beginSliced(() => undefined));
+      while (!slice(() => write(store, 40)));
+    },
+  ]) {
+    change();
+    const now = take();
+    for (const each of [now, first, now]) check(each);
+    now.snapshot.close();
+  }
+  first.snapshot.close();
   store.close();
 });
 

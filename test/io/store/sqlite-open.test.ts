@@ -294,6 +294,7 @@ test.each<readonly [string, (store: SqliteStore) => unknown]>([
   ['live_rows_by_ix', (store) => store.liveByIndex(Kind.session, 'node')],
   ['deleted_rows_by_ix', (store) => store.deletedIndex(Kind.session, 'node')],
   ['registers_tombstones', (store) => store.tombstoneCount()],
+  ['suspect_checks', (store) => store.suspectChecks()],
   ['live_parts', (store) => store.liveRange(Kind.check, 'a', 'b')],
   ['live_parts_by_ix', (store) => store.liveByIndex(Kind.service, 'web')],
   ['deleted_parts_by_ix', (store) => store.deletedIndex(Kind.check, 'web')],

@@ -15,6 +15,7 @@ export const readers: ReadonlySet<string> = new Set([
   'liveByIndex',
   'liveRange',
   'live',
+  'suspectChecks',
   'tombstoneCount',
   'deletedIndex',
   'withoutFlush',

@@ -114,6 +114,12 @@ export class SqliteConnection implements PresentRows {
       .map(verified);
   }
 
+  suspectChecks(from: string, limit: number): Row[] {
+    return this.statement(`${this.#select('suspect_checks', Kind.check)} AND key >= ? ORDER BY key LIMIT ?`)
+      .all(Kind.check, from, limit)
+      .map(verified);
+  }
+
   /** See `ReadView.indexed`. */
   indexed(kind: Kind): Row[] {
     return this.statement(this.#select('live_rows_by_ix', kind)).all(kind).map(verified);

@@ -1,13 +1,18 @@
 import { Kind } from '../../../state/kinds.ts';
 
-// Partial indexes that let reads pass the tombstones of sessions and their like. They belong to no version of the schema: earlier
-// releases keep them up to date without knowing them, and a database without them, such as an archive, is only slower.
+// Partial indexes that let reads pass the tombstones of sessions and their like, and passing checks. They belong to no version
+// of the schema: earlier releases keep them up to date without knowing them, and a database without them, such as an archive, is
+// only slower.
 
 interface LiveIndex {
   readonly columns: string;
   readonly kinds: readonly Kind[];
   readonly condition: string;
 }
+
+/** The strings `status` and `passing` in MessagePack. */
+const [status, passing] = ['a6737461747573', 'a770617373696e67'];
+const afterStatus = `substr(value, instr(value, x'${status}') + ${status.length / 2})`;
 
 const indexes = {
   live_rows: {
@@ -24,6 +29,12 @@ const indexes = {
     columns: 'kind, ix, modify_index',
     kinds: [Kind.session],
     condition: 'ix IS NOT NULL AND value IS NULL',
+  },
+  suspect_checks: {
+    columns: 'kind, key',
+    kinds: [Kind.check],
+    // The tags `status` and `passing` have the same bytes as the field. So a check surely passes only if it has `status` once.
+    condition: `(instr(${afterStatus}, x'${passing}') <> 1 OR instr(${afterStatus}, x'${status}') > 0)`,
   },
 } satisfies Record<string, LiveIndex>;
 

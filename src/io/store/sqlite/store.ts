@@ -122,6 +122,12 @@ export class SqliteStore implements Store {
     return (reader ?? this.#connection).range(kind, from, to, undefined, true);
   }
 
+  suspectChecks(): Iterable<Row> {
+    if (this.#flushed !== undefined) return [...this.#flushed.suspectChecks()];
+    this.#write();
+    return this.#connection.suspectChecks('', -1);
+  }
+
   deletedIndex(kind: NodePart | typeof Kind.session, among: Among): number {
     if (this.#flushed !== undefined) return this.#flushed.deletedIndex(kind, among);
     this.#write();

@@ -1,0 +1,54 @@
+import { createHash } from 'node:crypto';
+import type { Caller } from '../../acl/access-control.ts';
+import { covers, describeRights, type Authorizer } from '../../acl/authorizer.ts';
+import { isAscii } from '../../acl/name-bytes.ts';
+
+type ReadRule = readonly [name: string, isPrefix: boolean, mayRead: boolean];
+
+/** All of an authorizer that decides which nodes and services are shown. */
+interface ReadRules {
+  /** A digest of the default policy and the rules for nodes, and one that also covers `services`. */
+  readonly ofNodes: string;
+  readonly ofAll: string;
+  readonly services: readonly ReadRule[];
+}
+
+/** Null: nothing is hidden. */
+const known = new WeakMap<Authorizer, ReadRules | null>();
+
+/**
+ * As `Caller.shares`, for responses that depend only on which nodes and services may be read. Policies that differ in anything
+ * else share them. `service`: the response has only instances of this name, in any letter case.
+ */
+export function audienceOf({ rights, accessorId }: Caller, service?: string): string {
+  let rules = known.get(rights);
+  if (rules === undefined) known.set(rights, (rules = readRules(rights)));
+  if (rules === null) return 'all';
+  // Only a caller with a token is told that something was hidden.
+  const who = accessorId === '' ? 'anonymous' : 'token';
+  if (service === undefined) return `${who} ${rules.ofAll}`;
+  const lower = service.toLowerCase();
+  const mayMatch = ([name, isPrefix]: ReadRule): boolean =>
+    !isAscii(name) || (isPrefix ? lower.startsWith(name.toLowerCase()) : lower === name.toLowerCase());
+  return `${who} ${rules.ofNodes} ${JSON.stringify(rules.services.filter(mayMatch))}`;
+}
+
+function readRules(rights: Authorizer): ReadRules | null {
+  const described = describeRights(rights);
+  if (described === null || (rights.allowsEvery('node', 'read') && rights.allowsEvery('service', 'read')))
+    return null;
+  const rulesOf = (resource: 'node' | 'service'): readonly ReadRule[] => {
+    if (rights.allowsEvery(resource, 'read')) return [['', true, true]];
+    const [exact, prefixes] = described.named.find(([each]) => each === resource)?.[1] ?? [[], []];
+    return [
+      ...exact.map(([name, level]): ReadRule => [name, false, covers(level, 'read')]),
+      ...prefixes.map(([name, level]): ReadRule => [name, true, covers(level, 'read')]),
+    ];
+  };
+  const [ofNodes, services] = [digest([described.defaultPolicy, rulesOf('node')]), rulesOf('service')];
+  return { ofNodes, ofAll: digest([ofNodes, services]), services };
+}
+
+function digest(value: unknown): string {
+  return createHash('sha256').update(JSON.stringify(value)).digest('base64url');
+}
