@@ -8,7 +8,7 @@ import {
 } from '../../../src/state/catalog/reads.ts';
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
-import { valueOf } from '../../../src/state/catalog/projections.ts';
+import { isProjected, valueOf } from '../../../src/state/catalog/projections.ts';
 import { checkValue, nodeFloorKey } from '../../../src/state/catalog/catalog.ts';
 import type { Dependencies } from '../../../src/state/topics.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -199,6 +199,9 @@ interface RenderedInstance extends Rendered {
   readonly passing: boolean;
 }
 
+/** By the projected row of an instance: its text, and the rows of the node and checks in that text. */
+const lastRendered = new WeakMap<Row, RenderedInstance & { readonly rows: readonly Row[] }>();
+
 /** Undefined: it lacks a selected tag, or its node the metadata. */
 function renderInstance(
   { row, value, node, checks }: InstanceWithChecks,
@@ -206,12 +209,23 @@ function renderInstance(
   datacenter: string,
 ): RenderedInstance | undefined {
   if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) return undefined;
+  const rows = [node.row, ...checks.map((check) => check.row)];
+  const last = lastRendered.get(row);
+  if (last?.rows.length === rows.length && last.rows.every((held, nth) => held === rows[nth])) return last;
   const shown = checks.map((check) => renderCheck(check.value, check.row)).join(',');
-  return {
+  const rendered = {
+    rows,
     node: node.value.node,
-    json: `{"Node":${renderNode(node.value, datacenter, node.row)},"Service":${renderNodeService(value, row)},"Checks":[${shown}]}`,
+    // `join` makes one flat string, where `+` would keep all of its pieces in memory.
+    json: [
+      `{"Node":${renderNode(node.value, datacenter, node.row)}`,
+      `"Service":${renderNodeService(value, row)}`,
+      `"Checks":[${shown}]}`,
+    ].join(','),
     passing: checks.every((check) => check.value.status === 'passing'),
   };
+  if (isProjected(row)) lastRendered.set(row, rendered);
+  return rendered;
 }
 
 /**

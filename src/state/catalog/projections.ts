@@ -57,6 +57,11 @@ function decoded(row: Row): DecodedRow {
   return row.value === null ? row : { ...row, decoded: decodeValue(row.value) };
 }
 
+/** A live row of a projection is the same object until it is written. */
+export function isProjected(row: DecodedRow): boolean {
+  return row.decoded !== undefined;
+}
+
 /** The value of a live row. That of a projected row is decoded already. */
 export function valueOf<T extends object>(row: DecodedRow, decode: (row: Row) => T): T {
   return (row.decoded as T | undefined) ?? decode(row);

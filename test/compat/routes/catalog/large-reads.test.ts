@@ -95,6 +95,17 @@ test.each([
   expect(rowsRead()).toBeLessThan(10);
 });
 
+test('an unchanged instance of a large service shows a check that is added, changed and removed', () => {
+  const shown = () => /disk-\w+/.exec(String(answer('health/service/web').body))?.[0];
+  expect(shown()).toBeUndefined();
+  for (const Name of ['disk-new', 'disk-changed']) {
+    write('register', { Node: 'n9', SkipNodeUpdate: true, Check: { CheckID: 'z', ServiceID: 'one', Name } });
+    expect(shown()).toBe(Name);
+  }
+  write('deregister', { Node: 'n9', CheckID: 'z' });
+  expect(shown()).toBeUndefined();
+});
+
 function webIn(view: RowView): string {
   const [index, topics] = [new IndexMax(), new Set<string>()];
   const all = atOnce(withChecks(view, index, atOnce(instancesOf(view, topics, index, 'web'))));
