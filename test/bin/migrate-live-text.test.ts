@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { migrationTroubles, renderStep } from '../../bin/cli/migrate/live-text.ts';
+import { renderStep } from '../../bin/cli/migrate/live-text.ts';
 import { renderWhy, type Why } from '../../bin/cli/fleet/why.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
+import { migrationTroubles } from '../../migration/status-troubles.ts';
 
 const report: StepReport = {
   kind: 'kv',

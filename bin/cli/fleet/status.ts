@@ -7,7 +7,7 @@ import { boolFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import type { Api } from '../../../compat/cli/shared/api.ts';
-import { migrationTroubles } from '../migrate/live-text.ts';
+import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
 import type { StatusView } from '../../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from './render-status.ts';
 import type { StatusBody } from '../../../migration/status.ts';
@@ -66,9 +66,7 @@ async function read(api: Api): Promise<ReturnType<typeof renderStatus>> {
   const troubles = migrates
     ? await api
         .own<StatusBody>('GET', '/v1/grapevine/migration/status')
-        .then(migrationTroubles, (error: Error) => [
-          `the state of the migration could not be read: ${error.message}`,
-        ])
+        .then(migrationTroubles, (error: Error) => unreadMigration(error.message))
     : [];
   return renderStatus(value, Date.now(), troubles);
 }

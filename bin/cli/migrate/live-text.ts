@@ -13,11 +13,11 @@ import {
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { KvRemark } from '../../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../../migration/report/usage/usage-text.ts';
-import { uncopiedText } from '../../../migration/consul/rules/uncopied-keys.ts';
 import { bytes, duration, shellWord } from '../../../compat/cli/terminal/format.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
 import type { RuleStatus, StatusBody } from '../../../migration/status.ts';
+import { isSet, shownPrefix, uncopiedLines } from '../../../migration/status-troubles.ts';
 
 // The texts that the commands of a live migration print.
 
@@ -114,35 +114,6 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
   return [...head, ...rules, '', gateways].join('\n');
 }
 
-/** What of a migration needs a person, a line each. */
-export function migrationTroubles({ rules, gateways }: StatusBody): readonly string[] {
-  return rules.flatMap(({ kind, prefix, phase }) => {
-    const name = kind === 'catalog' ? 'the catalog' : `keys below ${shownPrefix(prefix)}`;
-    const told = gateways.flatMap(({ status }) =>
-      (status?.rules ?? []).filter((each) => each.kind === kind && each.prefix === prefix),
-    );
-    const contested = told.reduce((sum, { reverse }) => sum + (reverse?.quarantined ?? 0), 0);
-    const problems = told.flatMap(({ tail, reverse }) => [
-      ...(isSet(tail?.breaker) ? [`asks whether to delete: ${tail?.breaker ?? ''}`] : []),
-      ...(isSet(tail?.problem) ? [`is not fully replicated: ${tail?.problem ?? ''}`] : []),
-      ...uncopiedLines(tail, reverse),
-      ...(phase === 'cutover' && reverse?.lost === true ? ['cannot be rolled back at the moment'] : []),
-      ...(isSet(reverse?.problem) ? [`is not fully replicated to Consul: ${reverse?.problem ?? ''}`] : []),
-    ]);
-    return [
-      ...(contested === 0
-        ? []
-        : [`${count(contested, 'key')} contested (${name}): \`grapevine migrate quarantine\` lists them`]),
-      ...[...new Set(problems)].map((problem) => `migration of ${name}: ${printable(problem)}`),
-    ];
-  });
-}
-
-function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse']): readonly string[] {
-  const uncopied = tail?.uncopied ?? reverse?.uncopied;
-  return uncopied && uncopied.count > 0 ? [uncopiedText(uncopied)] : [];
-}
-
 /** Whose ACLs are enforced, and what the gateways allow although Consul denies it. */
 function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody): readonly string[] {
   if (ownAcls === true) return ["Access control: the fleet's own ACLs"];
@@ -196,14 +167,6 @@ function readLines({ gateways }: StatusBody): readonly string[] {
     rates.reduce((sum, rate) => sum + rate[of], 0),
   ) as [number, number];
   return size === 0 ? [] : [`Reads from Consul in the last minute: ${bytes(size)}/s, ${requests} requests/s`];
-}
-
-function isSet(text: string | null | undefined): boolean {
-  return text !== null && text !== undefined;
-}
-
-function shownPrefix(prefix: string): string {
-  return prefix === '' ? '(all)' : printable(prefix);
 }
 
 /** Whether the line of a rule tells of copying back: while it goes on, or if it left something behind. */

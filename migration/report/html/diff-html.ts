@@ -30,15 +30,17 @@ export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
       <div class="word">${word}</div>
       <p class="headline">${meaning}</p>
       <p>${rest}</p>
-      ${[...comparison.notes, notJudgedText(comparison)].map((note) => note !== '' && html`<p class="hint">${note}</p>`)}
     </div>`,
     comparison.forced &&
       html`<p class="stamp">FORCED: these reports are not comparable. What follows may mean nothing.</p>`,
     obstacles(comparison),
+    changed.length > 0 && section('changed', 'What changed', metricsTable(changed)),
     comparison.newDifferences.length > 0 &&
       section('new', 'New lasting differences', differencesTable(comparison.newDifferences.slice(0, 20))),
-    changed.length > 0 && section('changed', 'What changed', metricsTable(changed)),
     runs(comparison),
+    [...comparison.notes, notJudgedText(comparison)].map(
+      (note) => note !== '' && html`<p class="hint">${note}</p>`,
+    ),
     comparison.metrics.length > 0 && metrics(comparison),
     comparison.result !== 'incomparable' && keys(comparison.keys),
     comparison.result !== 'incomparable' && curves(a, b),

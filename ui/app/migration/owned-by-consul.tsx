@@ -13,8 +13,8 @@ export function OwnedByConsul() {
   const hasOthers = rules.some(({ kind, prefix }) => kind !== 'catalog' && prefix !== '');
   return (
     <p class="notice">
-      Consul still owns {consuls.map((rule) => ruleName(rule, hasOthers)).join(', ')}. The table shows who
-      owns them after their cutover.
+      Consul still owns {consuls.map((rule) => ruleName(rule, hasOthers)).join(', ')}. The owners below take
+      over at the cutover.
     </p>
   );
 }

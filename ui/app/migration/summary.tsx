@@ -1,21 +1,18 @@
-import { useLive } from '../live.ts';
 import { Link } from '../parts/link.tsx';
 import { phasesText } from './headline.tsx';
 import { noticesOf } from './notices.tsx';
 import { readStatus } from './status.ts';
 
 /** The migration in one line, for the overview. */
-export function MigrationSummary() {
-  const { value } = useLive<unknown>('/v1/grapevine/migration/status');
-  if (value === undefined) return null;
-  const view = readStatus(value);
+export function MigrationSummary({ status }: { readonly status: unknown }) {
+  const view = readStatus(status);
   const rules = view.rules.filter(({ ofRehearsal }) => !ofRehearsal);
-  const isTroubled = noticesOf(view, new Map()).length > 0;
+  const hasNotices = noticesOf(view, new Map()).length > 0;
   return (
-    <p class={isTroubled ? 'notice bad' : 'card migrating'}>
+    <p class="card migrating">
       <Link to={{ page: 'migration', name: '' }}>Migration from Consul</Link>:{' '}
       {view.isFinished ? 'finished' : rules.length === 0 ? 'not begun' : phasesText(rules)}.
-      {isTroubled && ' It needs attention.'}
+      {hasNotices && ' Its page has notices.'}
     </p>
   );
 }

@@ -8,6 +8,9 @@ import { Loaded } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
 import { plural, visible, zoneName } from '../parts/text.ts';
 import { useRights } from '../rights.ts';
+import type { StatusBody } from '../../../migration/status.ts';
+import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
+import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 
 const statusEveryMs = 1000;
 
@@ -18,15 +21,23 @@ const drawnMax = 12;
 export function OverviewPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status', statusEveryMs);
   const { migrates } = useRights();
+  const migration = useLive<StatusBody>(migrates ? '/v1/grapevine/migration/status' : undefined);
+  const troubles =
+    migration.problem === undefined
+      ? migration.value && migrationTroubles(migration.value)
+      : unreadMigration(migration.problem.text);
   return (
     <div class={status.problem === undefined || status.value === undefined ? '' : 'stale'}>
       <h2>Overview</h2>
       <Loaded of={status}>
         {(fleet) => {
           const regions = [...new Set(fleet.Members.map(({ Region }) => Region))].toSorted();
+          const problems = [...fleet.Problems, ...(troubles ?? [])];
+          const isKnown = problems.length > 0 || !migrates || troubles !== undefined;
           return (
             <>
-              <Attention problems={fleet.Problems} />
+              {isKnown && <Attention problems={problems} />}
+              <OwnedByConsul />
               <div class="regions">
                 {regions.map((region) => (
                   <RegionCard key={region} region={region} fleet={fleet} />
@@ -39,7 +50,7 @@ export function OverviewPage() {
                   </span>
                 </p>
               )}
-              {migrates && <MigrationSummary />}
+              {migration.value && <MigrationSummary status={migration.value} />}
               <Copies copies={fleet.Copies} />
             </>
           );
