@@ -190,8 +190,10 @@ export class Audit {
       log.introduce(origin, nodeId);
       origins.row(origin);
     }
+    // The others come as entries. A transfer that is under way would not notice them, although they may be deleted.
+    const rows = page.rows.filter(({ origin, seq }) => hasSeq(log.originLog(origin)?.seen ?? [], seq));
     stats.divergencesRepaired += log.join(
-      { ...page, collectedBelow: 0, hasSeenCollected: hasSeenCollected(log, round.repairContext) },
+      { ...page, rows, collectedBelow: 0, hasSeenCollected: hasSeenCollected(log, round.repairContext) },
       round.repairContext,
       now,
     );

@@ -1,5 +1,5 @@
 import type { OriginId } from '../crdt/log-entry.ts';
-import { headOf, missingRanges, noSeqs, type SeqRanges } from '../crdt/seq-ranges.ts';
+import { headOf, missingRanges, noSeqs, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { hasSeenCollected } from './collected.ts';
 import {
@@ -114,13 +114,21 @@ export class StateTransfer {
   get isOvertaken(): boolean {
     const log = this.#log;
     return [...this.#missing].some(([origin, missing]) => {
-      const seq = missingRanges(missing, missingRanges(missing, log.originLog(origin)?.seen ?? noSeqs))[0]
-        ?.from;
-      const [oldest] = seq === undefined ? [] : log.read(origin, { from: seq, to: seq }, 1, 1);
-      return oldest?.records.some(
-        (record) => record.stamp < this.#collectedBelow && log.hasClockStamp(record),
-      );
+      const come = missingRanges(missing, missingRanges(missing, log.originLog(origin)?.seen ?? noSeqs));
+      return come.some((range) => this.#hasOldRecord(origin, range));
     });
+  }
+
+  #hasOldRecord(origin: OriginId, range: SeqRange): boolean {
+    const log = this.#log;
+    for (let { to } = range; to >= range.from;) {
+      const entries = log.read(origin, { ...range, to }, recordsPerStep, sliceBytesMax);
+      const records = entries.flatMap((entry) => entry.records);
+      if (records.some((record) => record.stamp < this.#collectedBelow && log.hasClockStamp(record)))
+        return true;
+      to = (entries.at(-1)?.seq ?? 0) - 1;
+    }
+    return false;
   }
 
   /** Counts as seen all that the peer had seen; answers the origins concerned. */

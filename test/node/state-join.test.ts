@@ -2,6 +2,8 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { seenOfAll, startCursor } from '../../src/replication/log.ts';
+import { StateTransfer } from '../../src/replication/state-transfer.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
 import { converge, Gateway } from './fleet.ts';
@@ -97,6 +99,62 @@ describe('joining whole state', () => {
     expect(a.text('k1')).toBe('1');
     expect(b.join(a)).toBe(1);
     expect(b.state()).toEqual(a.state());
+  });
+
+  test('takes no deleted register from a second absent gateway that has a later version of it', () => {
+    const a = new Gateway('a').found();
+    const [first, second] = [new Gateway('first'), new Gateway('second')];
+    for (const away of [first, second]) {
+      a.do(put('k', away.name));
+      const policy = { id: 'p', name: 'p', description: away.name, rules: '', datacenters: [] };
+      a.do({ kind: 'acl-policy-put', isNew: away === first, policy });
+      away.join(a);
+    }
+    a.do({ kind: 'kv-delete', key: 'k' });
+    a.do({ kind: 'acl-delete', table: 'policy', id: 'p' });
+    collect(a);
+    expect([first.join(a), first.join(second)]).toEqual([2, 0]);
+    expect(first.state()).toEqual(a.state());
+  });
+
+  test('takes no deleted register from an absent gateway over an earlier tombstone', () => {
+    const a = new Gateway('a').found();
+    const [first, second] = [new Gateway('first'), new Gateway('second')];
+    a.do(put('k', '1'));
+    a.do({ kind: 'kv-delete', key: 'k' });
+    first.join(a);
+    a.do(put('k', '2'));
+    second.join(a);
+    a.do({ kind: 'kv-delete', key: 'k' });
+    collect(a);
+    first.join(a);
+    first.join(second);
+    expect(first.text('k')).toBeUndefined();
+  });
+
+  test.each([0, 1])('is repeated if old entries come meanwhile, also behind %d superseded ones', (count) => {
+    const a = new Gateway('a').found();
+    const [first, second] = [new Gateway('first'), new Gateway('second')];
+    first.join(a);
+    for (let i = 0; i <= count; i++) a.do(put('k', String(i)));
+    second.join(a);
+    a.do({ kind: 'kv-delete', key: 'k' });
+    collect(a);
+    const transfer = new StateTransfer(first.replica, seenOfAll(a.replica));
+    const { collectedBelow } = a.replica;
+    transfer.take({
+      kind: 'state-page',
+      id: 1,
+      from: startCursor,
+      to: null,
+      collectedBelow,
+      origins: [],
+      rows: [],
+      aside: [],
+    });
+    expect(transfer.isOvertaken).toBe(false);
+    first.pull(second);
+    expect(transfer.isOvertaken).toBe(true);
   });
 
   test('repairs a damaged row from a peer that has missed a deletion, and takes nothing deleted from it', () => {

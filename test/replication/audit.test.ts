@@ -41,6 +41,21 @@ describe('the audit', () => {
     expect(world.machines.map(({ log }) => log.state().size)).toEqual([1, 1]);
   });
 
+  test('takes no register whose entry has not come', () => {
+    const world = new World({ seed: 1, regions: [2], timing: { auditEveryMs: 2000 }, encode: true });
+    world.write(world.at(0), 'lost', value(1));
+    world.run(3000);
+    const { log } = world.at(0);
+    const read = log.page.bind(log);
+    log.page = (...asked) => {
+      const page = read(...asked);
+      return { ...page, rows: page.rows.flatMap((row) => [row, { ...row, key: 'unseen', seq: 99 }]) };
+    };
+    world.at(1).log.lose('lost');
+    world.run(10_000);
+    expect(world.at(1).log.state().size).toBe(1);
+  });
+
   test('counts no divergence for entries on their way or collected tombstones', () => {
     const world = new World({
       seed: 2,

@@ -24,7 +24,8 @@ export function joinableRows(core: ReplicaCore, page: Page): readonly DottedReco
     // Without known damage, a revoked token stays revoked whatever the peer says.
     if (page.hasSeenCollected === true && (isLost !== undefined || !deletionsWin(row.kind))) return true;
     const stored = store.get(row.kind as Kind, row.key);
-    if (stored !== undefined && !beginsAnew(stored, row)) return true;
+    // A tombstone here may be older than the row, and the one that deleted the row may be gone.
+    if (stored !== undefined && stored.value !== null && !beginsAnew(stored, row)) return true;
     return origin === undefined || !hasSeq(origins.seenOf(origin), row.seq);
   });
 }
