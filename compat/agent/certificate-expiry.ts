@@ -1,7 +1,8 @@
 import { X509Certificate } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import type { Logger } from '../../src/kernel/logger.ts';
-import type { AgentConfig } from '../config/agent-config.ts';
+import type { AgentConfig, AgentTlsConfig } from '../config/agent-config.ts';
+import { filesIn } from '../config/tls-files.ts';
 import type { Metrics } from './metrics.ts';
 
 /** When a certificate is valid, by the wall clock. */
@@ -53,10 +54,13 @@ export class CertificateExpiry {
       gatewayTls,
       checks.agentTls,
     ]) {
-      const { caFile = '', certFile = '' } = tls ?? {};
-      // Old authorities may stay in their file beside a new one. A chain ends with its first link that does.
-      const [authority, own] = [validitiesIn(caFile).at(-1), validitiesIn(certFile)[0]];
-      if (authority !== undefined) files.set(caFile, { ...authority, file: caFile, isOfAgent: false });
+      const { caFile = '', caPath = '', certFile = '' }: Partial<AgentTlsConfig> = tls ?? {};
+      // Old authorities may stay beside a new one. A chain ends with its first link that does.
+      for (const file of [caFile, caPath]) {
+        const authority = validitiesIn(file).at(-1);
+        if (authority !== undefined) files.set(file, { ...authority, file, isOfAgent: false });
+      }
+      const [own] = validitiesIn(certFile);
       if (own !== undefined) files.set(certFile, { ...own, file: certFile, isOfAgent: tls !== ofSource });
     }
     this.#files = [...files.values()];
@@ -88,13 +92,16 @@ export class CertificateExpiry {
   }
 }
 
-/** Of the certificates in a PEM file, ordered by their end. */
-function validitiesIn(file: string): readonly Validity[] {
-  if (file === '') return [];
+/** Of the certificates in a PEM file or a directory of them, ordered by their end. */
+function validitiesIn(path: string): readonly Validity[] {
+  if (path === '') return [];
   try {
-    return (
-      readFileSync(file, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
-    )
+    return (statSync(path).isDirectory() ? filesIn(path) : [path])
+      .flatMap(
+        (file) =>
+          readFileSync(file, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ??
+          [],
+      )
       .map((pem) => new X509Certificate(pem))
       .map(({ validFrom, validTo }) => ({ fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) }))
       .toSorted((a, b) => a.toMs - b.toMs);

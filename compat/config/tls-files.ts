@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext, type SecureVersion } from 'node:tls';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -21,6 +21,9 @@ export function readTlsFiles(config: AgentTlsConfig, purpose: string): TlsFiles 
     ...(isSet(caFile) ? [readPem('ca_file', caFile)] : []),
     ...(isSet(caPath) ? readPems('ca_path', caPath) : []),
   ];
+  // Without `ca`, every authority of the machine would be trusted.
+  if (isSet(caPath) && ca.length === 0)
+    throw new StartupError(`ca_path ${JSON.stringify(caPath)} has no certificate`);
   const files: TlsFiles = {
     ...(isSet(certFile) && isSet(keyFile)
       ? { cert: readPem('cert_file', certFile), key: readPem('key_file', keyFile) }
@@ -59,11 +62,14 @@ function readPem(key: string, path: string): Buffer {
 }
 
 function readPems(key: string, directory: string): readonly Buffer[] {
-  return explained(key, directory, () =>
-    readdirSync(directory, { withFileTypes: true })
-      .filter((entry) => !entry.isDirectory())
-      .map((entry) => readFileSync(join(directory, entry.name))),
-  );
+  return explained(key, directory, () => filesIn(directory).map((file) => readFileSync(file)));
+}
+
+/** The files of a `ca_path`. Links are followed: a volume of Kubernetes has one to a directory. */
+export function filesIn(directory: string): readonly string[] {
+  return readdirSync(directory)
+    .map((name) => join(directory, name))
+    .filter((path) => !statSync(path).isDirectory());
 }
 
 function explained<T>(key: string, path: string, read: () => T): T {

@@ -16,9 +16,10 @@ export function watchedPaths({
     tls?.keyFile,
     tls?.caFile,
   ]);
+  const directories = [httpsTls, agentTls, gatewayTls].map((tls) => tls?.caPath);
   return [
     ...loadOptions.paths,
-    ...new Set([...certificates, migration.tokenFile].flatMap((path) => path || [])),
+    ...new Set([...certificates, ...directories, migration.tokenFile].flatMap((path) => path || [])),
   ];
 }
 

@@ -48,4 +48,7 @@ test('a certificate of two days is warned of in its last 19 hours, once an hour,
     [[], [1]],
     [expect.stringContaining(`${authority.caFile} expired at`)],
   ]);
+
+  expiry.read(configWith({ caPath: authority.directory }, {}));
+  expect(expiry.warnings()).toEqual([expect.stringContaining(`${authority.directory} expired at`)]);
 });

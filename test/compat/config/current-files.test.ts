@@ -2,7 +2,7 @@ import { mkdir, rename, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { readDefinitions } from '../../../compat/agent/configured-definitions.ts';
-import { fingerprint } from '../../../compat/config/watch-files.ts';
+import { fingerprint, watchedPaths } from '../../../compat/config/watch-files.ts';
 import { directory, errorOf, loadJson } from './loading.ts';
 
 const key = 'aJbSqcumUFUUMnVnY//Ly4EDgz1PUBDJda+Rsx3Qcwg=';
@@ -86,6 +86,10 @@ describe('a client that expects something from the servers', () => {
   ])('%j is warned of', async (given) => {
     expect((await loadJson(given)).warnings).toEqual([expect.stringContaining('is not supported')]);
   });
+});
+
+test.each(['ca_file', 'ca_path'])('auto_reload_config follows %s', async (name) => {
+  expect(watchedPaths(await loadJson({ [name]: '/authorities' }))).toContain('/authorities');
 });
 
 test('auto_reload_config notices a new file, and a link that is replaced as in Kubernetes', async () => {

@@ -1,4 +1,4 @@
-import { copyFileSync, mkdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -134,6 +134,8 @@ describe('certificates', () => {
   test('CA certificates can come from a file and a directory', () => {
     const caPath = join(authority.directory, 'cas');
     mkdirSync(caPath);
+    symlinkSync(authority.directory, join(caPath, '..data'));
+    expect(() => readTls({ ...base, caFile: undefined, caPath }, 1)).toThrow('has no certificate');
     copyFileSync(authority.caFile, join(caPath, 'one.pem'));
     copyFileSync(authority.caFile, join(caPath, 'two.pem'));
     expect(readTls(base, 1).ca).toBeUndefined();
