@@ -1,4 +1,5 @@
 import { must } from '../../src/kernel/assert.ts';
+import { inTime, type Clock } from '../../src/kernel/clock.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import {
@@ -82,7 +83,6 @@ const turnMsMax = answerMsMax / 2;
 
 /** A host with its secret waits this long for its token to be resolved. */
 const resolveMsMax = 500;
-const unresolved = Symbol('unresolved');
 
 const busy: Answer = {
   kind: 'refused',
@@ -157,14 +157,16 @@ export class Attachments {
           `${JSON.stringify(datacenter)}: correct datacenter or grapevine.gateways`);
     if (problem !== undefined) return { kind: 'refused', problem };
     const hasSecret = (): boolean => isSecretOf(view, node, request.secret);
-    const resolution = await (hasSecret() ? this.#inTime(resolve(token)) : resolve(token));
+    const resolving = Promise.resolve(resolve(token));
+    const after: Clock['after'] = (ms, run) => this.#options.ports.setTimer(ms, run);
+    const resolution = await (hasSecret() ? inTime({ after }, resolveMsMax, resolving) : resolving);
     // The secret may have been ended meanwhile.
     const isProved = hasSecret();
     const why =
-      resolution === unresolved
+      resolution === undefined
         ? 'the permissions of the token are not known yet'
         : tokenProblem(writeProblem(resolution, [['node', node]]));
-    const isPending = resolution === unresolved || resolution.kind === 'unavailable';
+    const isPending = resolution === undefined || resolution.kind === 'unavailable';
     const kept = why !== undefined && isProved ? publishedEntries(view, node) : undefined;
     if (why !== undefined && (kept === undefined || !isSameHost(state, kept)))
       return { kind: 'refused', problem: why };
@@ -221,13 +223,6 @@ export class Attachments {
     this.#compare(attachment);
     if (sameId !== undefined && sameId.key !== key) void this.#removeOldName(nodeValue(sameId).node, request);
     return { ...this.#answer(attachment, admitted), secret, takesChanges: true };
-  }
-
-  #inTime<T>(work: T | Promise<T>): Promise<T | typeof unresolved> {
-    return new Promise((resolve, reject) => {
-      const cancel = this.#options.ports.setTimer(resolveMsMax, () => resolve(unresolved));
-      Promise.resolve(work).then(resolve, reject).finally(cancel);
-    });
   }
 
   /** Removes the critical node of a host that was renamed. Its id is no proof, so it needs that node's secret or `node:write`. */
