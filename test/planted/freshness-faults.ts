@@ -14,7 +14,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
       'await context.freshness.beforeRead(keysRead(request), options)',
       'context.freshness.unasked(keysRead(request))',
     ],
-    caughtBy: ['sim/roaming', 'no fault'],
+    caughtBy: ['sim/own-writes', 'at a standby that lacks it'],
   },
   {
     name: 'freshness: a list over two phases claims the age 0',
@@ -39,5 +39,11 @@ export const freshnessFaults: readonly PlantedFault[] = [
     file: 'bin/gateway/run-migration.ts',
     change: ['clock: port.clock,', 'clock: { ...port.clock, fleetMs: () => Date.now() },'],
     caughtBy: ['sim/held-locks', 'an hour ahead'],
+  },
+  {
+    name: "freshness: Consul's tokens expire by the host's wall clock",
+    file: 'migration/acl/source-access.ts',
+    change: ['nowMs: () => gateway.clock.fleetMs()', 'nowMs: () => Date.now()'],
+    caughtBy: ['sim/token-expiry', 'token of Consul'],
   },
 ];

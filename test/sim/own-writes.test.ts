@@ -140,6 +140,19 @@ test("a spare shows the client's own write, and its index is accepted at a serve
   }, 4);
 });
 
+test("a list over two phases shows the client's own write at a standby that lacks it", async () => {
+  await inGroup(async (scene) => {
+    const { fleet, cutOver } = scene;
+    await cutOver();
+    const leader = must(fleet.group.leader);
+    const standby = must(fleet.gateways.find((each) => each !== leader));
+    const receive = standby.receive.bind(standby);
+    standby.receive = (...parcel) => fleet.queue.after(200, () => receive(...parcel));
+    expect(await send(scene, leader, 'PUT', url, 'new')).toContain('true');
+    expect(await send(scene, standby, 'GET', '/v1/kv/?recurse')).toContain(btoa('new'));
+  });
+});
+
 test('a list over two phases has the age of the copy at a server that has lost its group', async () => {
   await inGroup(async (scene) => {
     const { fleet, other, pass, cutOver } = scene;

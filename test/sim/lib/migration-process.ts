@@ -1,5 +1,5 @@
 import { makeMigration, type RunningMigration } from '../../../bin/gateway/run-migration.ts';
-import { unrestricted } from '../../../compat/acl/access-control.ts';
+import { unrestricted, type Resolution } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
 import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
@@ -102,6 +102,11 @@ export class MigrationProcess {
   /** A client's request; calls `done` unless the process ends before. */
   request(method: Method, url: string, body: string | undefined, done: (answer: HttpAnswer) => void): void {
     this.#enter(async () => done(await this.#http(method, url, body)));
+  }
+
+  /** Resolves a client's token by Consul's ACLs. */
+  resolve(secret: string, done: (resolution: Resolution) => void): void {
+    this.#enter(async () => done(await this.#migration.access.resolve(secret)));
   }
 
   #enter(work: () => unknown): void {
