@@ -121,6 +121,9 @@ export class LargeDay {
       },
     });
     clients.servers = this.fleet.servers.map(({ api }) => api);
+    // A new fleet serves no key until it has written its first rules.
+    for (const api of clients.servers)
+      await eventually(async () => (await api.get('/v1/kv/absent')).status === 404);
     clients.start(rate);
     await this.#type('acl', 'set-agent-token', 'dns', source.tokens.dns);
     say((await this.#type('migrate', 'plan')).match(/^Load on Consul.*$/gm)?.join('\n') ?? '');

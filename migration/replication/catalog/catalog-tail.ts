@@ -18,7 +18,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { plural } from '../../../compat/cli/terminal/format.ts';
-import { forEach } from '../../../src/kernel/steps.ts';
+import { filterEach, forEach } from '../../../src/kernel/steps.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -42,7 +42,8 @@ import { isExported, nodeOfName, nodeOfRow, rowNamed } from './catalog-entries.t
 import { copiedEntries, isCopiedService, oddNameText, uncopiedEntriesText } from './copied-entries.ts';
 import { ListPart, type StoredList } from './list-part.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
-import { UnhealthyChecks } from './unhealthy-checks.ts';
+import { checkValue } from '../../../src/state/catalog/catalog.ts';
+import { nonPassingChecks } from '../../../src/state/catalog/reads.ts';
 
 const filteredText =
   'Consul hides some nodes, services or checks from the migration token, so the gateways lack them: give it read on all ' +
@@ -81,7 +82,7 @@ export class CatalogTail implements RuleTail {
   readonly #commits: Committer;
   readonly #copier: CatalogCopier;
   readonly #queryCopy: PreparedQueryCopy;
-  readonly #unhealthy: UnhealthyChecks;
+
   readonly #lists: Readonly<
     Record<'critical' | 'warning' | 'nodes' | 'names' | 'queries' | 'audit', ListPart>
   >;
@@ -94,7 +95,6 @@ export class CatalogTail implements RuleTail {
   #running: Promise<void> | undefined;
 
   constructor(rule: PhaseRule, deps: TailDeps, follower: Follower, options: CatalogTailOptions) {
-    const { view } = deps.gateway;
     const { signal } = this.#stop;
     const [timeline, term] = [deps.timeline(), options.term];
     setMaxListeners(0, signal);
@@ -118,7 +118,7 @@ export class CatalogTail implements RuleTail {
     const store = options.store ?? ((records) => this.#commits.store(records));
     this.#copier = new CatalogCopier(deps, { timeline, term, breaker: this.breaker, store });
     this.#queryCopy = new PreparedQueryCopy(deps, { timeline, term, store });
-    this.#unhealthy = new UnhealthyChecks(view);
+
     this.#lists = {
       critical: this.#healthList('critical'),
       warning: this.#healthList('warning'),
@@ -154,7 +154,6 @@ export class CatalogTail implements RuleTail {
     for (const name of touched) {
       if (name.startsWith(nodeTopic)) {
         this.#copier.touched(name.slice(nodeTopic.length));
-        this.#unhealthy.touched(name.slice(nodeTopic.length));
       } else if (name.startsWith(serviceTopic) && this.#listed !== undefined) {
         // A service may come and go between two lists of names.
         this.#follow(name.slice(serviceTopic.length));
@@ -247,7 +246,13 @@ export class CatalogTail implements RuleTail {
       read: (options) => this.#deps.reader.checks(status, options),
       store: async ({ items }, isThorough, signal) => {
         const compare = async (): Promise<ListResult> => {
-          const rows = await this.#unhealthy.withStatus(status);
+          const rows = await scheduler.run(
+            'replicating the catalog',
+            filterEach(
+              [...nonPassingChecks(this.#deps.gateway.view)],
+              (row) => checkValue(row).status === status,
+            ),
+          );
           return this.#copier.storeList(items, { rows: () => rows, follows: () => true }, isThorough, signal);
         };
         const first = await compare();

@@ -49,7 +49,12 @@ function gatewayWith(ports: Partial<ExecutionPorts> = {}) {
     const rest = request.path.slice('/v1/query/'.length);
     const handler = preparedQueryRoutes.find((route) => route.path === '/v1/query/')?.methods.GET;
     const context: RouteContext = { ...state.context, preparedQueries: queries };
-    const result = handler?.({ ...request, rest }, context);
+    // The dispatcher makes the freshness check, and tells the route what the client has asked for.
+    const asked = request.query.has('stale') ? 'stale' : 'default';
+    const result = handler?.({ ...request, rest }, context, {
+      ...context.freshness.unasked([{ kind: 'catalog' }]),
+      asked,
+    });
     if (result?.kind === 'read') {
       const { status, body } = wholeAnswer(result.evaluate(state.store, new Set()));
       return { status, body: String(body) };
