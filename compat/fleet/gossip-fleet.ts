@@ -385,6 +385,8 @@ export class GossipFleet implements FleetPort {
           ?.members()
           .filter((member) => isLive(member) && member.facts.id !== machine.nodeId)
           .map(({ facts }) => facts),
+      failed: () =>
+        machine.swim.members().flatMap(({ state, facts }) => (state === 'failed' ? facts.name : [])),
       call: (nodeId, body, pool) => this.call(nodeId, 'keyring', body, keyringMsMax, pool),
     };
   }

@@ -1,5 +1,6 @@
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
-import type { KeyringOperation, KeyringReport } from '../../fleet/fleet-port.ts';
+import type { KeyringAnswer, KeyringOperation, KeyringReport } from '../../fleet/fleet-port.ts';
+import { failedText } from '../../fleet/keyring-operations.ts';
 import { multiError } from '../../wire/catalog-decode.ts';
 import { decodeGoBase64 } from '../../wire/go-base64.ts';
 import { parseGoBool } from '../../wire/go-numbers.ts';
@@ -27,7 +28,7 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
     const reports = await keyring.run({ kind: 'list', localOnly });
     const asked = inOrder(reports).filter(({ pool }) => !localOnly || pool === 'lan');
     return (
-      problemsOf(asked, datacenter) ??
+      problemsOf(asked.map(withoutFailed), datacenter) ??
       json(
         asked.map((report) => row(report, datacenter)),
         pretty,
@@ -95,6 +96,19 @@ function localOnlyOf({ query }: ApiRequest): boolean | Reply {
   );
 }
 
+/** A list counts and names failed gateways, and still shows the keys of the others. */
+function withoutFailed({ pool, asked, answers }: KeyringReport): KeyringReport {
+  return {
+    pool,
+    asked: asked - answers.filter(hasFailed).length,
+    answers: answers.filter((answer) => !hasFailed(answer)),
+  };
+}
+
+function hasFailed(answer: KeyringAnswer): boolean {
+  return !answer.ok && answer.error === failedText;
+}
+
 /** The WAN pool first. */
 function inOrder(reports: readonly KeyringReport[]): readonly KeyringReport[] {
   return reports.toSorted((a, b) => Number(b.pool === 'wan') - Number(a.pool === 'wan'));
@@ -104,10 +118,12 @@ function inOrder(reports: readonly KeyringReport[]): readonly KeyringReport[] {
 function row({ pool, asked, answers }: KeyringReport, datacenter: string) {
   const keys = answers.flatMap((answer) => (answer.ok ? answer.keys : []));
   const primaries = answers.flatMap((answer) => (answer.ok ? [answer.primary] : []));
+  const failed = answers.filter(hasFailed).map(({ node }) => [node, failedText] as const);
   return {
     WAN: pool === 'wan',
     Datacenter: datacenter,
     Segment: '',
+    ...(failed.length > 0 && { Messages: Object.fromEntries(failed) }),
     Keys: counted(keys),
     PrimaryKeys: counted(primaries),
     NumNodes: asked,

@@ -15,6 +15,7 @@ beforeEach(() => {
   const member = (id: string, datacenter: string, name = id) => ({ id, name, datacenter });
   orders = {
     datacenter: 'dc1',
+    failed: () => [],
     own: () => has('a'),
     others: (pool) =>
       pool === 'lan' ? [member('b', 'dc1')] : [member('b', 'dc1', 'b.dc1'), member('z', 'dc2', 'z.dc2')],
@@ -26,7 +27,7 @@ beforeEach(() => {
 });
 
 test('every gateway is asked once, and the report of each pool contains it with its name there', async () => {
-  expect(await runKeyringOperation(orders, { kind: 'use', key: 'k' })).toEqual([
+  expect(await runKeyringOperation(orders, { kind: 'install', key: 'k' })).toEqual([
     { pool: 'lan', asked: 2, answers: [has('a'), has('b')] },
     { pool: 'wan', asked: 3, answers: [has('a.dc1'), has('b.dc1'), has('z.dc2')] },
   ]);
@@ -44,3 +45,27 @@ test('a gateway without a readable answer is reported as failed', async () => {
   expect(lan?.answers[1]).toEqual({ node: 'b', ok: false, error: 'no answer in time' });
   expect(wan?.answers[2]).toEqual({ node: 'z.dc2', ok: false, error: 'its answer cannot be read' });
 });
+
+test.each([
+  ['use', 'k', ['c'], has('b'), 'force-leave'],
+  ['remove', 'old', ['c'], has('b'), 'force-leave'],
+  ['use', 'k', [], { ...has('b'), keys: ['old'] }, 'lacks the key'],
+  ['remove', 'old', [], { ...has('b'), primary: 'old' }, 'still encrypts'],
+] as const)(
+  '%s of %s changes nothing while it would lock a gateway out (failed: %j)',
+  async (kind, key, failed, b, why) => {
+    const ran: string[] = [];
+    const own: KeyringPeers['own'] = (order) => {
+      ran.push(order.kind);
+      return has('a');
+    };
+    answers['b'] = { ok: true, body: bytes(b) };
+    const [lan] = await runKeyringOperation({ ...orders, own, failed: () => failed }, { kind, key });
+    expect(lan?.asked).toBe(2 + failed.length);
+    expect(JSON.stringify(lan)).toContain(why);
+    expect(ran).not.toContain(kind);
+    answers['b'] = { ok: true, body: bytes(has('b')) };
+    await runKeyringOperation({ ...orders, own }, { kind, key });
+    expect(ran).toContain(kind);
+  },
+);
