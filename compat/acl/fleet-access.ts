@@ -1,6 +1,11 @@
 import { flat } from '../../src/kernel/flat-text.ts';
 import { aclKey, findAcl, getAcl, isOver, listAcl, anonymousSecret } from '../../src/state/acl/values.ts';
-import { anonymousTokenId, type AclTable, type AclToken } from '../../src/state/acl/values.ts';
+import {
+  anonymousTokenId,
+  wasTokenDeleted,
+  type AclTable,
+  type AclToken,
+} from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
@@ -144,6 +149,7 @@ export class FleetAccess implements AccessControl {
     if (token === undefined) {
       const isBootstrapped = getAcl(view, 'bootstrap', '') !== undefined;
       if (secret === anonymousSecret && (isWhole || !isBootstrapped)) return this.#keep(secret, noGrants);
+      if (secret !== anonymousSecret && wasTokenDeleted(view, secret)) return notFound;
       if (!isWhole) return undefined;
       return isBootstrapped ? notFound : notBootstrapped;
     }

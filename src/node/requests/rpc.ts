@@ -246,10 +246,18 @@ export class Rpc {
       () => this.#ownLogs(),
       now,
       (result) => {
-        const failed = members().find(({ state }) => state === 'failed');
+        const failed = members().find(({ state, facts }) => state === 'failed' && !this.#hasLeader(facts.id));
         if (failed === undefined) done(result);
         else unconfirmed(failed.facts.name, 'it is not reachable, and may have created it');
       },
+    );
+  }
+
+  /** Whether a server is in a group with a leader. That group keeps the sessions of the server's clients. */
+  #hasLeader(serverId: string): boolean {
+    const { replica, groups } = this.#options;
+    return [...replica.groups.values()].some(
+      ({ id, seats }) => seats.some(({ nodeId }) => nodeId === serverId) && groups.leaderOf(id) !== undefined,
     );
   }
 

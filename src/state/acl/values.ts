@@ -133,6 +133,13 @@ export function findAcl<T extends 'token' | 'policy' | 'role'>(
   return findByIndex<T>(view, `digest:${digestOf(name)}`) ?? findByIndex(view, `token:${name}`);
 }
 
+/** Whether a token with this secret, as its client has it, has left a tombstone. */
+export function wasTokenDeleted(view: ReadView, secret: string): boolean {
+  return [`digest:${digestOf(secret)}`, `token:${secret}`].some((ix) =>
+    [...view.byIndex(Kind.acl, ix)].some(({ value }) => value === null),
+  );
+}
+
 /** Whether a token has this secret, which is given as it is stored. */
 export function hasToken(view: ReadView, stored: string): boolean {
   const plain = unseal(view, stored);

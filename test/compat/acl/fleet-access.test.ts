@@ -134,7 +134,7 @@ describe("the fleet's own tokens", () => {
     nowMs -= 1000;
     access.touch(state.step({ kind: 'acl-delete', table: 'token', id: tokenId }).touched);
     expect(getAcl(state.store, 'token', tokenId)).toBeUndefined();
-    expect(access.resolve(secret)).toBeInstanceOf(Promise);
+    expect(access.resolve(secret)).toEqual({ kind: 'refused', message: 'ACL not found' });
   });
 
   test('end with their auth method, also where their gateway had not heard of its end', () => {
