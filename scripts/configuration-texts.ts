@@ -100,6 +100,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
       'state for up to 5 minutes. `100` turns this off.',
     '`90`',
   ],
+  'grapevine.regional': [
+    "Whether the leader, autopilot's health and the freshness of the catalog are those of [this gateway's region](consistency.md#regions).",
+    '`false`',
+  ],
   'grapevine.auto_group': [
     'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',
     '`true`',

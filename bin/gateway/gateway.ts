@@ -349,8 +349,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     monoMs,
     newId: randomUUID,
     freshness: freshnessCheck({
-      freshness: (scope) => sharing.reads.freshness(scope),
-      confirm: (scope) => sharing.reads.confirm(scope),
+      freshness: (scope) => sharing.reads.freshness(fleet.port.clientScope(scope)),
+      confirm: (scope) => sharing.reads.confirm(fleet.port.clientScope(scope)),
       catchUp: (scopes) => fleet.port.catchUp(scopes),
     }),
     isComplete: () => fleet.port.isComplete,
@@ -417,7 +417,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       config,
       view: store,
       loop,
-      freshness: (scope) => fleet.port.freshness(scope),
+      freshness: (scope) => fleet.port.freshness(fleet.port.clientScope(scope)),
       remote: (datacenter) =>
         datacenter === config.datacenter
           ? migration.catalogElsewhere(datacenter)

@@ -205,6 +205,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     loop,
     services,
     encrypted: keyring !== undefined,
+    regional: config.regional,
     coordinates: !config.gossip.disableCoordinates,
     transport: () => ({ ...transportCounts('lan', lan), ...transportCounts('wan', wan), ...counts }),
     now: instant,

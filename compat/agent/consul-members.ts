@@ -1,6 +1,6 @@
 import { isLive, serfStatus, serverAddressOf } from '../fleet/member-status.ts';
 import type { FleetPort, MemberView } from '../fleet/fleet-port.ts';
-import { rootGroup, rootLeaderId, voterTest } from '../fleet/root-zone.ts';
+import { leaderAddress, shownCluster, voterTest } from '../fleet/root-zone.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { multiError } from '../wire/catalog-decode.ts';
 import { sameEndpoint } from '../../src/wire/endpoint.ts';
@@ -26,7 +26,7 @@ export function consulMembers(options: ConsulMembersOptions): ClusterPort {
     members: (wan) => (wan ? wanMembers(fleet, options) : lanMembers(fleet, gateway.datacenter)),
     join: (address, wan) => join(options, address, wan),
     forceLeave: (node, prune) => forceLeave(options, node, prune),
-    leader: () => leader(fleet),
+    leader: () => leaderAddress(fleet, shownCluster(fleet).leaderId),
     peers: () => peers(fleet).map(serverAddressOf).toSorted(),
   };
 }
@@ -108,15 +108,10 @@ async function forceLeave(
   return fleet.forceLeave(name, prune);
 }
 
-function leader(fleet: FleetPort): string {
-  const id = fleet.isComplete ? rootLeaderId(fleet) : undefined;
-  const member = fleet.members('lan').find(({ facts }) => facts.id === id);
-  return member === undefined ? '' : serverAddressOf(member);
-}
-
-/** The servers of the root zone's group, failed ones too, as Consul's voters. Without a group, the live gateways. */
+/** The servers of the shown group, failed ones too, as Consul's voters. Without a group, the live gateways. */
 function peers(fleet: FleetPort): readonly MemberView[] {
-  if (rootGroup(fleet) === undefined) return fleet.members('lan').filter(isLive);
+  const { group, members } = shownCluster(fleet);
+  if (group === undefined) return members.filter(isLive);
   const isVoter = voterTest(fleet);
   return fleet.members('lan').filter(({ facts }) => isVoter(facts.id));
 }

@@ -275,6 +275,8 @@ export interface AgentConfig {
   readonly gossip: GossipConfig;
   /** Whether the servers that found a datacenter by `bootstrap_expect` become a group. */
   readonly autoGroup: boolean;
+  /** `grapevine.regional`. */
+  readonly regional: boolean;
   /** Rules for zones, at most one per prefix. */
   readonly zones: readonly ZoneRule[];
   /** Origins of gateways' HTTP APIs. If there are any, this is a light agent. */

@@ -76,6 +76,7 @@ export const fragmentSchema = block({
     gateway_tls_server_name: text(),
     mass_failure_percent: int(),
     auto_group: flag(),
+    regional: flag(),
     zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),
   }),
 

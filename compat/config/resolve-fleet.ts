@@ -10,7 +10,10 @@ import { showValue } from './problems.ts';
 import { regionBytesMax } from './resolve-identity.ts';
 import type { Settings } from './settings.ts';
 
-type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'autoGroup' | 'zones' | 'leave' | 'rpcHoldMs' | 'groups'>;
+type Fleet = Pick<
+  AgentConfig,
+  'join' | 'gossip' | 'autoGroup' | 'regional' | 'zones' | 'leave' | 'rpcHoldMs' | 'groups'
+>;
 
 const hourMs = 3_600_000;
 const retryMsMin = 100;
@@ -38,6 +41,7 @@ export function resolveFleet(
     join: resolveJoin(settings, ports.serfWan !== -1),
     gossip: resolveGossip(settings, bindAddr),
     autoGroup: set.grapevine?.auto_group ?? true,
+    regional: set.grapevine?.regional ?? false,
     zones: resolveZones(settings),
     leave: {
       // As in Consul: a stopped server stays a member, a client leaves.

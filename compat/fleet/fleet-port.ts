@@ -263,6 +263,8 @@ export interface FleetPort {
   readonly isComplete: boolean;
   /** What this gateway waits for since its start, as a text for people; '' once it works normally. */
   readonly waiting: string;
+  /** `grapevine.regional`. */
+  readonly isRegional?: boolean;
   /** Why a load balancer should prefer other gateways now; '' if it need not. */
   readonly unfit?: string;
   /** The members whose clocks disagree with the majority. A positive offset is ahead. */

@@ -6,6 +6,7 @@ import { isLive, type Member } from '../../src/swim/member.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import { externalNodes, zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { Swim } from '../../src/swim/swim.ts';
 import { sameEndpoint, type Endpoint } from '../../src/wire/endpoint.ts';
@@ -55,6 +56,8 @@ export interface GossipFleetOptions {
   readonly services: PeerServices;
   readonly encrypted: boolean;
   readonly coordinates: boolean;
+  /** `grapevine.regional`. */
+  readonly regional?: boolean;
   /** Counters of the network: packets, bytes, drops. */
   readonly transport: () => Readonly<Record<string, number>>;
   readonly now: () => Instant;
@@ -114,6 +117,8 @@ export class GossipFleet implements FleetPort {
         const ageMs = machine.ageMs(nodeId, now);
         return ageMs === undefined ? undefined : now.monoMs - ageMs;
       },
+      regionOf: (id) => machine.groups.regionOf(id),
+      groups: () => machine.groups.writers(),
       isAhead: () => options.loop.isFlushing,
       reachable: (id) => machine.isReachable(id) && !this.#isOutOfTouch(id),
     });
@@ -250,6 +255,22 @@ export class GossipFleet implements FleetPort {
 
   writer(originRef: number): ReturnType<FleetPort['writer']> {
     return writerView(this.#options.machine, originRef);
+  }
+
+  get isRegional(): boolean {
+    return this.#options.regional === true;
+  }
+
+  /** What a client's read depends on. One session is regional only if it is known to belong to this region. */
+  clientScope(scope: ReadScope): ReadScope {
+    if (!this.isRegional || scope.kind === 'key' || scope.kind === 'prefix') return scope;
+    const { swim, replica, groups } = this.#options.machine;
+    const { region } = swim.self.facts;
+    if (scope.kind === 'sessions' && scope.id !== undefined) {
+      const row = replica.view.get(Kind.session, scope.id);
+      if (row === undefined || groups.regionOf(replica.writerOf(row) ?? '') !== region) return scope;
+    }
+    return { kind: scope.kind, region };
   }
 
   freshness(scope: ReadScope): Freshness {

@@ -1,6 +1,8 @@
-import type { FleetPort, GroupView, ZoneView } from './fleet-port.ts';
+import type { FleetPort, GroupView, MemberView, ZoneView } from './fleet-port.ts';
+import { isLive, serverAddressOf } from './member-status.ts';
 
-// Consul has one leader and one set of voters. Its endpoints show those of the root zone.
+// Consul has one leader and one set of voters. Its endpoints show those of the root zone or, with `grapevine.regional`, of the
+// gateway's region.
 
 type Zones = Pick<FleetPort, 'zones'>;
 
@@ -20,13 +22,42 @@ export function rootLeaderId(fleet: Zones): string | undefined {
   return root.group === undefined ? root.ownerId : root.group.leaderId;
 }
 
-/** Returns whether a gateway is shown as a voter, by its node id. Without a group all are. */
-export function voterTest(fleet: Zones): (nodeId: string) => boolean {
-  const seats = rootGroup(fleet)?.seats;
+/** The gateways as Consul's endpoints show a cluster. */
+export interface ShownCluster {
+  /** Those that have not left. */
+  readonly members: readonly MemberView[];
+  /** Its servers are the voters. Without a group all members are. */
+  readonly group: GroupView | undefined;
+  readonly leaderId: string | undefined;
+}
+
+export function shownCluster(fleet: FleetPort): ShownCluster {
+  const { region, id } = fleet.self('lan').facts;
+  const isShown = (its: string | undefined): boolean => fleet.isRegional !== true || its === region;
+  const members = fleet
+    .members('lan')
+    .filter(({ state, facts }) => state !== 'left' && isShown(facts.region));
+  if (isShown(rootZone(fleet)?.region))
+    return { members, group: rootGroup(fleet), leaderId: rootLeaderId(fleet) };
+  const near = fleet.groups.list().filter((each) => each.region === region);
+  const group = near.find(({ seats }) => seats.some(({ nodeId }) => nodeId === id)) ?? near[0];
+  if (group === undefined) return { members, group, leaderId: members.find(isLive)?.facts.id };
+  return { members, group, leaderId: group.problem ? undefined : group.leaderId };
+}
+
+/** Returns whether a gateway is shown as a voter, by its node id. */
+export function voterTest(fleet: FleetPort): (nodeId: string) => boolean {
+  const seats = shownCluster(fleet).group?.seats;
   return (id) => seats?.some(({ nodeId }) => nodeId === id) ?? true;
 }
 
-/** How many servers may fail before the root zone accepts no writes. */
-export function failureTolerance(fleet: Zones): number {
-  return Math.max(0, rootGroup(fleet)?.tolerates ?? 0);
+/** How many voters may fail before there is no leader. */
+export function failureTolerance(fleet: FleetPort): number {
+  return Math.max(0, shownCluster(fleet).group?.tolerates ?? 0);
+}
+
+/** The address by which a leader is shown; empty without one. */
+export function leaderAddress(fleet: FleetPort, leaderId: string | undefined): string {
+  const member = fleet.members('lan').find(({ facts }) => facts.id === leaderId);
+  return member === undefined || !fleet.isComplete ? '' : serverAddressOf(member);
 }

@@ -21,6 +21,9 @@ export interface FreshnessSource {
   readonly provedAtMs: (nodeId: string) => number | undefined;
   /** Whether `provedAtMs` may count entries that readers do not see yet, since they are not on disk. */
   readonly isAhead: () => boolean;
+  /** The region of a gateway or group, and the ids of the groups that write. Only regional scopes need them. */
+  readonly regionOf?: (id: string) => string | undefined;
+  readonly groups?: () => readonly string[];
   /** Whether the gateway can be reached. */
   readonly reachable: (nodeId: string) => boolean;
 }
@@ -70,7 +73,7 @@ export class ZoneFreshness {
     const { monoMs, zones, live, provedAtMs, isAhead } = this.#source;
     if (isAhead() || monoMs() - this.#keptAtMs < keptMs) return;
     this.#keptAtMs = monoMs();
-    const writers = [...zones().map(({ ownerId }) => ownerId), ...live()];
+    const writers = [...zones().map(({ ownerId }) => ownerId), ...live(), ...(this.#source.groups?.() ?? [])];
     this.#kept = new Map(writers.map((nodeId) => [nodeId, provedAtMs(nodeId)]));
   }
 
@@ -105,11 +108,17 @@ export class ZoneFreshness {
       if (owner === undefined) return this.#take([], []);
       return this.#isOwn(owner) ? undefined : this.#take([owner], []);
     }
-    const name = scope.kind === 'prefix' ? `p${scope.prefix}` : isOfEveryGateway(scope) ? 'all' : '';
+    const region = scope.kind === 'prefix' ? undefined : scope.region;
+    const name = scope.kind === 'prefix' ? `p${scope.prefix}` : `r${region ?? ''}`;
     const kept = this.#proofs.get(name);
     if (kept !== undefined && this.#source.monoMs() - kept.atMs < keptMs) return kept;
-    const owners = zonesInScope(zones, scope).map(({ ownerId }) => ownerId);
-    const writers = isOfEveryGateway(scope) ? live : [];
+    const { nodeId, groups, regionOf } = this.#source;
+    const counts = (id: string): boolean => region === undefined || regionOf?.(id) === region;
+    const owners = [
+      ...zonesInScope(zones, scope).map(({ ownerId }) => ownerId),
+      ...(region === undefined ? [] : [nodeId, ...(groups?.() ?? [])]),
+    ].filter(counts);
+    const writers = isOfEveryGateway(scope) ? live.filter(counts) : [];
     if (owners.length > 0 && owners.every(this.#isOwn) && writers.every(this.#isOwn)) return undefined;
     const proof = this.#take(owners, writers);
     // Clients choose the prefixes, so their number must be bounded.

@@ -3,10 +3,10 @@ export type ReadScope =
   | { readonly kind: 'key'; readonly key: string }
   /** All keys with this prefix: the enclosing zone and all zones below the prefix. */
   | { readonly kind: 'prefix'; readonly prefix: string }
-  /** Nodes, services, checks and coordinates. Every live gateway writes those of its own node. */
-  | { readonly kind: 'catalog' }
-  /** Sessions. Each belongs to the gateway that created it. */
-  | { readonly kind: 'sessions' };
+  /** Nodes, services, checks and coordinates. Every live gateway writes those of its own node. `region`: only its writers count. */
+  | { readonly kind: 'catalog'; readonly region?: string }
+  /** Sessions. Each belongs to the gateway that created it. `id`: only this one is read. */
+  | { readonly kind: 'sessions'; readonly region?: string; readonly id?: string };
 
 export const wholeCatalog: readonly ReadScope[] = [{ kind: 'catalog' }];
 export const allSessions: readonly ReadScope[] = [{ kind: 'sessions' }];

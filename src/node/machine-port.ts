@@ -124,8 +124,8 @@ export type Input =
 export type ConfirmScope =
   | { readonly kind: 'key'; readonly key: string }
   | { readonly kind: 'prefix'; readonly prefix: string }
-  | { readonly kind: 'catalog' }
-  | { readonly kind: 'sessions' }
+  /** With a `region`, only the gateways and groups there are asked. */
+  | { readonly kind: 'catalog' | 'sessions'; readonly region?: string }
   /** All that a group has written. */
   | { readonly kind: 'group'; readonly id: string }
   /** Everything that a group has written, confirmed by its leader without a majority. For a default read at a standby. */

@@ -105,6 +105,7 @@ class Fleet {
         leadership: () => undefined,
         leaderOf: () => undefined,
         writers: () => [],
+        regionOf: () => undefined,
         hasMajority: () => false,
         hasSeat: () => false,
         forSessions: () => undefined,

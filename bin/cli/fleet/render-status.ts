@@ -29,6 +29,7 @@ export function renderStatus(
     ...groups.flatMap(groupWarnings),
     ...policyWarnings(status, false),
     ...tombstoneNotes(status),
+    ...regionalNote(status),
   ];
   const parts = [
     gateway(status, problems.length > 0),
@@ -44,6 +45,13 @@ export function renderStatus(
       : `Needs attention:\n${problems.map((line) => `  ! ${line}`).join('\n')}`,
   ];
   return { text: parts.filter((part) => part !== '').join('\n\n'), attention: problems.length > 0 };
+}
+
+function regionalNote({ Regional, Members, Gateway }: StatusView): readonly string[] {
+  const hasOthers = Members.some(({ Region, State }) => State !== 'left' && Region !== Gateway.Region);
+  return Regional === false && hasOthers
+    ? ['service discovery depends on other regions: consider `grapevine { regional = true }`']
+    : [];
 }
 
 function gateway(

@@ -6,6 +6,7 @@ import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { groupRow, memberRow, originRow, zoneRow } from '../../fleet/fleet-json.ts';
+import { leaderAddress, rootLeaderId } from '../../fleet/root-zone.ts';
 import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
@@ -45,7 +46,8 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
   const status = {
     ClusterID: fleet.clusterId,
     Gateway: { ...memberRow(self, self.facts.id), Version: gateway.version },
-    Leader: agent.cluster.leader(),
+    Leader: leaderAddress(fleet, rootLeaderId(fleet)),
+    Regional: fleet.isRegional,
     Waiting: fleet.waiting,
     Members: fleet.members('lan').map((member) => memberRow(member, self.facts.id)),
     Zones: sortedZones(fleet).map(zoneRow),

@@ -32,6 +32,7 @@ export interface StatusView {
   readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
   readonly Totals: Readonly<Record<string, number>>;
   /** Gateways of earlier releases do not send these. */
+  readonly Regional?: boolean | undefined;
   readonly Copies?: readonly CopyRow[];
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
   readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };

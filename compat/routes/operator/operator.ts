@@ -7,7 +7,7 @@ import { topic } from '../../../src/state/topics.ts';
 import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { isLive, serfStatus, serverAddressOf } from '../../fleet/member-status.ts';
 import type { MemberView } from '../../fleet/fleet-port.ts';
-import { failureTolerance, rootGroup, rootLeaderId, voterTest } from '../../fleet/root-zone.ts';
+import { failureTolerance, shownCluster, voterTest } from '../../fleet/root-zone.ts';
 import { goTime } from '../../wire/go-time.ts';
 import { failure, json, jsonBody, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { queryMetaFields } from '../../wire/query-meta.ts';
@@ -23,7 +23,7 @@ import { wholeCatalog } from '../../wire/read-scope.ts';
 
 /** Shown as Raft's term. */
 function termOf({ agent }: RouteContext): number {
-  return rootGroup(agent.fleet)?.ballot ?? 1;
+  return shownCluster(agent.fleet).group?.ballot ?? 1;
 }
 
 function raftConfiguration({ query }: ApiRequest, context: RouteContext): RouteResult {
@@ -40,17 +40,14 @@ function raftConfiguration({ query }: ApiRequest, context: RouteContext): RouteR
   return deferredReply(json({ Servers: servers, Index: 0 }, query.has('pretty')));
 }
 
-/** All gateways that have not left, by name. */
+/** The shown gateways, by name. */
 function gateways({ agent }: RouteContext): readonly MemberView[] {
-  return agent.fleet
-    .members('lan')
-    .filter(({ state }) => state !== 'left')
-    .toSorted((a, b) => compareUtf8(a.facts.name, b.facts.name));
+  return shownCluster(agent.fleet).members.toSorted((a, b) => compareUtf8(a.facts.name, b.facts.name));
 }
 
 /** Node id of the gateway that `/v1/status/leader` names. */
 function leaderId({ agent }: RouteContext): string | undefined {
-  return agent.cluster.leader() === '' ? undefined : rootLeaderId(agent.fleet);
+  return agent.cluster.leader() === '' ? undefined : shownCluster(agent.fleet).leaderId;
 }
 
 /** Consul's defaults. */

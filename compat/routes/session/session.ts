@@ -96,12 +96,18 @@ function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
 function infoRoute({ rest: id, query, caller }: ApiRequest): RouteResult {
   if (id === '') return missingSession;
   const pretty = query.has('pretty');
-  const key = isSessionId(id) ? canonicalSessionId(id) : '';
-  return read(caller, `info:${key}`, pretty, (view, dependencies) => {
+  const scope = sessionScope(id);
+  const key = scope.id;
+  const info = read(caller, `info:${key}`, pretty, (view, dependencies) => {
     dependencies.add(topic.session(key));
     const row = view.get(Kind.session, key);
     return row?.value ? [row] : [];
   });
+  return { ...info, scope };
+}
+
+function sessionScope(id: string): { readonly kind: 'sessions'; readonly id: string } {
+  return { kind: 'sessions', id: isSessionId(id) ? canonicalSessionId(id) : '' };
 }
 
 function nodeRoute({ rest: node, query, caller }: ApiRequest): RouteResult {
@@ -192,7 +198,14 @@ export const sessionRoutes: readonly Route[] = [
     short: true,
     state: 'same',
   },
-  { path: '/v1/session/info/', methods: { GET: infoRoute }, common: 'read', short: true, state: 'same' },
+  {
+    path: '/v1/session/info/',
+    reads: ({ rest }) => [sessionScope(rest)],
+    methods: { GET: infoRoute },
+    common: 'read',
+    short: true,
+    state: 'same',
+  },
   { path: '/v1/session/node/', methods: { GET: nodeRoute }, common: 'read', short: true, state: 'same' },
   { path: '/v1/session/list', methods: { GET: listRoute }, common: 'read', state: 'same' },
 ];

@@ -253,6 +253,12 @@ export class Groups {
     };
   }
 
+  /** The region of a gateway or a group. */
+  regionOf(id: string): string | undefined {
+    const { replica, swim } = this.#options;
+    return (replica.groups.get(id) ?? swim.memberById(id)?.facts)?.region;
+  }
+
   /** The group that new sessions of this gateway's clients belong to. Undefined: the gateway keeps them itself. */
   forSessions(): string | undefined {
     const { replica, swim } = this.#options;

@@ -51,6 +51,7 @@ export interface RpcOptions
     | 'responseMsMax'
     | 'diskMs'
     | 'writers'
+    | 'regionOf'
     | 'askHead'
     | 'hasSeat'
     | 'hasMajority'
@@ -295,7 +296,11 @@ export class Rpc {
       case 'catalog':
       case 'sessions': {
         const external = this.#zone(externalNodes) ?? this.#zone('');
-        return external === undefined ? [] : [external, ...this.#ownLogs()];
+        const all = external === undefined ? [] : [external, ...this.#ownLogs()];
+        const { region } = scope;
+        return all.filter(
+          ({ ownerId }) => region === undefined || this.#options.groups.regionOf(ownerId) === region,
+        );
       }
     }
   }
