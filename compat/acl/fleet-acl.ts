@@ -28,7 +28,7 @@ import { handOn } from '../fleet/other-datacenter.ts';
 import { rootLeaderId } from '../fleet/root-zone.ts';
 import { followOfAcls, type StoredFollow } from '../../src/state/sharing/settings.ts';
 import type { ApiRequest, Reply } from '../wire/http.ts';
-import { inTime, type Clock } from '../../src/kernel/clock.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 
 /** The datacenter whose ACLs this one follows. */
 export interface AclHome {
@@ -209,7 +209,7 @@ export function openAcl(parts: AclParts): Acl {
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
-    await untilComplete(fleet.clock, store, catchUpHere, untilFounded(parts), stopped.signal);
+    await untilComplete(fleet, store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     own.becameComplete();
     complete?.();
@@ -338,18 +338,27 @@ function untilFounded({ fleet, loop, store }: AclParts): Promise<undefined> {
   });
 }
 
-/** Resolves once this replica has all ACLs that there were. */
+/** Whether this replica is complete, and has all that its neighbours have. It then accepts no token that they know to be revoked. */
+async function hasAllOfRegion(fleet: GossipFleet): Promise<boolean> {
+  const { region } = fleet.self('lan').facts;
+  if (!fleet.isComplete) return false;
+  const { kind } = await fleet.confirm({ kind: 'sessions', region });
+  return kind === 'confirmed' && otherServers(fleet).some(({ facts }) => facts.region === region);
+}
+
+/** Resolves once this replica has all ACLs that there were or, while other regions are away, all that its region has. */
 async function untilComplete(
-  clock: Clock,
+  fleet: GossipFleet,
   store: Store,
   catchUp: CatchUp,
   founded: Promise<undefined>,
   stopped: AbortSignal,
 ): Promise<void> {
+  const { clock } = fleet;
   const hadAll = store.getMeta(completeName) !== undefined;
   const startedMs = clock.monoMs();
   while ((await Promise.race([founded, catchUp.round()])) !== undefined) {
-    if (hadAll && clock.monoMs() - startedMs > aloneMsMax) return;
+    if (clock.monoMs() - startedMs > aloneMsMax && (hadAll || (await hasAllOfRegion(fleet)))) break;
     await clock.sleep(retryMs);
     stopped.throwIfAborted();
   }

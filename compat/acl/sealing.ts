@@ -7,13 +7,14 @@ import { Kind } from '../../src/state/kinds.ts';
 import type { Refusal } from '../../src/state/refusal.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
+import type { GroupView } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { rootGroup } from '../fleet/root-zone.ts';
 import { allReadSealed, otherServers } from './servers.ts';
 
 export interface SealingOptions {
   readonly view: ReadView;
-  readonly fleet: Pick<GossipFleet, 'members' | 'self' | 'call' | 'zones'>;
+  readonly fleet: Pick<GossipFleet, 'members' | 'self' | 'call' | 'zones' | 'groups'>;
   readonly propose: (command: Command) => Promise<CommandOutcome>;
   readonly randomBytes: (count: number) => Uint8Array;
   readonly random: () => number;
@@ -48,6 +49,8 @@ export class Sealing {
   readonly #options: SealingOptions;
   /** Ids of keys that registers name and this server lacks. */
   readonly #missing = new Set<string>();
+  /** Ids of keys that are stored widely enough for logins. */
+  readonly #shared = new Set<string>();
   #hasPlain = false;
   #fetching: Promise<void> | undefined;
   #firstKey: Promise<SealingKey> | undefined;
@@ -67,7 +70,9 @@ export class Sealing {
     const { fleet, propose } = this.#options;
     if (!withSecrets.has(command.kind) || !allReadSealed(fleet)) return propose(command);
     const key = await this.#key();
-    return (await this.#share(key)) ?? propose(this.sealed(command, key));
+    const isLogin = command.kind === 'acl-token-put' && command.isNew && command.token.authMethod !== '';
+    const refusal = await (isLogin ? this.#shareForLogin(key) : this.#share(key, rootGroup(fleet)));
+    return refusal ?? propose(this.sealed(command, key));
   }
 
   /** The command with its secrets sealed. */
@@ -108,7 +113,7 @@ export class Sealing {
     this.#hasPlain = plain.length > 0;
     if (!this.#hasPlain) return;
     const key = await this.#key();
-    if ((await this.#share(key)) !== undefined) return;
+    if ((await this.#share(key, rootGroup(fleet))) !== undefined) return;
     const secrets = plain.slice(0, secretsMax).map((each) => ({ ...each, text: seal(key, each.text) }));
     await propose({ kind: 'acl-seal', secrets });
   }
@@ -128,13 +133,25 @@ export class Sealing {
     return key;
   }
 
+  /** The token of a login is this server's own, so its own group keeps the key. The root zone's group stands in for that. */
+  async #shareForLogin(key: SealingKey): Promise<Refusal | undefined> {
+    const { fleet } = this.#options;
+    if (this.#shared.has(key.id)) return undefined;
+    const self = fleet.self('lan').facts.id;
+    const own = fleet.groups.list().find(({ seats }) => seats.some(({ nodeId }) => nodeId === self));
+    if (own === undefined) return undefined;
+    const root = rootGroup(fleet);
+    const refusal = await this.#share(key, own);
+    if (refusal === undefined) this.#shared.add(key.id);
+    return refusal === undefined || root?.id === own.id ? refusal : this.#share(key, root);
+  }
+
   /**
-   * Resolves with undefined once a majority of the root zone's group has stored the key, or with a refusal. The group keeps a
+   * Resolves with undefined once a majority of the group has stored the key, or with a refusal. The group keeps a
    * secret through the loss of a server, so the key must not be lost with its maker.
    */
-  #share({ id }: SealingKey): Promise<Refusal | undefined> | undefined {
+  #share({ id }: SealingKey, group: GroupView | undefined): Promise<Refusal | undefined> | undefined {
     const { fleet } = this.#options;
-    const group = rootGroup(fleet);
     if (group === undefined) return undefined;
     const [self, request] = [fleet.self('lan').facts.id, Buffer.from(fetchRequest + id)];
     const reason = 'no majority of its servers has stored the key that seals secrets';

@@ -92,3 +92,29 @@ describe('three new servers with ACLs', () => {
     expect((await cli(must(other), master, 'status')).stdout).toContain('no standby for (root)');
   });
 });
+
+test('a new server serves while the root region is away, and refuses a revoked token', async () => {
+  const acl = {
+    enabled: true,
+    default_policy: 'deny',
+    tokens: { initial_management: master, default: master },
+  };
+  const config = { acl };
+  const fleet = await FleetProcess.start({ detectsFailures: true, regions: ['us', 'eu'], config });
+  try {
+    const near = fleet.gateway('g1');
+    await near.json('/v1/grapevine/zones/delegate', { Prefix: '', Gateway: 'g2' });
+    const token = await near.json<{ AccessorID: string; SecretID: string }>('/v1/acl/token', {});
+    expect((await near.ask('DELETE', `/v1/acl/token/${token.AccessorID}`)).status).toBe(200);
+    await fleet.gateway('g2').kill();
+    const added = await fleet.add({
+      name: 'g3',
+      region: 'us',
+      config: { acl, grapevine: { region: 'us', regional: true } },
+    });
+    await fleet.until('g3 serves', async () => (await added.get('/v1/kv/none')).status === 404);
+    expect((await added.get(`/v1/kv/none?token=${token.SecretID}`)).text).toContain('ACL not found');
+  } finally {
+    await fleet.close();
+  }
+}, 180_000);
