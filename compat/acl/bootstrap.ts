@@ -2,6 +2,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Log } from '../../src/io/host/logging.ts';
 import { findAcl, getAcl } from '../../src/state/acl/values.ts';
+import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { FleetPort } from '../fleet/fleet-port.ts';
@@ -23,7 +24,9 @@ interface BootstrapParts {
 /** After a takeover two gateways may own the root zone, and each would hand out a first token. */
 export function bootstrapProblem(store: Store, fleet: FleetPort): string | undefined {
   if (getAcl(store, 'bootstrap', '') !== undefined) return undefined;
-  if (fleet.zones().find(({ prefix }) => prefix === '')?.cause !== 'taken-over') return undefined;
+  // The server that took the zone may have delegated it to its group.
+  const grants = new Zones(readGrants(store)).get('')?.chain ?? [];
+  if (!grants.some(({ cause }) => cause === 'taken-over')) return undefined;
   const away = otherMembers(fleet)
     .filter((member) => !isLive(member))
     .map(({ facts }) => facts.name);

@@ -154,6 +154,16 @@ describe('zone takeover', () => {
     );
   });
 
+  test('with -all-of takes the zones of that owner, and no others', async () => {
+    const away = { reachable: false };
+    fleet.zoneList = [zoneView('', 'b', away), zoneView('ap/', 'c', away), zoneView('eu/', 'b', away)];
+    expect((await grapevine('zone', 'takeover', '-all-of=d', '-reason=x')).err).toContain('"d" owns no zone');
+    expect((await grapevine('zone', 'takeover', 'eu/', '-all-of=b', '-reason=x')).code).toBe(2);
+    expect((await grapevine('zone', 'takeover', '-reason=x')).code).toBe(2);
+    expect((await grapevine('zone', 'takeover', '-all-of', 'b', '-reason=x')).code).toBe(0);
+    expect(fleet.asked).toEqual(['takeover  x', 'takeover eu/ x']);
+  });
+
   test('needs a reason', async () => {
     const ran = await grapevine('zone', 'takeover', 'eu/');
     expect(ran).toMatchObject({ code: 2, err: expect.stringMatching(/^-reason is needed/) });

@@ -21,6 +21,7 @@ interface DelegateFlags extends ZoneFlags {
 interface TakeoverFlags extends ZoneFlags {
   readonly reason: string;
   readonly force?: boolean;
+  readonly allOf?: string;
 }
 
 interface ConflictFlags extends ClientFlags, JsonFlag {
@@ -112,14 +113,16 @@ function registerTakeover(zone: Command): void {
       .summary('Make a gateway the owner of a zone whose owner is gone')
       .description(
         'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' +
-          'owner that is gone permanently, or for longer than you can wait.\n' +
+          'owner that is gone permanently, or for longer than you can wait. If the gateway is in another group\n' +
+          'that has a leader, that group gets the zone.\n' +
           '\n' +
           'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' +
           'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' +
           'still runs somewhere out of reach, its own clients keep writing there until it learns of this: cut it off\n' +
           'first if you can.',
       )
-      .argument('<prefix>', "the zone; '' is the root zone")
+      .argument('[prefix]', "the zone; '' is the root zone")
+      .addOption(textFlag('all-of', 'owner', 'Instead of a prefix: all zones of this gateway or group.'))
       .requiredOption('--reason <text>', 'The reason, which is stored with the zone.')
       .addOption(externalFlag())
       .addOption(boolFlag('force', 'Also from an owner that can be reached (delegate is better then).'))
@@ -131,8 +134,12 @@ function registerTakeover(zone: Command): void {
 Example:
   $ grapevine zone takeover eu/ -reason='gw-frankfurt burnt down' -http-addr=gw-paris:8500`,
     )
-    .action(async (prefix: string, flags: TakeoverFlags) => {
-      process.exitCode = await withGateway(flags, 'Error taking over', (api) => takeover(api, prefix, flags));
+    .action(async (prefix: string | undefined, flags: TakeoverFlags, command: Command) => {
+      if ((prefix === undefined) === (flags.allOf === undefined))
+        command.error('give either a prefix or -all-of');
+      process.exitCode = await withGateway(flags, 'Error taking over', (api) =>
+        prefix === undefined ? takeAll(api, flags) : takeover(api, prefix, flags),
+      );
     });
 }
 
@@ -249,6 +256,27 @@ export async function delegate(
 
 /** A handoff takes about a round trip. */
 const pollMs = 200;
+
+async function takeAll(api: Api, flags: TakeoverFlags): Promise<string> {
+  const { allOf = '' } = flags;
+  const zones = await readZones(api);
+  const ownedBy = (name: string): readonly ZoneRow[] =>
+    zones.filter((zone) => ownerName(zone) === name || zone.OwnerID === name);
+  const lost = ownedBy(allOf).length > 0 ? ownedBy(allOf) : ownedBy(`group ${allOf}`);
+  if (lost.length === 0)
+    throw new CommandFailure(`${JSON.stringify(allOf)} owns no zone: see \`grapevine zone list\``);
+  const results: string[] = [];
+  for (const { Prefix, ExternalNodes } of lost) {
+    try {
+      results.push(await takeover(api, Prefix, { ...flags, externalNodes: ExternalNodes }));
+    } catch (error) {
+      throw new CommandFailure(
+        `${errorText(error)} (${results.length} of ${count(lost.length, 'zone')} taken over)`,
+      );
+    }
+  }
+  return flags.json === true ? `[${results.join(',\n')}]` : results.join('\n');
+}
 
 async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise<string> {
   const zones = await readZones(api);
