@@ -419,3 +419,15 @@ test('members show their region, round trip and state beside what Consul shows',
     'b     10.0.0.98:8301  alive   server  1.21.4  2         dc1  <all>    eu      3.2 ms  suspect',
   ]);
 });
+
+test('status -own-region shows the problems of other regions, and exits with 3 only for its own', async () => {
+  const away = { reachable: false, problem: 'b is not reachable' };
+  fleet.zoneList = [zoneView('', 'b', { ...away, region: 'far' })];
+  expect(await grapevine('status', '-own-region')).toMatchObject({
+    code: 0,
+    out: expect.stringContaining('are refused'),
+  });
+  expect((await grapevine('status')).code).toBe(3);
+  fleet.zoneList = [zoneView('', 'b', { ...away, region: fleet.self('lan').facts.region })];
+  expect((await grapevine('status', '-own-region')).code).toBe(3);
+});

@@ -8,12 +8,13 @@ import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/cli
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import type { Api } from '../../../compat/cli/shared/api.ts';
 import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
-import type { StatusView } from '../../../compat/routes/grapevine/status-problems.ts';
+import { ofOwnRegion, type StatusView } from '../../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from './render-status.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 
 interface StatusFlags extends ClientFlags, JsonFlag {
   readonly watch?: boolean;
+  readonly ownRegion?: boolean;
   readonly interval?: string;
 }
 
@@ -29,6 +30,7 @@ export function registerStatus(program: Command): void {
       )
       .addOption(boolFlag('watch', 'Show it again and again, until interrupted.'))
       .addOption(textFlag('interval', 'duration', 'How often with -watch. Default: 2s.'))
+      .addOption(boolFlag('own-region', 'Exit with 0 if only other regions need attention.'))
       .addOption(jsonFlag()),
   )
     .addHelpText(
@@ -52,14 +54,14 @@ async function once(flags: StatusFlags): Promise<number> {
   let attention = false;
   const code = await withGateway(flags, 'Error reading the status', async (api) => {
     if (flags.json === true) return api.ownText('/v1/grapevine/status');
-    const shown = await read(api);
+    const shown = await read(api, flags.ownRegion);
     ({ attention } = shown);
     return shown.text;
   });
   return code === 0 && attention ? attentionExitCode : code;
 }
 
-async function read(api: Api): Promise<ReturnType<typeof renderStatus>> {
+async function read(api: Api, ownRegion = false): Promise<ReturnType<typeof renderStatus>> {
   const value = await api.own<StatusView>('GET', '/v1/grapevine/status');
   // A gateway that migrates nothing need not load what does.
   const migrates = value.Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back');
@@ -68,7 +70,10 @@ async function read(api: Api): Promise<ReturnType<typeof renderStatus>> {
         .own<StatusBody>('GET', '/v1/grapevine/migration/status')
         .then(migrationTroubles, (error: Error) => unreadMigration(error.message))
     : [];
-  return renderStatus(value, Date.now(), troubles);
+  const shown = renderStatus(value, Date.now(), troubles);
+  return ownRegion
+    ? { ...shown, attention: renderStatus(ofOwnRegion(value), Date.now(), troubles).attention }
+    : shown;
 }
 
 async function watch(flags: StatusFlags): Promise<number> {

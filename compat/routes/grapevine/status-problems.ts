@@ -81,6 +81,20 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
   ];
 }
 
+/** The status without the gateways, groups, zones and logs of other regions. */
+export function ofOwnRegion(status: StatusView): StatusView {
+  const isNear = ({ Region }: { readonly Region: string }): boolean =>
+    Region === '' || Region === status.Gateway.Region;
+  return {
+    ...status,
+    Members: status.Members.filter(isNear),
+    Groups: (status.Groups ?? []).filter(isNear),
+    Origins: status.Origins.filter(isNear),
+    // An empty list would mean that the datacenter was not founded.
+    Zones: status.Zones.map((zone) => (isNear(zone) ? zone : { ...zone, Problem: '' })),
+  };
+}
+
 export function policyWarnings({ PolicyWarnings = [] }: StatusView, isInvalid: boolean): readonly string[] {
   return [...new Set(PolicyWarnings.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text))];
 }
