@@ -117,6 +117,12 @@ export class SwimCore {
     return this.restored.isCurrent(this.nowMs);
   }
 
+  /** Whether a member is in another region of this datacenter. */
+  isFar({ facts }: Member): boolean {
+    const { region, datacenter } = this.self.facts;
+    return facts.region !== region && facts.datacenter === datacenter;
+  }
+
   effect(effect: SwimEffect): void {
     this.#effects.push(effect);
   }
@@ -194,7 +200,7 @@ export class SwimCore {
     // which gives it the time to refute (as in memberlist). Members restored from disk are older than what the sender
     // says.
     const failed = merged.state === 'failed' && current !== undefined && isLive(current);
-    if (failed && via === 'sync' && this.isCurrent) {
+    if (failed && this.isCurrent && (via === 'sync' || this.#isOfThirdRegion(update.by ?? sender, merged))) {
       return this.apply({ ...update, state: 'suspect', by: sender }, 'gossip', sender);
     }
     this.counters.appliedUpdates += 1;
@@ -321,6 +327,12 @@ export class SwimCore {
     const incarnation = update.incarnation + 1;
     const factsIncarnation = foreign ? incarnation : self.factsIncarnation;
     this.#setSelf(memberOf(self.facts, 'alive', incarnation, factsIncarnation), foreign);
+  }
+
+  /** A region that was cut off returns with the news that all others have failed. They must not believe that of each other. */
+  #isOfThirdRegion(accuserId: string, accused: Member): boolean {
+    const accuser = this.roster.get(accuserId);
+    return accuser !== undefined && this.isFar(accuser) && accuser.facts.region !== accused.facts.region;
   }
 
   /** Whether an update is another region's accusation of a live member of this region. */

@@ -44,6 +44,9 @@ const unmeasuredFactor = 3;
 /** A member that failed longer ago than this is pinged about once in a reconnect interval only. */
 const recentlyFailedMs = 600_000;
 
+/** After so many failed probes of other regions in a row, this region may be cut off. */
+const cutOffFailures = 2;
+
 /**
  * The failure detector: probes one member after another (SWIM §3.1, with Lifeguard's nacks and memberlist's stream
  * ping).
@@ -54,6 +57,9 @@ export class Prober {
   readonly #relays = new Map<number, Relay>();
   /** Rounds since the last probe. */
   #rounds = 0;
+  /** Probes of other regions that have failed since one was answered. */
+  #farFailures = 0;
+  #sweptMs = -Infinity;
 
   constructor(core: SwimCore) {
     this.#core = core;
@@ -228,9 +234,27 @@ export class Prober {
     const core = this.#core;
     const { member, helpers, nacks } = probe;
     core.counters.probeFailures += 1;
-    core.awareness.add(helpers > 0 ? Math.max(0, helpers - nacks) : 1);
+    // Silence beyond the WAN is no sign that this member is slow.
+    if (!core.isFar(member)) core.awareness.add(helpers > 0 ? Math.max(0, helpers - nacks) : 1);
     this.#giveUp(seq, probe);
     core.suspect(member.facts.id, member.incarnation);
+    if (core.isFar(member)) this.#farFailed(member);
+  }
+
+  /** The few members of a cut-off region would need minutes to probe all others in turn. So they probe them all at once. */
+  #farFailed(member: Member): void {
+    const core = this.#core;
+    if (++this.#farFailures < cutOffFailures) return;
+    const live = core.roster.sorted().filter((each) => isLive(each) && each.facts.id !== core.selfId);
+    // Gossip picks its receivers among all members, so hardly any of it reaches the neighbours now.
+    const accusation = core.accusation(member.facts.id);
+    if (accusation?.state === 'suspect') {
+      for (const { facts } of live.filter((each) => !core.isFar(each)).slice(0, core.profile.gossipNodes))
+        core.send(facts.endpoint, 'packet', { kind: 'gossip', sender: core.selfId, updates: [accusation] });
+    }
+    if (core.nowMs - this.#sweptMs < lateMs) return;
+    this.#sweptMs = core.nowMs;
+    for (const far of live.filter((each) => core.isFar(each)).slice(0, probesMax)) this.probe(far);
   }
 
   // ---- messages ----
@@ -300,6 +324,7 @@ export class Prober {
     if (probe?.member.facts.id !== ack.sender) return;
     const isMeasurement = !ack.relayed && !ack.stream && probe.pausedMs === core.pausedMs;
     if (isMeasurement) core.roundTrips.measure(ack.sender, core.nowMs - probe.sentMs, ack.coordinate);
+    if (core.isFar(probe.member)) this.#farFailures = 0;
     core.restored.noteContact(core.nowMs);
     core.restored.endDoubt(ack.sender);
     if (probe.phase === 'direct' || probe.phase === 'indirect') {
