@@ -105,6 +105,9 @@ export function openAcl(parts: AclParts): Acl {
     // Any gateway may have made a token at a login. The owner of the root zone made all others, and may be away.
     confirm: async () => {
       const answers = await Promise.all([fleet.confirm({ kind: 'sessions' }), confirmRoot()]);
+      // A link that is down ends the round at once, before a neighbour's new token may have arrived.
+      if (fleet.linksDown().length > 0)
+        await fleet.confirm({ kind: 'sessions', region: fleet.self('lan').facts.region });
       return answers.find(({ kind }) => kind === 'unconfirmed') ?? { kind: 'confirmed' };
     },
     isAlone: () => fleet.members('lan').length <= 1,

@@ -30,6 +30,7 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
   metrics.gauge('memberlist.health.score', () => counters().healthScore);
   metrics.gauge('autopilot.healthy', () => Number(isHealthy(fleet)));
   countMemberChanges(metrics, fleet);
+  metrics.gauge('grapevine.links_down', () => fleet.linksDown?.().length ?? 0);
   metrics.gauge('grapevine.conflicts', () => counters().conflicts);
   metrics.follow('grapevine.quarantined', () => counters().quarantined);
   metrics.follow('grapevine.divergence.found', () => counters().divergence.found);

@@ -267,6 +267,8 @@ export interface FleetPort {
   readonly isRegional?: boolean;
   /** Why a load balancer should prefer other gateways now; '' if it need not. */
   readonly unfit?: string;
+  /** Names of the live gateways of other regions that this one cannot reach directly. */
+  linksDown?(): readonly string[];
   /** The members whose clocks disagree with the majority. A positive offset is ahead. */
   wrongClocks?(): readonly { readonly name: string; readonly offsetMs: number }[];
   /** This gateway, which `members` also contains. */

@@ -193,6 +193,11 @@ export class GossipFleet implements FleetPort {
     return group === undefined ? '' : `this server hears no leader of its group ${group}`;
   }
 
+  linksDown(): readonly string[] {
+    const { machine } = this.#options;
+    return machine.swim.members().flatMap(({ facts }) => (machine.isLinkDown(facts.id) ? facts.name : []));
+  }
+
   wrongClocks(): readonly { readonly name: string; readonly offsetMs: number }[] {
     const { machine } = this.#options;
     return machine.clock.wrong.map(({ nodeId, offsetMs }) => ({
@@ -453,6 +458,8 @@ export class GossipFleet implements FleetPort {
     waitMs: number,
     pool: Pool = 'lan',
   ): Promise<CallResult> {
+    if (pool === 'lan' && this.#options.machine.isLinkDown(nodeId))
+      return Promise.resolve({ ok: false, error: 'the link to it is down' });
     if (pool === 'wan' && this.wanNeighbour) return this.wanNeighbour.call(nodeId, service, body, waitMs);
     return new Promise((resolve) => {
       this.#options.loop.ask({ kind: 'call', pool, to: nodeId, service, body, waitMs }, (answer) => {

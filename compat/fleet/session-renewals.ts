@@ -129,6 +129,8 @@ export class SessionRenewals {
       `${machine.ownerName(groupId)}, which keeps the session, has no leader that responds`,
     );
     while (this.#clock.monoMs() < dueMs && machine.groups.owner(groupId)?.reachable === true) {
+      if (machine.isLinkDown(groupId))
+        return noLeader(`the link to ${machine.ownerName(groupId)}, which keeps the session, is down`);
       const leaderId = machine.actorOf(groupId);
       const change = this.#leaderChange(groupId, dueMs);
       if (leaderId !== undefined) {

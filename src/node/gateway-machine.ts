@@ -186,7 +186,11 @@ export class GatewayMachine {
       nodeId: self.id,
       replica,
       holdMs,
-      owner: (id) => this.groups.owner(id),
+      owner: (id) => {
+        const owner = this.groups.owner(id);
+        return owner && this.isLinkDown(id) ? { ...owner, isLinkDown: true } : owner;
+      },
+      unanswered: (id) => this.swim.doubtLink(this.actorOf(id) ?? ''),
       groups: this.groups,
       firstId: options.now.wallUs,
       nowMs: now.monoMs,
@@ -501,6 +505,11 @@ export class GatewayMachine {
   isReachable(ownerId: string): boolean {
     if (this.replica.groups.has(ownerId)) return this.actorOf(ownerId) !== undefined;
     return ownerId === this.nodeId || this.groups.owner(ownerId)?.reachable === true;
+  }
+
+  /** Whether the link to a live gateway, or to a group's leader, has been down for as long as a request would wait. */
+  isLinkDown(ownerId: string): boolean {
+    return this.swim.isLinkDown(this.actorOf(ownerId) ?? '', this.holdMs);
   }
 
   #propose(token: number, command: Command, { groupId, ballot }: Ballot): void {

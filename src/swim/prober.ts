@@ -57,6 +57,8 @@ export class Prober {
   readonly #relays = new Map<number, Relay>();
   /** Rounds since the last probe. */
   #rounds = 0;
+  /** Since when live members of other regions have not answered directly, by id. */
+  readonly #silentSinceMs = new Map<string, number>();
   /** Probes of other regions that have failed since one was answered. */
   #farFailures = 0;
   #sweptMs = -Infinity;
@@ -75,6 +77,7 @@ export class Prober {
     const core = this.#core;
     core.timers.at(core.nowMs + core.profile.probeIntervalMs, () => this.#round());
     this.#pingSomeFailed();
+    this.#checkLinks();
     // A member that is probably slow itself probes less often.
     this.#rounds += 1;
     if (this.#rounds <= core.awareness.score) return;
@@ -92,6 +95,34 @@ export class Prober {
       this.#indirect(seq, probe),
     );
     this.#ping(seq, member, 'packet');
+  }
+
+  /** Pings a member of another region in every round, until it answers directly. Its silence raises no suspicion. */
+  doubtLink(member: Member): void {
+    const { id } = member.facts;
+    if (this.#core.isFar(member) && !this.#silentSinceMs.has(id))
+      this.#silentSinceMs.set(id, this.#core.nowMs);
+  }
+
+  /** See `Swim.isLinkDown`. */
+  isLinkDown(id: string, forMs: number): boolean {
+    const { nowMs, roster, profile } = this.#core;
+    const silentMs = nowMs - (this.#silentSinceMs.get(id) ?? nowMs);
+    return silentMs >= Math.max(forMs, 3 * profile.probeIntervalMs) && roster.get(id)?.state === 'alive';
+  }
+
+  #checkLinks(): void {
+    const core = this.#core;
+    for (const id of this.#silentSinceMs.keys()) {
+      const member = core.roster.get(id);
+      if (member === undefined || !isLive(member)) {
+        this.#silentSinceMs.delete(id);
+        continue;
+      }
+      const seq = core.nextSeq;
+      this.#giveUp(seq, this.#track(seq, member, 'over'));
+      this.#ping(seq, member, 'stream');
+    }
   }
 
   /** Tells a neighbour of the accusation, so that it can refute it, and finds out whether it is true. */
@@ -322,6 +353,9 @@ export class Prober {
     }
     const probe = this.#probes.get(ack.seq);
     if (probe?.member.facts.id !== ack.sender) return;
+    // Requests travel on the stream, which recovers later than packets do.
+    if (ack.stream) this.#silentSinceMs.delete(ack.sender);
+    else if (ack.relayed && probe.phase === 'indirect') this.doubtLink(probe.member);
     const isMeasurement = !ack.relayed && !ack.stream && probe.pausedMs === core.pausedMs;
     if (isMeasurement) core.roundTrips.measure(ack.sender, core.nowMs - probe.sentMs, ack.coordinate);
     if (core.isFar(probe.member)) this.#farFailures = 0;

@@ -139,6 +139,12 @@ export class Swim {
     return 'done';
   }
 
+  /** A request to this member got no response. In a large pool its next probe may be minutes away. */
+  doubtLink(id: string): void {
+    const member = this.memberById(id);
+    if (member !== undefined) this.#prober.doubtLink(member);
+  }
+
   /** Changes what the others know of this member. The id must stay the same. */
   updateSelf(facts: MemberFacts, nowMs: number): void {
     this.#advance(nowMs);
@@ -206,6 +212,11 @@ export class Swim {
     if (member === undefined) return undefined;
     const { id } = member.facts;
     return id === this.#core.selfId ? this.coordinate() : this.#core.roundTrips.coordinateOf(id);
+  }
+
+  /** Whether a member of another region counts as alive, but has not answered this one directly for so long. */
+  isLinkDown(id: string, forMs: number): boolean {
+    return this.#prober.isLinkDown(id, forMs);
   }
 
   /** Smoothed round trip to a member that was probed. */

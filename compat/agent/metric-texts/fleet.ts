@@ -44,6 +44,7 @@ export const fleetTexts: MetricTexts = {
   'grapevine.copy.bytes': gauge('Its size.', ...copy),
   'grapevine.copy.skipped': gauge('Invalid rows of its home that it lacks.', ...copy),
   'grapevine.copy.budget_use': gauge('The fullest of its size budgets, from 0 to 1.', ...copy),
+  'grapevine.links_down': gauge('Live gateways of other regions that this one cannot reach directly.'),
   'grapevine.conflicts': gauge('Writes that a takeover left behind.'),
   'grapevine.quarantined': counter('Records that were refused.'),
   'grapevine.divergence.found': counter('Registers that differed from those of a peer.'),

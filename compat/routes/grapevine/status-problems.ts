@@ -37,6 +37,7 @@ export interface StatusView {
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
   readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };
   readonly CertificateWarnings?: readonly string[];
+  readonly LinksDown?: readonly string[] | undefined;
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
   readonly HostsLackingToken?: readonly string[];
@@ -73,6 +74,7 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
         : [],
     ),
     ...(status.CertificateWarnings ?? []),
+    ...linksDown(status),
     ...massFailure(status),
     ...plaintextHosts(status),
     ...hostsLackingToken(status),
@@ -88,6 +90,7 @@ export function ofOwnRegion(status: StatusView): StatusView {
   return {
     ...status,
     Members: status.Members.filter(isNear),
+    LinksDown: [],
     Groups: (status.Groups ?? []).filter(isNear),
     Origins: status.Origins.filter(isNear),
     // An empty list would mean that the datacenter was not founded.
@@ -169,6 +172,14 @@ export function copyProblems(copies: readonly CopyRow[]): readonly string[] {
       line === false ? [] : `the copy of ${copyName(copy)} from ${Home} ${line}`,
     );
   });
+}
+
+function linksDown({ LinksDown: names = [], Gateway }: StatusView): readonly string[] {
+  if (names.length === 0) return [];
+  const shown = names.slice(0, namesMax).join(', ') + (names.length > namesMax ? ', …' : '');
+  return [
+    `the link from ${Gateway.Name} to ${shown} is down, so requests that need it fail: check routes and firewalls`,
+  ];
 }
 
 function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {

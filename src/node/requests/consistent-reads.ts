@@ -23,6 +23,8 @@ export interface ConsistentReadsOptions {
   readonly waiters: AppliedWaiters;
   readonly position: () => LogPosition;
   readonly owner: (nodeId: string) => Owner | undefined;
+  /** Learns of an owner that has not responded in time. */
+  readonly unanswered?: (ownerId: string) => void;
   readonly groups: Pick<Groups, 'leadership'>;
   /** Whether a session's gateway or group counts as failed here. */
   readonly isLost: (session: string) => boolean;
@@ -166,6 +168,7 @@ export class ConsistentReads {
         continue;
       }
       this.#asked.delete(id);
+      this.#options.unanswered?.(owner);
       const reason = asked.ballot === 0 ? noLeaderText : 'it did not answer in time';
       this.#fail(round.read, this.#unconfirmed(zones[0] ?? '', owner, reason));
     }

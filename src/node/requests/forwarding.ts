@@ -22,6 +22,8 @@ export interface ForwardingOptions extends Omit<OwnedCommandsOptions, 'counts'> 
   readonly view: ReadView;
   readonly indexQuestions: IndexQuestions;
   readonly owner: (nodeId: string) => Owner | undefined;
+  /** Learns of an owner that has not responded in time. */
+  readonly unanswered?: (ownerId: string) => void;
   readonly groups: Pick<Groups, 'leadership' | 'leaderOf' | 'diskMs'>;
   /** Above the ids of earlier runs of this gateway, to which replies may still come. */
   readonly firstId: number;
@@ -224,6 +226,7 @@ export class Forwarding {
       if (now.monoMs < dueMsOf(sent) || this.#waitsLonger(sent, now)) continue;
       this.#close(id, sent);
       closeIntents(false, now);
+      this.#options.unanswered?.(to);
       this.counts.expired += 1;
       const reason =
         attempts?.inDoubt === 0

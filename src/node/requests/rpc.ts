@@ -37,7 +37,9 @@ import { SessionSearch } from '../sessions/session-search.ts';
 import { startingText } from '../startup/startup-check.ts';
 
 export interface RpcOptions
-  extends Pick<ForwardingOptions, 'postpone' | 'firstId'>, Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
+  extends
+    Pick<ForwardingOptions, 'postpone' | 'firstId' | 'unanswered'>,
+    Pick<LockIntentsOptions, 'nowMs' | 'ageMs'> {
   readonly nodeId: string;
   readonly replica: Replica;
   /** How long a request waits for the owner of a zone. */
@@ -116,6 +118,7 @@ export class Rpc {
     this.consistentReads = new ConsistentReads({
       ...shared,
       firstId: options.firstId,
+      unanswered: (id) => options.unanswered?.(id),
       ownProblem: (prefix, ownerId) => this.#ownProblem(prefix, ownerId),
       termOf: (prefix) => this.#zone(prefix)?.term ?? 0,
       isLost: (session) => this.#isLost(session),
