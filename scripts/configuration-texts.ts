@@ -108,6 +108,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',
     '`true`',
   ],
+  'grapevine.dns_prefer_region': [
+    "Whether a service's name gives only the healthy instances of this region or, if it has none, of the nearest region that has. External nodes are always included. A host is in its gateway's region. Set it wherever DNS is served, also at light agents.",
+    '`false`',
+  ],
   'grapevine.zones': [
     'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',
     '',

@@ -65,6 +65,7 @@ import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
 import { openSharing } from '../../compat/sharing/open-sharing.ts';
 import { addSharingMetrics } from '../../compat/sharing/sharing-metrics.ts';
 import type { ForwardedRequests } from '../../compat/http/forwarded-requests.ts';
+import { regionDistances } from '../../compat/fleet/region-distances.ts';
 import { freshnessCheck } from '../../compat/fleet/before-read.ts';
 
 export interface GatewayOptions {
@@ -414,6 +415,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     sharing.start();
     await listen(http, config, log);
     dns = await openDns({
+      distanceOf: regionDistances(fleet.port, store, monoMs),
       config,
       view: store,
       loop,

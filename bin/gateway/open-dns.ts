@@ -6,6 +6,7 @@ import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { PreparedQueries } from '../../compat/prepared-query/execution.ts';
 import type { DnsServer, DnsServerOptions } from '../../compat/dns/dns-server.ts';
 import type { Freshness } from '../../compat/fleet/fleet-port.ts';
+import type { RegionDistance } from '../../compat/fleet/region-distances.ts';
 import type { ReadScope } from '../../compat/wire/read-scope.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -22,6 +23,7 @@ export interface DnsParts {
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Who holds a datacenter's catalog, where it is not this gateway. */
   readonly remote: (datacenter: string) => AskRemote | undefined;
+  readonly distanceOf: RegionDistance;
   readonly sharing: Sharing;
   readonly access: AccessControl;
   readonly preparedQueries: PreparedQueries;
@@ -43,6 +45,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     scheduler,
     onCommit: (listener) => loop.onCommit(listener),
     freshness: () => freshness({ kind: 'catalog' }),
+    distanceOf: parts.distanceOf,
     caller: () => {
       const resolution = access.resolve(config.acl.dnsToken);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);

@@ -1,3 +1,4 @@
+import { regionDistances } from '../../compat/fleet/region-distances.ts';
 import { randomUUID } from 'node:crypto';
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
@@ -47,7 +48,14 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     scheduler,
     searchNames: async (question, caller) => {
       search ??= import('../../compat/dns/name-search.ts').then(({ nameSearch }) =>
-        nameSearch({ view, scheduler, onCommit, source, monoMs: () => performance.now() }),
+        nameSearch({
+          view,
+          scheduler,
+          onCommit,
+          source,
+          monoMs: () => performance.now(),
+          distanceOf: regionDistances(fleet, view, () => performance.now()),
+        }),
       );
       return fleet.isComplete ? (await search)(question, caller) : undefined;
     },

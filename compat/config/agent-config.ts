@@ -90,6 +90,8 @@ export interface DnsConfig {
   /** TTLs by service name, or by a prefix that ends in `*`. */
   readonly serviceTtlSeconds: Readonly<Record<string, number>>;
   readonly onlyPassing: boolean;
+  /** `grapevine.dns_prefer_region`. */
+  readonly preferRegion?: boolean;
   readonly aRecordLimit: number;
   readonly udpAnswerLimit: number;
   readonly enableTruncate: boolean;

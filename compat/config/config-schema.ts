@@ -75,6 +75,7 @@ export const fragmentSchema = block({
     gateways: texts(),
     gateway_tls_server_name: text(),
     mass_failure_percent: int(),
+    dns_prefer_region: flag(),
     auto_group: flag(),
     regional: flag(),
     zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),

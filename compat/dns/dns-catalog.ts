@@ -9,6 +9,7 @@ import type { ReadView, RowView, ScannedRow, Snapshot } from '../../src/state/st
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { CheckedInstance } from '../prepared-query/instances.ts';
+import type { RegionDistance } from '../fleet/region-distances.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { ipText, parseIp, type IpBytes } from './addresses.ts';
 import type { TopicMemo } from '../watch/topic-memo.ts';
@@ -28,6 +29,8 @@ export interface DnsCatalog {
    * case.
    */
   instances(service: string, onlyPassing: boolean): readonly Endpoint[];
+  /** For the nodes of a service's instances. Left out where regions are not known. */
+  readonly distances?: (service: string) => RegionDistance | undefined;
   node(name: string): NodeValue | undefined;
   /** The names of the nodes that end in a dot and this name, which is in lower case. */
   nodesBelow(name: string): readonly string[];
@@ -85,6 +88,19 @@ export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller):
     servicesAt: (ip) =>
       catalog.servicesAt(ip).filter(({ service, node }) => sees('service', service) && sees('node', node)),
   };
+}
+
+/** The instances of the nearest region that has any, and those without a known region. */
+export function inNearestRegion(
+  endpoints: readonly Endpoint[],
+  distanceOf: RegionDistance,
+): readonly Endpoint[] {
+  const distances = endpoints.map(({ node }) => distanceOf(node.node));
+  const nearest = distances.reduce<number>(
+    (least, distance) => Math.min(least, distance ?? Infinity),
+    Infinity,
+  );
+  return endpoints.filter((_, i) => (distances[i] ?? nearest) === nearest);
 }
 
 export function isBelow(node: string, name: string): boolean {

@@ -16,6 +16,7 @@ export interface DnsServerOptions {
   readonly scheduler: Scheduler;
   /** As DriveLoop.onCommit. Cached values are dropped when a commit touches their topics. */
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
+  readonly distanceOf?: NonNullable<QueryHandlerOptions['distanceOf']>;
   readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
   readonly random: () => number;
   readonly nowMs: () => number;

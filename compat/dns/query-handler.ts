@@ -1,6 +1,7 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Caller } from '../acl/access-control.ts';
+import type { RegionDistance } from '../fleet/region-distances.ts';
 import type { Freshness } from '../fleet/fleet-port.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
 import { dnsCatalog, visibleCatalog, endpointOf, isUsable, type Endpoint } from './dns-catalog.ts';
@@ -24,6 +25,7 @@ export interface QueryHandlerOptions {
   readonly scheduler: Scheduler;
   /** How up to date this replica is. */
   readonly freshness: () => Freshness;
+  readonly distanceOf?: RegionDistance;
   /** From 0 up to 1, exclusive. */
   readonly random: () => number;
   /** The wall clock, for serials of zones, and the monotonic one, for durations. */
@@ -198,7 +200,10 @@ export class QueryHandler {
         const ask = remote?.(place);
         if (ask === undefined)
           return place === datacenter
-            ? visibleCatalog(dnsCatalog(view, this.#memo, reading), caller)
+            ? {
+                ...visibleCatalog(dnsCatalog(view, this.#memo, reading), caller),
+                distances: () => this.#options.distanceOf,
+              }
             : undefined;
         isRemote = true;
         if (gatewayKnows !== undefined) {

@@ -111,6 +111,10 @@ export class QuestionReads {
         []) as readonly FoundName[];
     return {
       ...this.catalog(datacenter, ask),
+      distances: (service) => {
+        const byNode = new Map(search({ service }).map(({ Node, Distance }) => [Node, Distance]));
+        return (node) => byNode.get(node);
+      },
       nodesBelow: (below) => search({ below }).map(({ Node }) => Node),
       nodesAt: (ip) =>
         search({ address: ipText(ip) }).flatMap(({ Node, Service }) => (Service === undefined ? Node : [])),

@@ -2,7 +2,7 @@ import type { DnsConfig } from '../config/agent-config.ts';
 import { atNamedPort } from '../wire/service-ports.ts';
 import { ipText, isReverseNetwork, parseIpHex, parseReverse } from './addresses.ts';
 import { nodeRecords, serviceRecords, type AnswerContext } from './answers.ts';
-import type { DnsCatalog, Endpoint } from './dns-catalog.ts';
+import { inNearestRegion, type DnsCatalog, type Endpoint } from './dns-catalog.ts';
 import {
   isWithin,
   labelsAbove,
@@ -262,7 +262,12 @@ function answerService(
     tag === undefined
       ? usable
       : usable.filter((endpoint) => endpoint.service.tags.some((each) => each.toLowerCase() === tag));
-  const endpoints = port === undefined ? tagged : tagged.flatMap((endpoint) => endpointAt(endpoint, port));
+  const matching = port === undefined ? tagged : tagged.flatMap((endpoint) => endpointAt(endpoint, port));
+  const distanceOf =
+    context.config.preferRegion === true
+      ? context.catalogOf(context.datacenter)?.distances?.(service)
+      : undefined;
+  const endpoints = distanceOf === undefined ? matching : inNearestRegion(matching, distanceOf);
   if (endpoints.length === 0) {
     // A tag may have dots, so `b.web.service` is above `a.b.web.service`.
     const isParent =

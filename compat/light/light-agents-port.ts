@@ -2,14 +2,15 @@ import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
 import type { Answer, AttachRequest, HeartbeatRequest, LeaveRequest, Readiness } from './protocol.ts';
 
-export type FoundName = { readonly Node: string; readonly Service?: string };
+export type FoundName = { readonly Node: string; readonly Service?: string; readonly Distance?: number };
 
 /**
  * Finds a node, or else a service, with an IP `address`; without one, a node whose name ends in a dot and `below`. Returns one at
- * most. Undefined: the catalog cannot be read now.
+ * most. With a `service`: all nodes of its usable instances that have a `RegionDistance`.
+ * Undefined: the catalog cannot be read now.
  */
 export type NameSearch = (
-  question: { readonly below: string; readonly address: string },
+  question: { readonly below: string; readonly address: string; readonly service?: string },
   caller: Caller,
 ) => Promise<readonly FoundName[] | undefined>;
 

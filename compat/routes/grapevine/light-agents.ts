@@ -48,7 +48,10 @@ const leave = withAgents(({ body }, { attachments }) => {
 });
 
 const names = withAgents(({ query, caller }, { searchNames }) => {
-  const found = searchNames({ below: query.get('below'), address: query.get('address') }, caller);
+  const found = searchNames(
+    { below: query.get('below'), address: query.get('address'), service: query.get('service') },
+    caller,
+  );
   const reply = found.then((each) =>
     each ? plainJson(each) : failure(500, 'the catalog cannot be read now'),
   );

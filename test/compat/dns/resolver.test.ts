@@ -1,6 +1,8 @@
 import { describe, expect, test } from '@jest/globals';
 import { addressFor, ipText, parseIp, parseReverse } from '../../../compat/dns/addresses.ts';
 import { dnsCatalog, type DnsCatalog } from '../../../compat/dns/dns-catalog.ts';
+import { unrestricted } from '../../../compat/acl/access-control.ts';
+import { nameSearch } from '../../../compat/dns/name-search.ts';
 import { isEncodable, parseTarget, RecordType } from '../../../compat/dns/query-names.ts';
 import { ResponseCode } from '../../../compat/dns/records.ts';
 import { QuestionReads, RemoteCatalogs } from '../../../compat/dns/remote-catalog.ts';
@@ -351,4 +353,49 @@ test.each([
   const text = JSON.stringify(resolverOf({ dc1: catalogWith(db, server) }, { config })(name, type));
   expect(text).toMatch(/alt\.test"/i);
   expect(text).not.toContain('consul"');
+});
+
+test('dns_prefer_region gives the nearest region with matching instances, and instances without a region', async () => {
+  const tags = [['a'], ['a', 'b'], ['a', 'b'], ['a', 'b']];
+  const { view } = catalogWith(
+    ...tags.map((Tags, i) => ({
+      Node: `n${i}`,
+      Address: `10.0.0.${i}`,
+      Service: { Service: 'db', Port: 1, Tags },
+    })),
+  );
+  const byNode = new Map([0, 1, 2].map((i) => [`n${i}`, i]));
+  const scheduler = countingScheduler();
+  const search = nameSearch({
+    view,
+    scheduler,
+    onCommit: () => {},
+    source: () => undefined,
+    monoMs: () => 0,
+    distanceOf: (node) => byNode.get(node),
+  });
+  // The distances take the way from a gateway to its light agent.
+  const reads = new QuestionReads(new RemoteCatalogs(() => 0));
+  const atHost = reads.gatewayCatalog('dc1', async (path) => {
+    const service = new URLSearchParams(path.split('?')[1]).get('service') ?? '';
+    return {
+      status: 200,
+      body: JSON.stringify(await search({ below: '', address: '', service }, unrestricted)),
+    };
+  });
+  atHost.distances?.('db');
+  await reads.fetchWanted();
+  const catalog = { ...atHost, ...dnsCatalog(view, new TopicMemo(view, 1000, scheduler), reads) };
+  const addresses = (name: string, preferRegion: boolean) =>
+    new Set(
+      dataOf(
+        resolverOf({}, { config: { ...defaultDnsConfig, preferRegion }, catalogOf: () => catalog })(
+          name,
+          RecordType.A,
+        ),
+      ),
+    );
+  expect(addresses('db.service.consul', true)).toEqual(new Set(['10.0.0.0', '10.0.0.3']));
+  expect(addresses('b.db.service.consul', true)).toEqual(new Set(['10.0.0.1', '10.0.0.3']));
+  expect(addresses('db.service.consul', false).size).toBe(4);
 });
