@@ -4,6 +4,8 @@ import { relayAgain } from '../../state/migration/mirror.ts';
 import { releaseHoldings } from '../../state/sessions/end.ts';
 import { sessionValue } from '../../state/sessions/health.ts';
 import {
+  destroySession,
+  getSession,
   invalidateIfFailed,
   invalidateSessionsOfCheck,
   invalidateSessionsOfNode,
@@ -25,6 +27,7 @@ export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
  *
  * - releases locks in its zones whose session ended at another gateway;
  * - destroys its own sessions whose node or check is gone;
+ * - destroys its own sessions that have lost a lock in a zone which was taken from it;
  * - updates the checks that follow a session;
  * - settles conflicts in its zones;
  * - relays again a value of Consul that is newer than the row that replaced it.
@@ -50,6 +53,9 @@ export class FollowUpWrites {
   merged(before: Row | undefined, after: Row): void {
     if (after.origin === this.#writer.log.ref) return;
     switch (after.kind) {
+      case Kind.kv:
+        if (before !== undefined && this.#isLostLock(before, after)) this.#changes.push({ before, after });
+        return;
       case Kind.session:
         this.#changes.push({ before, after });
         return;
@@ -67,6 +73,17 @@ export class FollowUpWrites {
       default:
         return;
     }
+  }
+
+  /** Whether a lock has ended under a later owner, after a takeover from this writer. */
+  #isLostLock(before: Row, after: Row): boolean {
+    if (before.ix === null || before.value === null || after.term <= before.term) return false;
+    if (after.value !== null && after.ix === before.ix) return false;
+    const chain = this.#writer.zones.ofKey(after.key)?.chain ?? [];
+    return chain.some(
+      ({ cause, term }, i) =>
+        cause === 'taken-over' && term > before.term && chain[i + 1]?.ownerId === this.#writer.nodeId,
+    );
   }
 
   conflict(conflict: Conflict): void {
@@ -181,6 +198,13 @@ const conflictsPerRead = 200;
 function followChange(scope: WriteScope, { before, after }: Change): void {
   const [node = '', part = ''] = after.key.split(keySeparator);
   switch (after.kind) {
+    case Kind.kv: {
+      // Otherwise its client would go on renewing it, while a rival holds the lock. A twin ends with Consul's session.
+      const holder = getSession(scope.view, before?.ix ?? '');
+      if (holder !== undefined && scope.isOwn(holder) && sessionValue(holder).paired !== true)
+        destroySession(scope, holder.key);
+      return;
+    }
     case Kind.session: {
       const session = after.value !== null ? sessionValue(after) : before?.value && sessionValue(before);
       if (after.value === null) releaseHoldings(scope, after.key, session || undefined);
