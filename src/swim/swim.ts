@@ -48,7 +48,7 @@ export class Swim {
     this.#scheduler.onStandDown = () => this.#leave(null);
     this.#prober.start();
     this.#scheduler.start();
-    startReaping(core);
+    startReaping(core, (endpoint) => this.#scheduler.compareWith(endpoint));
     this.#armGossip();
   }
 
