@@ -24,6 +24,7 @@ export interface DnsParts {
   /** Who holds a datacenter's catalog, where it is not this gateway. */
   readonly remote: (datacenter: string) => AskRemote | undefined;
   readonly distanceOf: RegionDistance;
+  readonly responses: NonNullable<DnsServerOptions['responses']>;
   readonly sharing: Sharing;
   readonly access: AccessControl;
   readonly preparedQueries: PreparedQueries;
@@ -64,6 +65,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
         limit: 0,
         consistency: config.dns.allowStale ? 'stale' : 'default',
       }),
+    responses: parts.responses,
     random: Math.random,
     nowMs: Date.now,
     monoMs: () => performance.now(),

@@ -66,6 +66,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     problem: () => problemOf(fleet),
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
     eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
+    responses: () => interceptor.responses?.(),
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),
     ...fleetProbes(replica, loop, fleet),

@@ -276,13 +276,10 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
       });
       try {
         await listen(http, config, log);
-        const dns = await openLightDns(
-          config,
-          view,
-          proxy,
-          log,
-          () => config.given.dns_config?.use_cache === true,
-        );
+        const dns = await openLightDns(config, view, proxy, log, {
+          usesCache: () => config.given.dns_config?.use_cache === true,
+          responses: () => link.responses,
+        });
         serving = { http, dns, watches: new Watches(ownApi(http.serveForwarded), log) };
       } catch (error) {
         await http.close(0);

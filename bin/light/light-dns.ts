@@ -8,6 +8,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from '../gateway/log-defect.ts';
 import type { GatewayProxy, OwnAnswer } from '../../compat/light/host/gateway-proxy.ts';
 import { RecentValues } from '../../src/kernel/recent-values.ts';
+import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 
 const cacheBytesMax = 16 * 1024 * 1024;
 /** A cached name waits this long for a silent gateway. */
@@ -19,7 +20,10 @@ export async function openLightDns(
   view: ReadView,
   proxy: GatewayProxy,
   log: Log,
-  usesCache: () => boolean,
+  {
+    usesCache,
+    responses,
+  }: { readonly usesCache: () => boolean; readonly responses: () => ResponseSink | undefined },
 ): Promise<DnsServer | undefined> {
   if (config.dnsListeners.length === 0) return undefined;
   const { startDnsServer } = await import('../../compat/dns/dns-server.ts');
@@ -66,6 +70,7 @@ export async function openLightDns(
       return known.has(datacenter);
     },
     execute: () => ({ kind: 'unknown' }),
+    responses,
     random: Math.random,
     nowMs: Date.now,
     monoMs: () => performance.now(),

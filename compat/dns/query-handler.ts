@@ -4,7 +4,14 @@ import type { Caller } from '../acl/access-control.ts';
 import type { RegionDistance } from '../fleet/region-distances.ts';
 import type { Freshness } from '../fleet/fleet-port.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
-import { dnsCatalog, visibleCatalog, endpointOf, isUsable, type Endpoint } from './dns-catalog.ts';
+import {
+  dnsCatalog,
+  visibleCatalog,
+  endpointOf,
+  isUsable,
+  type DnsCatalog,
+  type Endpoint,
+} from './dns-catalog.ts';
 import type { DnsCounters } from './counters.ts';
 import { answersUseful, followedUseful, renderFitting, type Transport } from './fit-reply.ts';
 import { readQuery, renderReply, subnetAddress, type Query, type Reply } from './dns-message.ts';
@@ -16,6 +23,8 @@ import { resolve, type QueryResult, type Resolution } from './resolver.ts';
 import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import type { CopiedService } from '../prepared-query/instances.ts';
+import { timeClassOf, type ResponseSink } from '../wire/response-counts.ts';
+import { observedCatalog, outcomeOfPacket } from './count-answer.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
@@ -34,6 +43,8 @@ export interface QueryHandlerOptions {
   readonly counters: DnsCounters;
   /** Learns how long each answer took. */
   readonly onAnswered?: (question: Query['question'], ms: number) => void;
+  /** As `Interceptor.responses`. */
+  readonly responses?: () => ResponseSink | undefined;
   readonly onDefect: (error: unknown) => void;
   /** Executes a prepared query with the rights of `caller`. `clientIp`: for queries that sort by it. */
   readonly execute: (query: string, caller: Caller, clientIp: string) => Executed | Promise<Executed>;
@@ -122,20 +133,58 @@ export class QueryHandler {
     const { counters } = this.#options;
     if (transport === 'udp') counters.queriesUdp += 1;
     else counters.queriesTcp += 1;
+    const sink = this.#options.responses?.();
     const received = readQuery(packet);
     if (received.kind !== 'query') {
       counters.malformed += 1;
+      if (received.kind === 'rejected')
+        sink?.add({ kind: 'dns', outcome: 'REFUSED', by: 'gateway', fromMs: 0, count: 1 });
       return received.kind === 'rejected' ? received.reply : undefined;
     }
     const { query } = received;
     const { onAnswered, monoMs } = this.#options;
-    if (onAnswered === undefined) return this.#answerSafely(query, transport, remoteAddress);
+    if (onAnswered === undefined && sink === undefined)
+      return this.#answerSafely(query, transport, remoteAddress);
     const startMs = monoMs();
     const answered = this.#answerSafely(query, transport, remoteAddress);
-    const tell = (): void => onAnswered(query.question, monoMs() - startMs);
+    const tell = (reply: Buffer): void => {
+      const ms = monoMs() - startMs;
+      onAnswered?.(query.question, ms);
+      if (sink !== undefined) this.#count(sink, query, reply, ms).catch(this.#options.onDefect);
+    };
     if (answered instanceof Promise) void answered.then(tell);
-    else tell();
+    else tell(answered);
     return answered;
+  }
+
+  async #count(sink: ResponseSink, query: Query, reply: Buffer, ms: number): Promise<void> {
+    const sent = outcomeOfPacket(reply);
+    const outcome =
+      sent === 'NXDOMAIN' && this.#isHidden(query, await this.#options.caller()) ? 'hidden' : sent;
+    sink.add({ kind: 'dns', outcome, by: 'gateway', fromMs: timeClassOf(ms), count: 1 });
+  }
+
+  /** Whether this gateway's copy has a name, and the caller may not read it. */
+  #isHidden({ question }: Query, caller: Caller): boolean {
+    if (caller.shares === '') return false;
+    const { datacenter, translateWanAddrs, random, view } = this.#options;
+    const resolves = (catalog: DnsCatalog): boolean => {
+      const found = resolve(question, {
+        config: this.#config,
+        datacenter,
+        translateWanAddrs,
+        catalogOf: (place) => (place === datacenter ? catalog : undefined),
+        executed: () => ({ kind: 'unknown' }),
+        random,
+        nowMs: 0,
+        answersMax: 1,
+        followedMax: 1,
+        outside: new Map(),
+      });
+      return found.kind === 'answer' && found.answers.length > 0;
+    };
+    const all = dnsCatalog(view, this.#memo, new QuestionReads(this.#remote));
+    return resolves(all) && !resolves(visibleCatalog(all, caller));
   }
 
   #answerSafely(query: Query, transport: Transport, remoteAddress: string): Buffer | Promise<Buffer> {
@@ -197,11 +246,12 @@ export class QueryHandler {
       datacenter,
       translateWanAddrs,
       catalogOf: (place) => {
+        const sink = place === datacenter ? this.#options.responses?.() : undefined;
         const ask = remote?.(place);
         if (ask === undefined)
           return place === datacenter
             ? {
-                ...visibleCatalog(dnsCatalog(view, this.#memo, reading), caller),
+                ...observedCatalog(visibleCatalog(dnsCatalog(view, this.#memo, reading), caller), sink),
                 distances: () => this.#options.distanceOf,
               }
             : undefined;
@@ -210,7 +260,7 @@ export class QueryHandler {
           if (place === datacenter) return reading.gatewayCatalog(place, ask);
           if (reading.result(`datacenter ${place}`, () => gatewayKnows(place)) !== true) return undefined;
         }
-        const there = reading.catalog(place, ask);
+        const there = observedCatalog(reading.catalog(place, ask), sink);
         return {
           ...there,
           instances: (service, onlyPassing) =>

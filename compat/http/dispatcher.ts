@@ -38,6 +38,7 @@ import { ResultSender, type AfterWait } from './result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { Exchange, HttpRequest, HttpResponse } from './exchange.ts';
+import { countResponse } from './count-response.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -100,6 +101,8 @@ export class Dispatcher {
 
   /** Answers any request, also one for which there is no endpoint. */
   handle(req: HttpRequest, res: HttpResponse): void {
+    const exchange = { req, res };
+    countResponse(this.#options.interceptor?.responses?.(), exchange);
     const { rawPath, rawQuery } = splitUrl(req.url ?? '/');
     // `OPTIONS *` asks about the server as a whole.
     if (rawPath === '*' && req.method === 'OPTIONS') return writeReply(req, res, failure(200, ''), []);
@@ -114,11 +117,10 @@ export class Dispatcher {
       return redirect(req, res, `${cleaned.path}/`, rawQuery);
     }
     if (cleaned.kind === 'redirect') return redirect(req, res, cleaned.path, rawQuery);
-    const exchange = { req, res };
-    if (match !== undefined) return this.serve(exchange, { ...match, path: cleaned.path, rawQuery });
+    if (match !== undefined) return this.#serveForHost(exchange, { ...match, path: cleaned.path, rawQuery });
     const isProxied = this.#options.interceptor?.proxiesUnknownPath?.(cleaned.path) === true;
     if (isProxied)
-      return this.serve(exchange, { route: unknownRoute, rest: '', path: cleaned.path, rawQuery });
+      return this.#serveForHost(exchange, { route: unknownRoute, rest: '', path: cleaned.path, rawQuery });
     this.#options.onRequest?.(undefined, req.method ?? '');
     return this.#page(exchange, cleaned.path === '/' ? frontPage : notFoundPage(req.url ?? '/'));
   }
@@ -132,6 +134,18 @@ export class Dispatcher {
 
   /** Answers a request for an endpoint. */
   serve(exchange: Exchange, endpoint: Endpoint): void {
+    countResponse(this.#options.interceptor?.responses?.(), exchange);
+    this.#serveForHost(exchange, endpoint);
+  }
+
+  /** Counts a refusal that the server has sent before it could read a request. */
+  countRefusal(outcome: '400' | '429'): void {
+    this.#options.interceptor
+      ?.responses?.()
+      ?.add({ kind: 'other', outcome, by: 'gateway', fromMs: null, count: 1 });
+  }
+
+  #serveForHost(exchange: Exchange, endpoint: Endpoint): void {
     const own = this.#options.ofHost?.(exchange.req);
     if (own === undefined) return this.#serve(exchange, endpoint);
     const dispatcher = this.#forHosts.get(own) ?? new Dispatcher({ ...this.#options, ...own }, this.#parsing);

@@ -24,6 +24,9 @@ type ResponseEvent = 'close' | 'finish' | 'drain';
 
 export interface HttpResponse {
   readonly destroyed: boolean;
+  readonly statusCode: number;
+  /** Set while the response is that of another server: of Consul or, at a light agent, of a gateway. */
+  isForwarded?: boolean;
   readonly headersSent: boolean;
   readonly writableFinished: boolean;
   /** This and `flushHeaders` are left out where the response is sent in one piece. */

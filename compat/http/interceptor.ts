@@ -2,6 +2,7 @@ import type { RouteContext } from '../routes/context.ts';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, RouteResult } from '../wire/http.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
+import type { ResponseSink } from '../wire/response-counts.ts';
 
 /** An answer of the source Consul that is sent to the client unchanged. */
 export interface ProxiedReply {
@@ -9,7 +10,7 @@ export interface ProxiedReply {
   /** Names and values in turn, without the headers of the connection. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | AsyncIterable<Uint8Array>;
-  /** An error that this gateway made in place of a response of Consul. */
+  /** This gateway made it, in place of a response of Consul. */
   readonly isOwn?: true;
 }
 
@@ -44,6 +45,8 @@ export interface AnsweredRequest {
 export interface Interceptor {
   /** While true, this gateway answers every request itself, and nobody looks at the answers. Default: false. */
   readonly isIdle?: boolean;
+  /** Where responses to clients are counted; undefined while no report needs them. */
+  responses?(): ResponseSink | undefined;
   /** Undefined: the route answers. */
   intercept(
     request: ApiRequest,

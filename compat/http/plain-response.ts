@@ -22,9 +22,10 @@ export interface AnswerSink {
 /** The answer to a `PlainRequest`, which is sent in one piece. */
 export class PlainResponse extends EventEmitter implements HttpResponse {
   readonly #sink: AnswerSink;
-  #status = 200;
   #headers = none;
   #parts: Buffer[] | undefined;
+  statusCode = 200;
+  isForwarded = false;
   headersSent = false;
   writableFinished = false;
   destroyed = false;
@@ -35,7 +36,7 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   }
 
   writeHead(status: number, headers: FlatHeaders): this {
-    this.#status = status;
+    this.statusCode = status;
     this.#headers = headers;
     this.headersSent = true;
     return this;
@@ -50,7 +51,7 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   end(body: string | Uint8Array = Buffer.concat(this.#parts ?? [])): void {
     const headers = this.#headers;
     this.#headers = none;
-    if (this.writableFinished || !this.#sink.send(bytesOf(this.#status, headers, body))) return;
+    if (this.writableFinished || !this.#sink.send(bytesOf(this.statusCode, headers, body))) return;
     this.writableFinished = true;
     this.emit('finish');
     this.emit('close');

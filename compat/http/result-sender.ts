@@ -67,6 +67,7 @@ export class ResultSender {
   }
 
   reply({ req, res }: Exchange, reply: Reply, extra: FlatHeaders = []): void {
+    res.isForwarded = reply.isForwarded === true;
     this.observers.answered(res, reply.status, 0, reply.body);
     writeReply(req, res, reply, [...this.#baseHeaders, ...extra]);
   }
@@ -121,10 +122,14 @@ export class ResultSender {
   /** Passes on what another server answers. */
   sendProxied(exchange: Exchange, { reply, cancel }: ProxiedRequest): void {
     const { req, res } = exchange;
+    res.isForwarded = true;
     if (res.destroyed || req.socket.destroyed) cancel();
     else res.once('close', cancel);
     reply.then(
-      (proxied) => writeProxied(res, proxied),
+      (proxied) => {
+        res.isForwarded = proxied.isOwn !== true;
+        writeProxied(res, proxied);
+      },
       (error: unknown) => this.#defect(exchange, error),
     );
   }

@@ -257,6 +257,7 @@ export class HttpServer {
     if (limit > 0 && held >= limit && client !== '') {
       // The system takes so short a text at once. A handshake would cost what the limit is to save.
       if (!isTls) socket.write(tooManyConnectionsAnswer(limit));
+      this.#options.dispatcher.countRefusal('429');
       socket.destroy();
       return;
     }
@@ -350,7 +351,10 @@ export class HttpServer {
     this.#options.onUnreadable?.(error, `${socket.remoteAddress}:${socket.remotePort}`);
     // Nothing may come between the parts of an answer that is on its way.
     const isAnswering = !this.#isIdle(socket) && this.#pipelines.get(socket)?.latest.headersSent === true;
-    if (socket.writable && !isAnswering) socket.write(clientErrorAnswer(error));
+    if (socket.writable && !isAnswering) {
+      socket.write(clientErrorAnswer(error));
+      this.#options.dispatcher.countRefusal('400');
+    }
     // A connection that was mended before is a stream of another kind.
     if (socket instanceof Socket) socket.destroySoon();
     else (socket as Duplex).end();

@@ -8,6 +8,7 @@ import { GoFields, isJsonObject, parseJson } from '../wire/go-json.ts';
 import { listOf, mapOf } from '../wire/first-error.ts';
 import { hasMoreValues } from '../wire/json-size.ts';
 import type { AttachRequest, HeartbeatRequest, HostState, LeaveRequest } from './protocol.ts';
+import { outcomes, requestKinds, timeClassesMs } from '../wire/response-counts.ts';
 
 // Hosts are not trusted: what one sends is replicated to all gateways and shown to all clients. Unknown fields are dropped.
 
@@ -89,11 +90,22 @@ const attach = z.object({
 
 const changes = z.extend(state, { removedServices: listOf(text), removedChecks: listOf(text) });
 
+const responses = z.object({
+  kind: z.enum(requestKinds),
+  outcome: z.enum(outcomes),
+  by: z.literal('agent'),
+  fromMs: z.nullable(z.literal(timeClassesMs)),
+  count: count.check(z.minimum(1), z.maximum(1e8)),
+});
+
 const heartbeat = z.object({
   id: text,
   token: z.optional(text),
   state: z.optional(state),
   changes: z.optional(changes),
+  // Counts with names of a later release must not cost the host its heartbeat.
+  // oxlint-disable-next-line promise/valid-params -- this is no promise
+  responses: z.catch(z.optional(listOf(responses)), undefined),
 });
 
 const leave = z.object({ id: text, isExplicit: z.optional(z.boolean()) });

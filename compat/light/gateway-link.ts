@@ -16,6 +16,7 @@ import { GatewayChoice, type Choice, type Ready, type Trouble } from './gateway-
 import type { GatewayList } from './gateway-list.ts';
 import { Patience } from './patience.ts';
 import { SentState } from './sent-state.ts';
+import { ResponseCounts, type ResponseSink } from '../wire/response-counts.ts';
 
 /** The requests of the protocol. Each resolves within `msMax`, or else `answerMsMax`. */
 export interface GatewayCalls {
@@ -84,6 +85,15 @@ export class GatewayLink {
   readonly #choice: GatewayChoice;
   readonly #patience = new Patience();
   readonly #state = new SentState();
+  readonly #unsent = new ResponseCounts();
+  /** What was forwarded is counted by the gateway. */
+  readonly #ownResponses: ResponseSink = {
+    add: (each) => {
+      if (each.by === 'gateway') this.#unsent.add({ ...each, by: 'agent' });
+    },
+  };
+  /** It outlasts the attachment, because clients fail while there is none. */
+  #countsResponses = false;
   #rechooseAtMs = Infinity;
   #gateway: string | undefined;
   /** The gateway to move to. `isEscape`: the present one cannot serve. */
@@ -149,6 +159,11 @@ export class GatewayLink {
   rechoose(): void {
     this.#next = { gateway: undefined, isEscape: false };
     this.#wake();
+  }
+
+  /** As `Interceptor.responses`. */
+  get responses(): ResponseSink | undefined {
+    return this.#countsResponses ? this.#ownResponses : undefined;
   }
 
   get eventsAtSource(): boolean {
@@ -329,7 +344,8 @@ export class GatewayLink {
     const news = (): Partial<HeartbeatRequest> =>
       takesChanges ? { changes: this.#state.changes(state()) } : { state: this.#state.whole(state(), true) };
     for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
-      const { id, isPending } = this.#attached;
+      const { id, isPending, countsResponses = false } = this.#attached;
+      this.#countsResponses = countsResponses;
       this.#isChanged ||= this.#state.hasDeferred && !isPending;
       if (!this.#isChanged && this.#waiting.length === 0 && this.#next === undefined)
         await this.#sleep(sentMs + heartbeatMs - ports.nowMs());
@@ -338,9 +354,11 @@ export class GatewayLink {
       if (ports.nowMs() >= this.#rechooseAtMs) void this.#lookForBetter(gateway);
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
+      const responses = this.#unsent.take();
+      const beat = responses.length === 0 ? { id } : { id, responses };
       const answer = await calls.heartbeat(
         gateway,
-        hasState ? { id, token: token(), ...news() } : { id },
+        hasState ? { ...beat, token: token(), ...news() } : beat,
         this.#patience.ms,
       );
       this.#patience.waited(sentMs, ports.nowMs());
@@ -349,6 +367,7 @@ export class GatewayLink {
         continue;
       }
       this.#attached = undefined;
+      for (const each of responses) this.#unsent.add(each);
       if (answer.kind !== 'trouble') return true;
       log.warn({ gateway, error: answer.problem }, 'The gateway is lost');
       this.#tell({ kind: 'failed', problem: `${gateway}: ${answer.problem}` });

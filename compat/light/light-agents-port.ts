@@ -1,6 +1,7 @@
 import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
 import type { Answer, AttachRequest, HeartbeatRequest, LeaveRequest, Readiness } from './protocol.ts';
+import type { ResponseSink } from '../wire/response-counts.ts';
 
 export type FoundName = { readonly Node: string; readonly Service?: string; readonly Distance?: number };
 
@@ -33,6 +34,8 @@ export interface LightAgentsPort {
     /** Resolves with whether the node was removed. */
     leave(request: LeaveRequest): Promise<boolean>;
   };
+  /** As `Interceptor.responses`. */
+  readonly responses?: ResponseSink | undefined;
   readonly searchNames: NameSearch;
   /** All light agents of the datacenter, as Consul shows its clients. */
   members(): readonly MemberInfo[];

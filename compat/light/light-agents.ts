@@ -17,12 +17,14 @@ import { checkValue } from '../../src/state/catalog/catalog.ts';
 import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { Fitness, type FitnessOptions } from './fitness.ts';
 import type { Readiness } from './protocol.ts';
+import type { ResponseSink } from '../wire/response-counts.ts';
 
 export interface LightAgentsOptions
   extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region'> {
   readonly view: ReadView;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly scheduler: Pick<Scheduler, 'run'>;
+  readonly responses?: () => ResponseSink | undefined;
   readonly searchNames: NameSearch;
 }
 
@@ -58,6 +60,10 @@ export class LightAgents implements LightAgentsPort {
       region: options.peers().region,
       monoMs: () => options.ports.nowMs(),
     });
+  }
+
+  get responses(): ResponseSink | undefined {
+    return this.#options.responses?.();
   }
 
   /** The number of light agents in the datacenter, failed ones included. */

@@ -1,5 +1,6 @@
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { UserEvent } from '../events/user-event.ts';
+import type { ResponseCount } from '../wire/response-counts.ts';
 
 // What a light agent and its gateway exchange, as JSON below `agentsPath`:
 //
@@ -92,6 +93,8 @@ export interface HeartbeatRequest {
   readonly id: string;
   readonly state?: HostState | undefined;
   readonly changes?: HostChanges | undefined;
+  /** What the agent has answered by itself since the last heartbeat. */
+  readonly responses?: readonly ResponseCount[] | undefined;
   /** Replaces the token of the attachment, if it has `node:write`. */
   readonly token?: string | undefined;
 }
@@ -124,6 +127,8 @@ export type Answer =
       readonly events: readonly SentEvent[];
       /** During a migration Consul has the events, and the agent forwards requests for their list. */
       readonly eventsAtSource: boolean;
+      /** During a migration heartbeats are to have `responses`. */
+      readonly countsResponses?: true;
       /** Sent at the attachment. */
       readonly secret?: string | undefined;
       /** Sent at the attachment: heartbeats may have `changes`. */

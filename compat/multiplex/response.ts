@@ -26,6 +26,8 @@ export class MultiplexedResponse extends EventEmitter {
   #window = windowBytes;
   #isEnding = false;
   #stall: NodeJS.Timeout | undefined;
+  statusCode = 200;
+  isForwarded = false;
   headersSent = false;
   writableFinished = false;
   writableLength = 0;
@@ -51,6 +53,7 @@ export class MultiplexedResponse extends EventEmitter {
       return false;
     if (this.destroyed || this.headersSent) return true;
     this.headersSent = true;
+    this.statusCode = status;
     versions.encode(body, this.#base).then(
       (version) => {
         this.#head = [status, headers, version.tag];
@@ -62,6 +65,7 @@ export class MultiplexedResponse extends EventEmitter {
   }
 
   writeHead(status: number, headers: readonly string[]): this {
+    this.statusCode = status;
     this.#head = [status, headers];
     this.headersSent = true;
     return this;

@@ -33,9 +33,10 @@ export function ownReply(reply: Reply): ProxiedReply {
   for (const [name, value] of Object.entries(reply.headers ?? {})) headers.push(name, value);
   const { status, stored } = reply;
   headers.push('Content-Length', String(stored?.bytes ?? body.length));
-  if (stored === undefined) return { status, headers, body, ...(status >= 400 && { isOwn: true }) };
+  const head = { status, headers, ...(reply.isForwarded !== true && { isOwn: true as const }) };
+  if (stored === undefined) return { ...head, body };
   const stream = Readable.from(scheduler.paced(stored.chunks()), { objectMode: false });
-  return { status, headers, body: stream.once('close', () => stored.release()) };
+  return { ...head, body: stream.once('close', () => stored.release()) };
 }
 
 /** The source's headers that go on to the client, as pairs in one list. */

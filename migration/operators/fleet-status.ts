@@ -4,10 +4,9 @@ import { isOver } from '../ports/is-over.ts';
 import { hasConsul, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
 import type { StepCoordinator } from '../steps/step-coordinator.ts';
-import { openHostCounts } from './hosts.ts';
 import { askAll, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-import type { GatewayStatus, StatusBody } from '../status.ts';
+import type { GatewayStatus, HostCounts, StatusBody } from '../status.ts';
 
 export interface FleetStatusParts extends GateFactParts {
   readonly coordinator: StepCoordinator;
@@ -16,7 +15,11 @@ export interface FleetStatusParts extends GateFactParts {
 }
 
 /** Serves the status of this gateway to the others. Returns how to read the status of the fleet, as `migrate status` shows it. */
-export function openFleetStatus(context: PartContext, parts: FleetStatusParts): () => Promise<StatusBody> {
+export function openFleetStatus(
+  context: PartContext,
+  parts: FleetStatusParts,
+  readHosts: () => Promise<HostCounts>,
+): () => Promise<StatusBody> {
   const { gateway, phases, copier } = context;
 
   const own = (): GatewayStatus => ({
@@ -43,8 +46,6 @@ export function openFleetStatus(context: PartContext, parts: FleetStatusParts): 
     steps: parts.coordinator.status,
   });
   serve(gateway, calls.status, own);
-
-  const readHosts = openHostCounts(context);
 
   return async () => {
     const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();

@@ -55,6 +55,7 @@ import { rehearse } from './rehearse.ts';
 import { verify, type SweepRule } from '../report/fleet/verify.ts';
 import { ask, askAll, liveGateways, repliesOf, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { openHostCounts } from './hosts.ts';
 
 export interface OperatorPortParts extends FleetStatusParts {
   readonly phases: ReplicaPhases;
@@ -95,7 +96,8 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   const { gateway, copier } = context;
   const { phases, coordinator, tail, reverse, report, requests } = parts;
   const overview = new GateOverview(context, parts, () => report.gathered());
-  const fleetStatus = openFleetStatus(context, parts);
+  const state = { hosts: openHostCounts(context), gates: () => overview.read() };
+  const fleetStatus = openFleetStatus(context, parts, state.hosts);
   showRules(context, parts, () => overview.read());
 
   /** The gateway that reads Consul for this gateway. */
@@ -259,8 +261,8 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     'acl-check': (query, handedOn) =>
       doAt(readerName(), 'acl-check', { body: query, handedOn }, withConsul(parts.checkTakeOver)),
     usage: async (_query, _handedOn, caller) => done(await report.usage(caller, 'full')),
-    report: (query, _, caller) => report.answer('report', query, caller),
-    samples: (query, _, caller) => report.answer('samples', query, caller),
+    report: (query, _, caller) => report.answer('report', query, caller, state),
+    samples: (query, _, caller) => report.answer('samples', query, caller, state),
   };
 
   const handleForwarded = (what: string, body: unknown): Promise<Outcome> => {

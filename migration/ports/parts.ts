@@ -7,6 +7,7 @@ import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import type { Consul } from '../consul/consul.ts';
 import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
+import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -230,6 +231,8 @@ export interface EvidenceSink {
    * since it counts them. Left out: always.
    */
   wants?(request: ApiRequest, rules: readonly PhaseRule[]): boolean;
+  /** As `Interceptor.responses`. */
+  responses?(): ResponseSink | undefined;
   observed(observed: ObservedRead): void;
   acknowledged(write: AcknowledgedWrite): void;
   /** Marks a moment in the chart of a report: a step, a fault, a new history of Consul. */

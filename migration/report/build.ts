@@ -23,6 +23,7 @@ import { samplesOf } from './samples.ts';
 import { defaultThresholds, type Thresholds } from './thresholds.ts';
 import { continuousMs, marksOf, countsOverTime } from './over-time.ts';
 import { notesOf, verdictOf } from './verdict.ts';
+import { ownFailures } from './responses.ts';
 
 /**
  * Makes a report of the evidence of all gateways. Pure: equal arguments give equal reports. With `facts.scope` only the
@@ -50,6 +51,7 @@ export function buildReport(
   );
   const coverage = coverageOf(parts, scopes, scope, rules);
   const timeline = countsOverTime(parts);
+  const responses = responsesOf(parts);
   const report: Report = {
     schema: reportSchemaName,
     minor: reportMinor,
@@ -60,6 +62,7 @@ export function buildReport(
     },
     coverage: {
       ...coverage,
+      failed: scope.coverage.failed + ownFailures(responses),
       shares: sharesOf(parts, coverage, facts.keys),
       absent: absentOf(evidence, facts),
       continuousMs: Math.min(
@@ -107,6 +110,7 @@ export function buildReport(
     marks: marksOf(parts, facts.marks, facts.scope).filter(
       ({ at }) => at >= iso(startedMs) && at <= iso(endedMs),
     ),
+    responses,
     operations: facts.operations,
     probes: probesOf(parts),
     differences,
@@ -126,6 +130,13 @@ export function buildReport(
   if (facts.isTrial === true) return judged;
   const gated = { ...judged, gate: evaluateGates(judged, thresholds, facts.atMs) };
   return { ...gated, decision: decisionOf(gated) };
+}
+
+function responsesOf(parts: readonly EvidencePart[]): Report['responses'] {
+  if (parts.every(({ responses }) => responses === undefined)) return undefined;
+  return parts.flatMap(({ gateway, responses = [] }) =>
+    responses.map((each) => ({ gateway: gateway.name, ...each })),
+  );
 }
 
 function windowOf(
@@ -278,7 +289,6 @@ function coverageOf(
     prefixes: [...new Set(all.filter((each) => each.of === 'kv').map((each) => each.prefix))],
     reads: scope.coverage.reads,
     writes: scope.coverage.writes,
-    failed: scope.coverage.failed,
     sampled: scope.coverage.sampled,
     busy: scope.coverage.busy,
     keys: distinctCount(scope.coverage.keys),
@@ -394,6 +404,7 @@ function gatewayRows(parts: readonly EvidencePart[], facts: RunFacts): NonNullab
       since: iso(part.sinceMs),
       until: iso(part.untilMs),
       restarts: part.restarts,
+      ...(part.responses && { startedAt: iso(part.epoch) }),
       ...counted.counted,
       rate: counted.rate,
       latency: bothQuantiles(counted),

@@ -2,6 +2,7 @@ import type { RuleRef } from './evidence/window.ts';
 import { comparedRules, gateLine, localReadsGates, ruleName, thinEvidenceText } from './gates.ts';
 import type { Gate, Report } from './model.ts';
 import { msText } from './number-text.ts';
+import { failingKinds } from './responses.ts';
 
 export type Decision = NonNullable<Report['decision']>;
 
@@ -13,12 +14,15 @@ export function decisionOf(report: Report): Decision | undefined {
   const [first] = nextRules(report);
   if (first === undefined || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
-  const isRefused = stopping.some(({ name, state }) => state === 'red' && !chores.has(name));
+  const gates = [...stopping, ...(report.redStepGates ?? [])].map(({ name }) => name);
+  const isRefused =
+    failingKinds(report).length > 0 ||
+    stopping.some(({ name, state }) => state === 'red' && !chores.has(name));
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
   return {
-    answer: isRefused ? 'no' : stopping.length > 0 ? 'not-yet' : 'yes',
+    answer: isRefused ? 'no' : gates.length > 0 ? 'not-yet' : 'yes',
     phase: first.phase === 'shadow' ? 'local-reads' : 'cutover',
-    gates: stopping.map(({ name }) => name),
+    gates,
     waitMs: isRefused || waits.length === 0 ? null : Math.max(...waits),
   };
 }
@@ -122,7 +126,11 @@ export function verdictWord(report: Report): string {
 export function decisionReasons(report: Report): readonly string[] {
   const { run, verdict } = report;
   if (decisionOf(report) === undefined)
-    return run.mode === 'sweep' && verdict.result === 'unknown' ? verdict.reasons : [];
+    return run.mode === 'sweep' && verdict.result === 'unknown'
+      ? verdict.reasons
+      : run.trial === true
+        ? failingKinds(report)
+        : [];
   const stopping = stoppingGates(report);
   const has = (name: string): boolean => stopping.some((gate) => gate.name === name);
   // Other gates repeat these two: they are about the same differences, or are green once the window is long enough.
@@ -135,6 +143,10 @@ export function decisionReasons(report: Report): readonly string[] {
   const reasons = stopping
     .filter((gate) => !repeats(gate))
     .map((gate) => `report-${gate.name}: ${line(gate)}`);
+  reasons.push(
+    ...failingKinds(report),
+    ...(report.redStepGates ?? []).map(({ name, detail }) => `${name}: ${detail}`),
+  );
   const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
   if (thin !== undefined) reasons.push(`Warning: ${thin}.`);
   const sweep = report.gate?.find(

@@ -8,6 +8,8 @@ import { contains, remainder } from './remainder.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
 import { gateMetricsOf } from './gate-metrics.ts';
 import { harmMetricsOf } from './harm-metrics.ts';
+import { responseMetricsOf } from './response-metrics.ts';
+import { unseenTexts } from './responses.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
 
@@ -79,6 +81,7 @@ export function compareReports(
       ? []
       : ['One report contains the other: the shorter one is compared with the rest of the longer one.']),
     ...loadNotes(a, b, limits),
+    ...unseenTexts(b),
   ];
   const shared = { schema: diffSchemaName, forced, obstacles, a: refOf(a), b: refOf(b), notes } as const;
   const newDifferences = newDifferencesOf(a, b);
@@ -90,13 +93,14 @@ export function compareReports(
     return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
+  const responses = responseMetricsOf(a, b, limits);
   const named = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
   // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
-  const hasCause = isNew || named.some(({ cause }) => cause !== undefined);
+  const hasCause = isNew || [...responses, ...named].some(({ cause }) => cause !== undefined);
   const symptoms = metricsOf(a, b, limits).map((metric) =>
     hasCause ? { ...metric, cause: undefined } : metric,
   );
-  const metrics = [...symptoms, ...named]
+  const metrics = (isNew ? [...symptoms, ...responses, ...named] : [...responses, ...symptoms, ...named])
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .filter(({ name }) => !isRefused || name === 'persistent')

@@ -4,6 +4,7 @@ import { differencesOf } from './differences.ts';
 import { acrossText, upperOf } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText } from './number-text.ts';
+import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
 
 // What clients would notice, in sentences that need no statistics.
 
@@ -17,6 +18,7 @@ export function findingsOf(report: Report): readonly string[] {
       : [
           readsText(report),
           briefText(report),
+          ...failureTexts(report),
           errorsText(report),
           lagText(report),
           spreadText(report),
@@ -24,6 +26,7 @@ export function findingsOf(report: Report): readonly string[] {
           probesText(report),
           ownChecksText(report),
           coverageText(report),
+          ...unseenTexts(report),
         ];
   return sentences.filter((sentence) => sentence !== '');
 }
@@ -82,7 +85,8 @@ function briefText({ totals, histograms }: Report): string {
     .join(' ');
 }
 
-function errorsText({ coverage: { failed = 0 } }: Report): string {
+function errorsText(report: Report): string {
+  const failed = failuresOfOlderGateways(report) ?? 0;
   return failed === 0 ? '' : `${plural(failed, 'request')} of clients got an error from a gateway.`;
 }
 

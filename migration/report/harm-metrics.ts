@@ -4,6 +4,7 @@ import { spreadOf } from './findings.ts';
 import type { Report, ReportHistogram } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
+import { failuresOfOlderGateways } from './responses.ts';
 
 // The metrics of a diff that have no useful confidence interval: counts and times from the operation of the migration.
 // Only a large change counts, so that two clean windows do not differ by chance.
@@ -46,7 +47,7 @@ const figures: readonly Figure[] = [
   {
     name: 'failed-requests',
     title: 'requests that got an error from a gateway',
-    of: ({ coverage }) => coverage.failed,
+    of: failuresOfOlderGateways,
     text: count,
     changeMin: 1,
     cause: 'the gateways could not reach Consul, or were overloaded',
@@ -140,7 +141,10 @@ const figures: readonly Figure[] = [
 ];
 
 export function harmMetricsOf(a: Report, b: Report): readonly Metric[] {
-  return figures.map((figure) => judgeFigure(figure, a, b));
+  const hasRates = b.responses !== undefined && failuresOfOlderGateways(b) === 0;
+  return figures
+    .filter(({ name }) => name !== 'failed-requests' || !hasRates)
+    .map((figure) => judgeFigure(figure, a, b));
 }
 
 function uncompared(what: 'requests' | 'clients' | 'keys', seenMin: number): Figure['of'] {

@@ -143,6 +143,10 @@ export const coverage = z.object({
     .optional()
     .describe('How many distinct ones there were, and were compared. Estimated above 128.'),
   gateways: count.optional(),
+  hosts: z
+    .object({ swapped: count, direct: count.nullable() })
+    .optional()
+    .describe("Light agents, and Consul's client agents; null: not known."),
   absent: z
     .array(z.string())
     .optional()

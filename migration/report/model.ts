@@ -22,7 +22,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 4;
+export const reportMinor = 5;
 
 const countedShape = {
   compared: count,
@@ -217,6 +217,7 @@ export const reportModel = z.object({
         since: time,
         until: time,
         restarts: count,
+        startedAt: time.optional().describe('Of its process. Left out by releases that count no responses.'),
         rate,
         latency: bothQuantiles,
       }),
@@ -293,6 +294,29 @@ export const reportModel = z.object({
   marks: z
     .array(z.object({ at: time, what: z.string(), detail: z.string(), gateway: z.string() }))
     .optional(),
+  responses: z
+    .array(
+      z.object({
+        gateway: z.string(),
+        kind: z.string(),
+        outcome: z
+          .string()
+          .describe(
+            'ok, an HTTP status, a DNS code, left: the client hung up, or hidden: from the DNS token.',
+          ),
+        by: z.string().describe('Who made the response: gateway, consul or agent.'),
+        fromMs: ms
+          .nullable()
+          .describe('They took at least so long: 0, 25, 50, 100 and so on. null: meant to wait.'),
+        count,
+      }),
+    )
+    .optional()
+    .describe('All responses to clients, of all rules and phases. Not sampled.'),
+  redStepGates: z
+    .array(z.object({ name: z.string(), detail: z.string() }))
+    .optional()
+    .describe("Red gates of the next step beside the report's own. Read only if those allow the step."),
   operations: operations.optional(),
   probes: probes.optional(),
   usage: usageModel.optional(),

@@ -1,6 +1,7 @@
 import { wilson95 } from './evidence/intervals.ts';
 import { quantilesOf, rateOf } from './counts.ts';
 import type { Counted, Guarantee, Report, ReportHistogram } from './model.ts';
+import { areAlike } from '../../compat/wire/response-counts.ts';
 
 // Two reports that were fetched one after the other share their beginning: the later one contains the earlier one. Comparing
 // them as they are would dilute a change with the shared part, and treat the same reads as independent.
@@ -87,6 +88,7 @@ export function remainder(outer: Report, inner: Report): Report {
         },
       };
     }),
+    responses: responsesLess(outer, inner),
     ...freshnessLess(outer, inner),
     ...guaranteesLess(outer, inner),
     samples: outer.samples.filter(({ at }) => isLater(at)),
@@ -94,6 +96,14 @@ export function remainder(outer: Report, inner: Report): Report {
       ({ beganAt, lastSeenAt }) => isLater(beganAt) || isLater(lastSeenAt),
     ),
   };
+}
+
+function responsesLess(outer: Report, inner: Report): Report['responses'] {
+  return outer.responses?.flatMap((row) => {
+    const before = inner.responses?.find((each) => each.gateway === row.gateway && areAlike(each, row));
+    const count = less(row.count, before?.count);
+    return count === 0 ? [] : { ...row, count };
+  });
 }
 
 /** Where the rest ends if it begins with `outer`. */

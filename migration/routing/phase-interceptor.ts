@@ -12,7 +12,7 @@
 // P2. A request counts as under way until it is answered, so that a step can wait for those that were routed before it.
 // P3. A transaction or tree deletion whose keys have different authoritative sides is refused.
 
-import type { AnsweredRequest, Interceptor, ProxiedReply } from '../../compat/http/interceptor.ts';
+import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
 import type { Route } from '../../compat/routes/route.ts';
@@ -21,7 +21,6 @@ import {
   authorityOf,
   clientRules,
   isCompared,
-  isRehearsalRule,
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
@@ -45,6 +44,7 @@ import type { ReadOptions } from '../../compat/wire/read-options.ts';
 import { GroupPeers } from './group-peers.ts';
 import { LockedKeys } from '../locks/locked-keys.ts';
 import { newerAtConsul } from './newer-at-consul.ts';
+import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -72,8 +72,6 @@ export class PhaseInterceptor implements Interceptor {
   readonly #datacenters: DatacenterRouter;
   /** Whether a client has asked for data without a token, since this process started. */
   hasTokenlessClients = false;
-  /** Is told of each error of this gateway's own that a client gets under a compared rule. */
-  onOwnError: (rule: PhaseRule) => void = () => undefined;
   #stopSource = (): void => undefined;
 
   constructor(context: PartContext, parts: PhaseInterceptorParts) {
@@ -146,19 +144,11 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {
-    const routed = this.#route({ request, route, context, options });
-    const rule = routed && this.#ruleOfErrors(request, route);
-    if (rule !== undefined && isCompared(rule.phase)) watchForOwnError(routed, () => this.onOwnError(rule));
-    return routed;
+    return this.#route({ request, route, context, options });
   }
 
-  /** The rule under which the report counts an error. Requests that name no single key count under any compared rule. */
-  #ruleOfErrors(request: ApiRequest, route: Route): PhaseRule | undefined {
-    const { phases } = this.#context;
-    const { family = 'rest' } = route;
-    if (family === 'kv') return phases.ofKey(request.rest);
-    if (family === 'catalog' || family === 'query') return phases.catalog;
-    return phases.rules.find((rule) => rule.of === 'kv' && isCompared(rule.phase) && !isRehearsalRule(rule));
+  responses(): ResponseSink | undefined {
+    return this.#context.evidence.responses?.();
   }
 
   #route(asked: Asked): Routed {
@@ -273,18 +263,4 @@ export class PhaseInterceptor implements Interceptor {
         return failure(500, `unexpected result ${routed.kind}`);
     }
   }
-}
-
-/**
- * Calls `count` if the client gets an error that this gateway made, such as "Consul did not respond". An error that Consul made
- * does not count, because the client would have got it without the gateway, too.
- */
-function watchForOwnError(routed: Routed, count: () => void): void {
-  const look = (reply: Reply | ProxiedReply): void => {
-    const isOwn = 'kind' in reply ? reply.isForwarded !== true : reply.isOwn === true;
-    if (isOwn && (reply.status >= 500 || reply.status === 429)) count();
-  };
-  if (routed?.kind === 'reply') look(routed);
-  // A promise that rejects is a defect, which the client gets as a 500.
-  else if (routed?.kind === 'deferred' || routed?.kind === 'proxied') routed.reply.then(look, count);
 }

@@ -13,7 +13,7 @@ import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { Rng } from './lib/rng.ts';
-import { play, prefix, type Scene, loseEntries } from './lib/scene.ts';
+import { cutOff, play, prefix, type Scene, loseEntries } from './lib/scene.ts';
 
 // The report of a group of three in `local-reads`, which compares every read.
 
@@ -167,7 +167,7 @@ test('gateways that are no group are probed once a client uses several of them',
   await play((scene) => script(new Site(scene)), 0, { shadowPercent: 100 });
 }, 120_000);
 
-test("the report counts the errors that gateways made, and not Consul's own", async () => {
+test("the report tells the errors that gateways made from Consul's own", async () => {
   await atSite(async (site) => {
     const { fleet, other } = site.scene;
     expect(await site.request(other, 'PUT', 'app/lock?acquire=adf4238a-882b-9ddc-4a9d-5b6758e4159e')).toBe(
@@ -180,7 +180,9 @@ test("the report counts the errors that gateways made, and not Consul's own", as
       await site.request(other, 'GET', 'app/2?consistent'),
     ]).toEqual([500, 500]);
     fleet.migration.links.heal();
-    expect(reportText(await site.report())).toContain('2 requests of clients got an error from a gateway');
+    const report = await site.report();
+    expect(report.coverage.failed).toBe(2);
+    expect(reportText(report)).toMatch(/Writes of keys: 2 of \d+ got 500 from Consul or a gateway, at /);
   });
 }, 120_000);
 
@@ -261,5 +263,153 @@ test('a short shadow says how little it proves, and after the cutover the report
       expect(text).toContain(`No lasting difference in ${compared} reads`);
       expect(text).toContain(`grapevine migrate run ${prefix} -to local-reads`);
     }
+  });
+}, 120_000);
+
+/** Each request names `subject`, by which a proxy before Consul knows it. */
+const requestsByKind = {
+  'Reads of keys': (subject) => ['GET', `/v1/kv/${prefix}${subject}`],
+  'Writes of keys': (subject) => ['PUT', `/v1/kv/${prefix}${subject}`, 'x'],
+  Transactions: (subject) => [
+    'PUT',
+    '/v1/txn',
+    JSON.stringify([{ KV: { Verb: 'set', Key: prefix + subject, Value: 'eA==' } }]),
+  ],
+  'Reads of the catalog': (subject) => ['GET', `/v1/health/service/${subject}`],
+} satisfies Record<string, (subject: string) => readonly [Method, string, string?]>;
+type KindName = keyof typeof requestsByKind;
+const kindNames = Object.keys(requestsByKind) as KindName[];
+
+/** Sends a request for each subject, to the gateways in turn. Returns what the client got. */
+async function send(
+  { scene: { fleet, pass } }: Site,
+  kind: KindName,
+  subjects: readonly string[],
+  everyMs = 60,
+) {
+  const got: { status: number; ms: number }[] = [];
+  for (const [n, subject] of subjects.entries()) {
+    const [method, url, body] = requestsByKind[kind](subject);
+    const sinceMs = fleet.nowMs;
+    must(fleet.migration.process(must(fleet.gateways[n % 3]))).request(method, url, body, ({ status }) =>
+      got.push({ status, ms: fleet.nowMs - sinceMs }),
+    );
+    await pass(everyMs);
+  }
+  while (got.length < subjects.length) await pass(500);
+  return got;
+}
+
+const spared = (length: number): string[] => Array.from({ length }, (_, n) => `spared-${n}`);
+const refusal = (status: number) => ({ status, headers: {}, body: Buffer.from('by the proxy') });
+
+/** In `shadow`, with the default sampling. `diff` compares the present window with a clean one. */
+function afterCleanWindow(
+  script: (site: Site, diff: () => Promise<string>) => Promise<void>,
+): Promise<unknown> {
+  return play(
+    async (scene) => {
+      const site = new Site(scene);
+      await site.step('shadow');
+      await site.restart();
+      for (const kind of kindNames) await send(site, kind, spared(90));
+      const clean = await site.report();
+      await site.restart();
+      await script(site, async () =>
+        comparisonText(compareReports(clean, await site.report(), defaultThresholds)),
+      );
+      await site.step('local-reads');
+    },
+    3,
+    { shadowPercent: 10 },
+  );
+}
+
+test("for drawn kinds, harms, shares and places, the diff agrees with the client's own count", async () => {
+  await afterCleanWindow(async (site, diff) => {
+    const { fleet, pass } = site.scene;
+    const rng = new Rng('harms');
+    const draw = (below: number): number => Math.floor(rng.range(0, below));
+    for (let round = 0; round < 12; round += 1) {
+      const kind = must(kindNames[draw(kindNames.length)]);
+      const harm = must([refusal(502), refusal(429), refusal(403), 1500][round % 4]);
+      const place = fleet.gateways[draw(5)];
+      const harmed = (9 + draw(2) * draw(20)) * (place === undefined ? 1 : 3);
+      fleet.migration.links.proxy = (gateway, request) =>
+        request.includes(`harmed-${round}-`) && gateway === (place?.name ?? gateway) ? harm : undefined;
+      const got = await send(
+        site,
+        kind,
+        spared(90).map((subject, n) => (n < harmed ? `harmed-${round}-${n}` : subject)),
+      );
+      const hits = got.filter(({ status, ms }) => (status !== 200 && status !== 404) || ms >= 100).length;
+      const what = typeof harm === 'number' ? 'took .* or longer' : `got ${harm.status} from Consul`;
+      expect(hits).toBeGreaterThanOrEqual(9);
+      expect(await diff()).toMatch(
+        new RegExp(
+          `^WORSE: ${kind}: ${hits} of 90 ${what}, at ${place?.name ?? 'all gateways'}\\. Before: 0 of 90`,
+        ),
+      );
+      fleet.migration.links.proxy = () => undefined;
+      await pass(5000);
+      await site.restart();
+    }
+  });
+}, 120_000);
+
+test('the diff passes watchers that leave and three times the rate, and finds wrong content in a tenth of the reads', async () => {
+  await afterCleanWindow(async (site, diff) => {
+    const { fleet, other, pass } = site.scene;
+    for (let n = 0; n < 20; n += 1)
+      must(fleet.migration.process(other)).abandon(
+        `/v1/kv/${prefix}quiet?index=${fleet.migration.source.index}`,
+        2000,
+      );
+    await pass(3000);
+    for (const kind of kindNames) await send(site, kind, spared(270), 20);
+    expect((await site.report()).responses).toContainEqual(
+      expect.objectContaining({ outcome: 'left', fromMs: null, count: 20 }),
+    );
+    expect(await diff()).not.toContain('WORSE');
+
+    await site.restart();
+    const missing = {
+      status: 404,
+      headers: { 'x-consul-index': `${fleet.migration.source.index}` },
+      body: Buffer.alloc(0),
+    };
+    fleet.migration.links.proxy = (_, request) =>
+      /^GET .*spared-\d*7\b/.test(request) ? missing : undefined;
+    await send(site, 'Reads of keys', spared(270), 20);
+    await pass(40_000);
+    expect(await diff()).toMatch(/^WORSE[^]*New lasting differences\n.*only at the gateways/);
+    fleet.migration.links.proxy = () => undefined;
+  });
+}, 120_000);
+
+test('a report does not say Yes while a kind of request mostly fails, or a server is cut off', async () => {
+  await atSite(async (site) => {
+    const { fleet, pass } = site.scene;
+    await site.step('shadow');
+    fleet.migration.links.proxy = (_, request) => (request.includes('spared') ? refusal(502) : undefined);
+    await send(site, 'Reads of the catalog', spared(12));
+    expect(reportText(await site.report())).toMatch(
+      /^NOT READY: No.*\n +Reads of the catalog mostly fail: 12 of 12 got 502 from Consul[^]*Not seen: .*DNS queries/,
+    );
+    await site.restart();
+    const clean = await site.report();
+    expect(clean.decision?.answer).toBe('yes');
+    const server = must(fleet.gateways[1]);
+    cutOff(fleet, server);
+    await pass(30_000);
+    expect(reportText(await site.report())).toMatch(
+      new RegExp(`^.*Not yet.*\\n +gateways-act-on-this-step: ${server.name}`),
+    );
+    fleet.network.heal();
+    await pass(60_000);
+    expect(comparisonText(compareReports(clean, await site.report(), defaultThresholds))).toMatch(
+      new RegExp(`^WORSE: gateways that were restarted or unreachable: .*${server.name}`),
+    );
+    await site.step('local-reads');
   });
 }, 120_000);

@@ -182,6 +182,8 @@ export async function askText(path: string, question: Question): Promise<Answer<
     const response = await fetch(address, {
       method,
       headers: {
+        // Keeps the request out of the report's counts.
+        'X-Grapevine-UI': '1',
         ...(secret === '' ? {} : { 'X-Consul-Token': secret }),
         ...(method === 'GET' ? {} : { 'Content-Type': 'application/json' }),
       },

@@ -71,6 +71,7 @@ export class CachedAnswers {
           status: 200,
           headers: [...kept.headers, 'X-Cache', 'HIT', 'Age', String(age)],
           body: kept.body,
+          isOwn: true,
         };
       },
     };

@@ -66,6 +66,7 @@ export function forwarding(proxy: GatewayProxy, link: GatewayLink): Interceptor 
       path.startsWith('/v1/agent/')
         ? [...forwarded].some((each) => `${path}/`.startsWith(each))
         : path.startsWith('/v1/') && !path.startsWith(agentsPath),
+    responses: () => link.responses,
     judgesRequests: true,
     isShort: (path, rawQuery) => shortPaths.test(path) && !/recurse|keys|stream|%/.test(rawQuery),
     intercept: (request, { path }) =>

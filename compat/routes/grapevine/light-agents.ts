@@ -5,6 +5,7 @@ import { agentsPath, protocolBytesMax, type Answer } from '../../light/protocol.
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { askingNode } from '../asking-node.ts';
 import type { Handler, Route } from '../route.ts';
+import type { ResponseSink } from '../../wire/response-counts.ts';
 
 // The protocol of light agents: see compat/light/protocol.ts.
 
@@ -22,8 +23,10 @@ function withAgents(handler: (request: ApiRequest, agents: LightAgentsPort) => R
       : handler(request, lightAgents);
 }
 
-function answered(answer: Answer | boolean | Promise<Answer | boolean>): RouteResult {
-  return answer instanceof Promise ? { kind: 'deferred', reply: answer.then(plainJson) } : plainJson(answer);
+function answered(answer: Answer | boolean | Promise<Answer | boolean>, sink?: ResponseSink): RouteResult {
+  const reply = (value: Answer | boolean): Reply =>
+    plainJson(sink && typeof value === 'object' ? { ...value, countsResponses: true } : value);
+  return answer instanceof Promise ? { kind: 'deferred', reply: answer.then(reply) } : reply(answer);
 }
 
 const invalid = (problem: string): Reply => failure(400, `Request decode failed: ${problem}`);
@@ -32,14 +35,17 @@ const ready = withAgents((_, { problem, readiness }) =>
   problem === undefined ? plainJson(readiness) : failure(503, problem),
 );
 
-const attach = withAgents(({ body }, { attachments }) => {
+const attach = withAgents(({ body }, { attachments, responses }) => {
   const request = decodeAttach(body);
-  return request.ok ? answered(attachments.attach(request.value)) : invalid(request.error);
+  return request.ok ? answered(attachments.attach(request.value), responses) : invalid(request.error);
 });
 
-const heartbeat = withAgents(({ body }, { attachments }) => {
+const heartbeat = withAgents(({ body }, { attachments, responses }) => {
   const request = decodeHeartbeat(body);
-  return request.ok ? answered(attachments.heartbeat(request.value)) : invalid(request.error);
+  if (!request.ok) return invalid(request.error);
+  if (attachments.has(request.value.id))
+    for (const each of request.value.responses ?? []) responses?.add(each);
+  return answered(attachments.heartbeat(request.value), responses);
 });
 
 const leave = withAgents(({ body }, { attachments }) => {

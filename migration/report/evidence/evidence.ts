@@ -21,6 +21,7 @@ import type {
 } from './snapshot.ts';
 import { CountsByTime, emptied } from './counts-by-time.ts';
 import { allTime, isSameRule, restartedMs, type EvidenceWindow, type RuleRef } from './window.ts';
+import type { ResponseCount } from '../../../compat/wire/response-counts.ts';
 
 export interface EvidenceIdentity {
   readonly gateway: EvidencePart['gateway'];
@@ -248,9 +249,8 @@ export class Evidence {
     this.#scope(at).coverage.writes += 1;
   }
 
-  /** A client got an error of this gateway's own. */
-  failedClient(at: ScopeKey): void {
-    this.#scope(at).coverage.failed += 1;
+  responded(responses: readonly ResponseCount[]): void {
+    for (const each of responses) this.#periods.current.sent.add(each);
   }
 
   /** A request of the probe that goes from server to server. */
@@ -389,7 +389,7 @@ export class Evidence {
   /** A copy of what was counted in a window. Each copy has a greater `seq` than the one before. */
   part(nowMs: number, window: EvidenceWindow = allTime): EvidencePart {
     this.#seq += 1;
-    const { cells, scopes, fromMs, toMs } = this.#periods.within(window, nowMs);
+    const { cells, scopes, responses = [], fromMs, toMs } = this.#periods.within(window, nowMs);
     const startOf = (rule: RuleRef): number => Math.max(fromMs, restartedMs(window.restarts, rule));
     const overlaps = (rule: RuleRef, firstMs: number, lastMs = firstMs): boolean =>
       lastMs >= startOf(rule) && firstMs < (window.toMs === null ? Infinity : toMs + 1);
@@ -416,7 +416,7 @@ export class Evidence {
       probes: this.#probes.filter((each) => overlaps(each, each.finishedMs)),
       notes: [...(isCrowded ? [crowdedNote] : []), ...this.#notes].slice(0, notesMax),
     });
-    return { ...others, cells: [...cells], scopes: [...scopes] };
+    return { ...others, cells: [...cells], scopes: [...scopes], responses: [...responses] };
   }
 
   /** A gateway is ready to compare reads under a rule, whether or not there are any. */

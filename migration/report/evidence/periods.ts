@@ -86,15 +86,23 @@ export class Periods {
       .filter((period) => period.toMs > window.fromMs && period.fromMs < toMs)
       .map((period) => {
         const counts = (rule: RuleRef): boolean => period.fromMs >= restartedMs(window.restarts, rule);
-        return { ...period, cells: period.cells.filter(counts), scopes: period.scopes.filter(counts) };
+        // Responses belong to no rule, so they count from the restart with which the window begins.
+        const isEarlier = window.restarts.some(({ atMs }) => period.fromMs < atMs && atMs <= window.fromMs);
+        return {
+          ...period,
+          responses: isEarlier ? [] : (period.responses ?? []),
+          cells: period.cells.filter(counts),
+          scopes: period.scopes.filter(counts),
+        };
       })
-      .filter(({ cells, scopes }) => cells.length + scopes.length > 0);
-    const { cells, scopes } = Rows.sumOf(inside);
+      .filter(({ cells, scopes, responses }) => cells.length + scopes.length + responses.length > 0);
+    const { cells, scopes, responses } = Rows.sumOf(inside);
     return {
       fromMs: Math.min(window.fromMs, inside[0]?.fromMs ?? Infinity),
       toMs: Math.min(nowMs, Math.max(toMs, inside.at(-1)?.toMs ?? 0)),
       cells,
       scopes,
+      responses,
     };
   }
 
@@ -106,6 +114,7 @@ export class Periods {
       toMs,
       cells: rows.cells,
       scopes: rows.scopes,
+      responses: rows.responses,
     }));
   }
 

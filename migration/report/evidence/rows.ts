@@ -1,9 +1,12 @@
 import { emptyCell, emptyScope } from './empty.ts';
 import type { CellKey, EvidenceCell, ScopeEvidence, ScopeKey } from './snapshot.ts';
 import { sumCells, sumScopes } from './sums.ts';
+import { ResponseCounts, type ResponseCount } from '../../../compat/wire/response-counts.ts';
 
 const cellsMax = 512;
 const scopesMax = 256;
+/** So many counts of responses take the room of one cell. */
+const responsesPerRow = 50;
 const clustersMax = 64;
 /** The prefix under which cells and scopes beyond the bounds are counted. */
 export const otherPrefixes = '(others)';
@@ -11,10 +14,12 @@ export const otherPrefixes = '(others)';
 export interface RowLists {
   readonly cells: readonly EvidenceCell[];
   readonly scopes: readonly ScopeEvidence[];
+  readonly responses?: readonly ResponseCount[];
 }
 
 /** The counts of a span of time, by rule, phase and endpoint. Beyond its bounds rules are counted together. */
 export class Rows {
+  readonly sent = new ResponseCounts();
   readonly #cells = new Map<string, EvidenceCell>();
   readonly #scopes = new Map<string, ScopeEvidence>();
 
@@ -24,6 +29,7 @@ export class Rows {
     const cells = new Map<EvidenceCell, EvidenceCell[]>();
     const scopes = new Map<ScopeEvidence, ScopeEvidence[]>();
     for (const list of lists) {
+      for (const each of list.responses ?? []) sum.sent.add(each);
       for (const cell of list.cells) append(cells, sum.cell(cell), cell);
       for (const scope of list.scopes) append(scopes, sum.scope(scope), scope);
     }
@@ -33,7 +39,11 @@ export class Rows {
   }
 
   get size(): number {
-    return this.#cells.size + this.#scopes.size;
+    return this.#cells.size + this.#scopes.size + Math.ceil(this.responses.length / responsesPerRow);
+  }
+
+  get responses(): ResponseCount[] {
+    return this.sent.all;
   }
 
   get cells(): EvidenceCell[] {

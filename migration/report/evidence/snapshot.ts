@@ -1,5 +1,6 @@
 import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
 import type { Histogram } from './histogram.ts';
+import type { ResponseCount } from '../../../compat/wire/response-counts.ts';
 
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
@@ -78,6 +79,8 @@ export interface EvidencePart {
   notes: string[];
   // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
   differences?: LastingDifference[];
+  /** Of all rules together. */
+  responses?: ResponseCount[];
   probes?: ProbeEvidence[];
   /** Known only for windows that end now, and since the gateway was started. */
   distinct?: DistinctEvidence[];
@@ -165,7 +168,7 @@ export interface ScopeEvidence {
     /** Reads and writes that clients made here, sampled or not. */
     reads: number;
     writes: number;
-    /** Requests that got an error of the gateway's own. */
+    /** Requests that got an error of the gateway's own. Only releases up to 0.4 count them here. */
     failed: number;
     sampled: number;
     /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */

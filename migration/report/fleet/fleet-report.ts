@@ -35,6 +35,7 @@ import { isInForce, WindowRestarts } from './report-windows.ts';
 import { highest, openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { inTime } from '../../../src/kernel/clock.ts';
+import { withPresentState, type PresentState } from './present-state.ts';
 
 export interface FleetReportParts extends Omit<
   ReportFactParts,
@@ -62,6 +63,7 @@ export interface FleetReport extends MigrationPart {
     what: 'report' | 'samples',
     query: Readonly<Record<string, string>>,
     caller: Caller,
+    state: PresentState,
   ): Promise<MigrationAnswer>;
   readonly usage: FleetUsage;
   restart(order: z.infer<typeof restartOrder>): Promise<MigrationAnswer>;
@@ -314,7 +316,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
   return {
     gathered: () => gathered(),
     usage,
-    answer: async (what, parameters, caller) => {
+    answer: async (what, parameters, caller, state) => {
       const query = reportQuery.safeParse(parameters);
       if (!query.success) return { status: 400, body: schemaProblem(query.error) };
       if ((query.data.from ?? 0) > gateway.clock.fleetMs())
@@ -326,7 +328,8 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
             scope?.of === 'catalog'
               ? undefined
               : await usage(caller, query.data.reveal === true ? 'short' : 'redacted');
-          return { status: 200, body: { ...(await withDescriptions(context, caller, made)), usage: used } };
+          const whole = await withPresentState(context, state, made);
+          return { status: 200, body: { ...(await withDescriptions(context, caller, whole)), usage: used } };
         }
         const { samplesText } = await import('../samples.ts');
         return { status: 200, body: samplesText(made) };
@@ -365,7 +368,6 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     },
     start: () => {
       restarts.start();
-      parts.requests.interceptor.onOwnError = (rule) => parts.shadow.failed(rule);
       lagSampling.start();
     },
     stop: () => {

@@ -179,6 +179,10 @@ const probe = z.object({
   failure: text,
 });
 
+const responses = z.exactOptional(
+  z.array(z.object({ kind: text, outcome: text, by: text, fromMs: count.nullable(), count })).max(20_000),
+);
+
 const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array(count).max(1_000) });
 
 export const partSchema: z.ZodType<EvidencePart> = z.object({
@@ -205,6 +209,7 @@ export const partSchema: z.ZodType<EvidencePart> = z.object({
   samples: z.array(sample).max(5_000),
   sweeps: z.array(sweep).max(1_000),
   notes: z.array(text).max(1_000),
+  responses,
   differences: z.exactOptional(z.array(difference).max(1_000)),
   probes: z.exactOptional(z.array(probe).max(1_000)),
   distinct: z.exactOptional(
@@ -218,7 +223,7 @@ export function parsePart(value: unknown): EvidencePart {
 }
 
 const periodsSchema = z.array(
-  z.object({ fromMs: count, toMs: count, cells: z.array(cell), scopes: z.array(scopeEvidence) }),
+  z.object({ fromMs: count, toMs: count, cells: z.array(cell), scopes: z.array(scopeEvidence), responses }),
 );
 
 /** Throws a ZodError that says what is wrong. */

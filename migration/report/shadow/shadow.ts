@@ -23,7 +23,6 @@ import type {
   EvidenceSnapshot,
   ProbeEvidence,
   Sampling,
-  ScopeKey,
   SweepEvidence,
 } from '../evidence/snapshot.ts';
 import { sumCells } from '../evidence/sums.ts';
@@ -54,6 +53,8 @@ import { VisibilityProbe } from './versions/visibility-probe.ts';
 import { askAll, failuresOf, repliesOf, serve } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import { Task } from '../../../src/kernel/task.ts';
+import { ResponseCounts, type ResponseSink } from '../../../compat/wire/response-counts.ts';
+import { DnsReads } from './dns-reads.ts';
 
 export interface ShadowOptions {
   readonly routes: readonly Route[];
@@ -75,8 +76,6 @@ export interface ShadowOptions {
 }
 
 export interface Shadow extends MigrationPart, EvidenceSink {
-  /** Counts an error of this gateway's own that a client got under a rule. */
-  failed(rule: ScopeKey): void;
   readonly asked: GatewayReader['asked'];
   /** What this gateway has counted in a window. Left out: in all time. */
   ownEvidence(window?: EvidenceWindow): EvidencePart;
@@ -265,13 +264,29 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   gateway.metrics.gauge('shadow.waiting', () => queue.waiting + intake.waiting);
   gateway.metrics.gauge('shadow.open', () => comparisons?.open ?? 0);
 
+  const dnsReads = new DnsReads(context, {
+    gatewayReader,
+    isSampledKey,
+    note: (text) => evidence.note(text),
+  });
+  const sent = new ResponseCounts();
+  const responses: ResponseSink = {
+    add: (each) => sent.add(each),
+    lookedUp: (what, name) => dnsReads.lookedUp(what, name),
+  };
+  let isMigrating = false;
+  const flush = (): void => {
+    intake.flush();
+    if (intake.isOpen) evidence.responded(sent.take());
+  };
+
   let restartsMs: readonly number[] = [];
   const advance = (): void => {
-    intake.flush();
+    flush();
     evidence.advance(clock.fleetMs(), restartsMs);
   };
   const ownEvidence = (window = allTime): EvidencePart => {
-    intake.flush();
+    flush();
     evidence.setSampling(sampling());
     return evidence.part(clock.fleetMs(), window);
   };
@@ -280,7 +295,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     if (window.toMs !== null) return ownEvidence(window);
     let toMs: number | null = null;
     if (settleMs > 0 && comparisons !== undefined && comparisons.open > 0) {
-      intake.flush();
+      flush();
       toMs = evidence.split(clock.fleetMs());
       const dueMs = clock.monoMs() + settleMs;
       while (comparisons.hasOpenBefore(toMs) && clock.monoMs() < dueMs && !queue.signal.aborted) {
@@ -326,6 +341,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
         guarantees.tick(clock.monoMs());
         if (phases.rules.some(({ phase }) => isCompared(phase))) comparisons?.tick();
         watch.tick();
+        dnsReads.tick();
       });
       if (clock.monoMs() - exchangedMs >= secretEveryMs) {
         exchangedMs = clock.monoMs();
@@ -348,6 +364,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   let comparableVersions = '';
   /** Forgets versions when they no longer compare: another side decides them, or Consul began another history. */
   const onRules = (): void => {
+    isMigrating = phases.rules.some(({ phase }) => phase !== 'final');
     notedMs = -Infinity;
     const now = JSON.stringify([
       phases.source ?? null,
@@ -377,7 +394,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     observed: (read) => intake.observed(read),
     acknowledged: (write) => intake.acknowledged(write),
     asked: gatewayReader.asked,
-    failed: (rule) => intake.guarded(() => evidence.failedClient(rule)),
+    responses: () => (isMigrating ? responses : undefined),
     mark: (what, detail) =>
       intake.guarded(() => evidence.mark({ atMs: clock.fleetMs(), what, detail: detail.slice(0, 512) })),
     start: () => {

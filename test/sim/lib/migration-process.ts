@@ -109,6 +109,15 @@ export class MigrationProcess {
     this.#enter(async () => done(await this.#migration.access.resolve(secret)));
   }
 
+  /** A client that hangs up after `ms`. */
+  abandon(url: string, ms: number): void {
+    this.#enter(() => {
+      const left = new AbortController();
+      setTimeout(() => left.abort(), ms);
+      return this.#http('GET', url, undefined, left.signal).catch(() => undefined);
+    });
+  }
+
   #enter(work: () => unknown): void {
     this.#options.time.run(this.#options.life, work);
   }

@@ -15,7 +15,12 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-export type SimHttp = (method: Method, url: string, body?: string) => Promise<HttpAnswer>;
+export type SimHttp = (
+  method: Method,
+  url: string,
+  body?: string,
+  signal?: AbortSignal,
+) => Promise<HttpAnswer>;
 
 /** The real dispatcher, in one run of a gateway's process. */
 export function simHttp(
@@ -39,8 +44,8 @@ export function simHttp(
     mayWrite: () => true,
     ...options,
   });
-  return async (method, url, text = '') => {
-    const request = { method, url, body: Buffer.from(text) };
+  return async (method, url, text = '', signal) => {
+    const request = { method, url, body: Buffer.from(text), ...(signal && { signal }) };
     const { body, ...head } = await serveInProcess((req, res) => dispatcher.handle(req, res), request);
     return { ...head, text: body.toString() };
   };

@@ -40,6 +40,8 @@ export function sourceAddress({ name }: SimGateway): string {
 export class SourceLinks {
   /** Is called when a gateway sends a request. */
   onRequest: (gateway: string, request: string) => void = () => {};
+  /** A proxy before the source: it may respond in its place, or hold the request for so many milliseconds. */
+  proxy: (gateway: string, request: string) => SourceReply | number | undefined = () => undefined;
   readonly #options: SourceLinksOptions;
   readonly #cutUntilMs = new Map<string, number>();
 
@@ -59,30 +61,31 @@ export class SourceLinks {
     const { queue, rng, source, gateways, lifeOf, enter } = this.#options;
     const gateway = gateways.find((each) => each.name === name);
     const life = gateway && lifeOf(gateway);
-    this.onRequest(name, `${method} ${path} ${Buffer.from(body ?? []).toString()}`);
+    const request = `${method} ${path} ${Buffer.from(body ?? []).toString()}`;
+    this.onRequest(name, request);
+    const fault = this.proxy(name, request);
     let isGivenUp = false;
     let leave = (): void => {};
-    const pass = (work: () => void): void => {
+    const pass = (work: () => void, heldMs = 0): void => {
       const arrive = (): void => {
         if (isGivenUp) return;
         const healedMs = this.#cutUntilMs.get(name) ?? 0;
         if (healedMs > queue.nowMs) queue.at(healedMs + oneWayMs, arrive);
         else work();
       };
-      queue.after(oneWayMs * rng.range(0.5, 2), arrive);
+      queue.after(heldMs + oneWayMs * rng.range(0.5, 2), arrive);
     };
-    pass(() => {
-      leave = source.serve(method, path, body, (answer) =>
-        pass(() => {
-          const arrive = (): void => {
-            const waitMs = (gateway?.pausedUntilMs ?? 0) - queue.nowMs;
-            if (waitMs > 0) queue.after(waitMs, arrive);
-            else if (life !== undefined) enter(life, () => reply(answer));
-          };
-          arrive();
-        }),
-      );
-    });
+    const respond = (answer: SourceReply): void =>
+      pass(() => {
+        const arrive = (): void => {
+          const waitMs = (gateway?.pausedUntilMs ?? 0) - queue.nowMs;
+          if (waitMs > 0) queue.after(waitMs, arrive);
+          else if (life !== undefined) enter(life, () => reply(answer));
+        };
+        arrive();
+      });
+    if (typeof fault === 'object') respond(fault);
+    else pass(() => (leave = source.serve(method, path, body, respond)), fault);
     return () => {
       isGivenUp = true;
       leave();

@@ -1,0 +1,87 @@
+// What clients got, counted where it is sent. Every field has few values, so the counts stay small whatever clients ask.
+
+export const requestKinds = [
+  'kv-read',
+  'kv-write',
+  'txn',
+  'catalog-read',
+  'catalog-write',
+  'session',
+  'query',
+  'agent',
+  'acl',
+  'dns',
+  'other',
+] as const;
+export type RequestKind = (typeof requestKinds)[number];
+
+const namedStatuses = [400, 401, 403, 404, 405, 409, 413, 429, 500, 501, 502, 503, 504];
+const statusOutcomes = new Map(namedStatuses.map((status) => [status, String(status)]));
+
+/** `left`: the client hung up first. `hidden`: NXDOMAIN for a name that exists, and that the DNS token may not read. */
+export const outcomes: readonly string[] = [
+  'ok',
+  'left',
+  ...statusOutcomes.values(),
+  '4xx',
+  '5xx',
+  'NXDOMAIN',
+  'SERVFAIL',
+  'REFUSED',
+  'hidden',
+];
+
+export function outcomeOf(status: number): string {
+  return status < 400 ? 'ok' : (statusOutcomes.get(status) ?? (status < 500 ? '4xx' : '5xx'));
+}
+
+/** The lower bounds of the classes of response times. */
+export const timeClassesMs: readonly number[] = [0, 25, 50, 100, 200, 400, 800, 1600, 3200, 6400, 12_800];
+
+export function timeClassOf(ms: number): number {
+  return timeClassesMs.findLast((fromMs) => ms >= fromMs) ?? 0;
+}
+
+/** Equal responses. Names are plain strings, because a later release may have more. */
+export interface ResponseCount {
+  readonly kind: string;
+  readonly outcome: string;
+  /** Who made the response: `gateway`, `consul` or `agent`. */
+  readonly by: string;
+  /** The class of their time. Null: they are meant to wait, as blocking queries are. */
+  readonly fromMs: number | null;
+  readonly count: number;
+}
+
+export interface ResponseSink {
+  add(responses: ResponseCount): void;
+  /** DNS has looked a name up in the catalog of this datacenter. */
+  lookedUp?(what: 'service' | 'node', name: string): void;
+}
+
+export function areAlike(a: ResponseCount, b: ResponseCount): boolean {
+  return a.kind === b.kind && a.outcome === b.outcome && a.fromMs === b.fromMs && a.by === b.by;
+}
+
+export class ResponseCounts implements ResponseSink {
+  readonly #byKind = new Map<string, (ResponseCount & { count: number })[]>();
+
+  add(responses: ResponseCount): void {
+    const rows = this.#byKind.get(responses.kind) ?? [];
+    const row = rows.find((each) => areAlike(each, responses));
+    if (row === undefined) this.#byKind.set(responses.kind, [...rows, { ...responses }]);
+    else row.count += responses.count;
+  }
+
+  /** The rows are not copied. */
+  get all(): ResponseCount[] {
+    return [...this.#byKind.values()].flat();
+  }
+
+  /** Returns the counts, and begins at zero again. */
+  take(): ResponseCount[] {
+    const { all } = this;
+    this.#byKind.clear();
+    return all;
+  }
+}

@@ -1,0 +1,180 @@
+import { count } from '../../compat/cli/terminal/format.ts';
+import { timeClassesMs } from '../../compat/wire/response-counts.ts';
+import { wilson95 } from './evidence/intervals.ts';
+import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
+import type { Metric } from './judge-metric.ts';
+import type { Report } from './model.ts';
+import { msText } from './number-text.ts';
+import {
+  gotText,
+  hitsSentence,
+  interruptedGateways,
+  isFailure,
+  isMost,
+  isRefusal,
+  isUnknownName,
+  kindTitle,
+  total,
+  valuesOf,
+  type IsHit,
+  type Responses,
+} from './responses.ts';
+import type { DiffLimits } from './thresholds.ts';
+
+// The responses of two reports as metrics of their diff: for each kind of request, the rate of each harm.
+
+interface Harm {
+  readonly name: string;
+  readonly isHit: IsHit;
+  /** What counts in the first window. Left out: the same. */
+  readonly wasHit?: IsHit;
+  /** The responses among which it is counted. Left out: all. */
+  readonly among?: IsHit;
+  readonly riseMin: number;
+  /** Whether it is harm even if the first window cannot say what is usual. */
+  readonly isClear: (hits: Responses, rows: Responses) => boolean;
+  readonly text: (hits: Responses) => string;
+  /** By who made the responses. */
+  readonly cause: (by: string) => string;
+}
+
+/** Fewer requests without a hit do not say what is usual. */
+const baselineMin = 30;
+/** Many rates are judged at once, so their intervals are widened to three standard deviations. */
+const widen = 1.5;
+const shareRiseMin = 0.05;
+
+const failureCauses = new Map([
+  ['consul', 'Consul, or a proxy before it, fails these requests'],
+  ['agent', 'light agents could not reach a gateway, or got no usable response'],
+]);
+
+function failures({ rateEffectMin }: DiffLimits): Harm {
+  return {
+    name: 'failed',
+    isHit: isFailure,
+    riseMin: rateEffectMin,
+    // Consul also responds with 500 to a client's mistake, such as an ended session.
+    isClear: (hits, rows) =>
+      rateIn(rows, isFailure).low > 0.01 && (total(hits) >= 3 || hits.some(({ by }) => by !== 'consul')),
+    text: gotText,
+    cause: (by) =>
+      failureCauses.get(by) ??
+      'the gateways could not reach Consul or a leader, or a limit of theirs was exceeded',
+  };
+}
+
+const refusals: Harm = {
+  name: 'refused',
+  isHit: isRefusal,
+  riseMin: shareRiseMin,
+  isClear: isMost,
+  text: gotText,
+  cause: () => 'a token lacks a permission, or a setting forbids these requests',
+};
+
+const unknownNames: Harm = {
+  name: 'unknown-names',
+  isHit: isUnknownName,
+  riseMin: 0.5,
+  isClear: (hits, rows) => isMost(hits, rows) && total(hits) === total(rows),
+  text: gotText,
+  cause: () => 'the DNS token lacks a permission, or services have no healthy instance',
+};
+
+/** Each is held against half its time in the first window, so that a small shift across a bound does not count. */
+const delays = timeClassesMs
+  .filter((ms) => ms >= 100)
+  .map((ms): Harm => ({
+    name: 'slow',
+    among: ({ fromMs }) => fromMs !== null,
+    isHit: ({ fromMs }) => (fromMs ?? 0) >= ms,
+    wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
+    riseMin: shareRiseMin,
+    isClear: (hits, rows) => ms >= 800 && total(hits) >= Math.max(5, shareRiseMin * total(rows)),
+    text: (hits) => `took ${msText(Math.min(...hits.map(({ fromMs }) => fromMs ?? ms)))} or longer`,
+    cause: (by) =>
+      by === 'consul'
+        ? 'Consul, or the link to it, is slow'
+        : 'the gateways are busy, or wait for Consul or for each other',
+  }));
+
+export function responseMetricsOf(a: Report, b: Report, limits: DiffLimits): readonly Metric[] {
+  const ofKinds = valuesOf(b.responses ?? [], 'kind').flatMap((kind) => {
+    const judged = (harm: Harm): Metric => judgeHarm(harm, kind, a, b);
+    const others = [[refusals], [unknownNames], delays].flatMap(
+      (harms) => harms.map(judged).find(({ verdict }) => verdict === 'worse') ?? [],
+    );
+    return [judged(failures(limits)), ...others];
+  });
+  return [...interruptions(a, b), ...ofKinds];
+}
+
+/** A gateway that is away counts nothing, while its clients fail. One that is still away has a metric of its own. */
+function interruptions(a: Report, b: Report): readonly Metric[] {
+  const before = interruptedGateways(a);
+  const after = interruptedGateways(b, a).filter((name) => b.coverage.absent?.includes(name) !== true);
+  if (after.length === 0) return [];
+  const names = after.join(', ');
+  const shared = {
+    name: 'interrupted-gateways',
+    title: 'gateways that were restarted or unreachable',
+    a: before.join(', ') || 'none',
+    b: names,
+    change: names,
+    isAbsent: false,
+    isMinor: false,
+  };
+  return a.responses !== undefined && after.length > before.length
+    ? [{ ...shared, verdict: 'worse', why: '', cause: `a gateway was restarted or unreachable (${names})` }]
+    : [{ ...shared, verdict: 'unknown', why: `Requests to ${names} may have failed uncounted.` }];
+}
+
+function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
+  const { isHit, wasHit = isHit, among = () => true, riseMin } = harm;
+  const rowsOf = ({ responses = [] }: Report): Responses =>
+    responses.filter((row) => row.kind === kind && among(row));
+  const [before, after] = [rowsOf(a), rowsOf(b)];
+  const [x, y] = [rateIn(before, isHit), rateIn(after, isHit)];
+  const hits = after.filter(isHit);
+  const isCounted = a.responses !== undefined;
+  const was = isCounted ? `${count(x.hits)} of ${count(x.of)}` : 'not counted';
+  const is =
+    y.hits === 0 ? `0 of ${count(y.of)} ${harm.name}` : hitsSentence(b, after, hits, harm.text(hits));
+  const change = `${is}. Before: ${was}`;
+  const metric = {
+    name: `responses:${kind}:${harm.name}`,
+    title: kindTitle(kind),
+    a: was,
+    b: is,
+    change,
+    why: '',
+    isAbsent: false,
+    isMinor: false,
+  };
+
+  const hasRisenAt = (isThere: IsHit): boolean =>
+    hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
+  const isWorse =
+    (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
+    hasRisenAt(() => true) ||
+    valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name));
+  if (isCounted && isWorse)
+    return { ...metric, verdict: 'worse', cause: harm.cause(valuesOf(hits, 'by')[0] ?? '') };
+  if (y.rate > 2 * x.rate && y.rate - x.rate >= riseMin)
+    return { ...metric, verdict: 'unknown', why: `${change}.` };
+  return { ...metric, verdict: hasRisen(y, x, riseMin) ? 'better' : 'same' };
+}
+
+function hasRisen(x: RateInterval, y: RateInterval, riseMin: number): boolean {
+  const rise = y.rate - x.rate;
+  if (x.of === 0 || y.hits < 3 || rise < riseMin) return false;
+  const [low] = differenceInterval(x, y);
+  return rise > (rise - low) * (x.hits === 0 ? 1 : widen);
+}
+
+function rateIn(rows: Responses, isHit: IsHit): RateInterval {
+  const [hits, of] = [total(rows.filter(isHit)), total(rows)];
+  const [low, high] = wilson95(hits, of);
+  return { hits, of, rate: of === 0 ? 0 : hits / of, low, high, method: 'wilson' };
+}

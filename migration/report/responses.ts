@@ -1,0 +1,153 @@
+import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { requestKinds, type RequestKind } from '../../compat/wire/response-counts.ts';
+import { groupBy } from './counts.ts';
+import type { Report } from './model.ts';
+
+// What the responses that clients got mean, and their sentences.
+
+export type Responses = NonNullable<Report['responses']>;
+export type IsHit = (row: Responses[number]) => boolean;
+
+const kindNames: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'kv-read': 'reads of keys',
+    'kv-write': 'writes of keys',
+    txn: 'transactions',
+    'catalog-read': 'reads of the catalog',
+    'catalog-write': 'writes to the catalog',
+    session: 'session requests',
+    query: 'prepared queries',
+    agent: 'agent requests',
+    acl: 'ACL requests',
+    dns: 'DNS queries',
+    other: 'other requests',
+  } satisfies Record<RequestKind, string>),
+);
+const makers = new Map([
+  ['consul', 'Consul'],
+  ['gateway', 'a gateway'],
+  ['agent', 'a light agent'],
+]);
+
+export function kindTitle(kind: string): string {
+  return (kindNames.get(kind) ?? kind).replace(/^./, (first) => first.toUpperCase());
+}
+
+/** An error, or a limit. */
+export const isFailure: IsHit = ({ outcome }) => /^(5..|413|429|SERVFAIL)$/.test(outcome);
+/** Some clients get these every day. 401 only says that ACLs are off, and 409 that a transaction lost. */
+export const isRefusal: IsHit = ({ outcome }) => /^(40[035]|4xx|REFUSED|hidden)$/.test(outcome);
+export const isUnknownName: IsHit = ({ outcome }) => outcome === 'NXDOMAIN';
+
+export function total(rows: Responses): number {
+  return rows.reduce((sum, row) => sum + row.count, 0);
+}
+
+export function ownFailures(rows: Responses = []): number {
+  return total(rows.filter((row) => isFailure(row) && row.by !== 'consul'));
+}
+
+/** Gateways up to release 0.4 count only their own errors, in one figure. */
+export function failuresOfOlderGateways({ coverage: { failed }, responses }: Report): number | undefined {
+  return failed && Math.max(0, failed - ownFailures(responses));
+}
+
+/** The values of a field, the most frequent first. */
+export function valuesOf(rows: Responses, field: 'kind' | 'outcome' | 'by' | 'gateway'): readonly string[] {
+  return groupBy(rows, (row) => row[field])
+    .toSorted((a, b) => total(b) - total(a))
+    .flatMap(([first]) => first?.[field] ?? []);
+}
+
+/** `got 502 from Consul`. */
+export function gotText(hits: Responses): string {
+  const what = valuesOf(hits, 'outcome').map((each) =>
+    each === 'hidden' ? 'NXDOMAIN for a name that the DNS token may not read' : each,
+  );
+  return `got ${what.join(' or ')} from ${valuesOf(hits, 'by')
+    .map((by) => makers.get(by) ?? by)
+    .join(' or ')}`;
+}
+
+/** `37 of 84 got 502 from Consul, at all gateways`. */
+export function hitsSentence(
+  { gateways = [] }: Report,
+  rows: Responses,
+  hits: Responses,
+  what = gotText(hits),
+): string {
+  const names = valuesOf(hits, 'gateway');
+  const more = names.length > 3 ? ` and ${names.length - 3} more` : '';
+  const place =
+    names.length > 1 && names.length === gateways.length
+      ? 'all gateways'
+      : names.slice(0, 3).join(', ') + more;
+  return `${count(total(hits))} of ${count(total(rows))} ${what}, at ${place}`;
+}
+
+function byKind({ responses = [] }: Report): readonly (readonly [kind: string, rows: Responses])[] {
+  return valuesOf(responses, 'kind').map((kind) => [kind, responses.filter((row) => row.kind === kind)]);
+}
+
+/** Fewer may be somebody's typing errors. */
+const mostlyMin = 10;
+
+export function isMost(hits: Responses, rows: Responses): boolean {
+  return (
+    total(hits) >= mostlyMin && total(hits) > total(rows.filter(({ outcome }) => outcome !== 'left')) / 2
+  );
+}
+
+/** A sentence for each kind of request that mostly fails. Unknown names are ordinary, unless no name at all resolves. */
+export function failingKinds(report: Report): readonly string[] {
+  return byKind(report).flatMap(([kind, rows]) => {
+    const hasSuccess = rows.some(({ outcome }) => outcome === 'ok');
+    const hits = rows.filter(
+      (row) => isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess),
+    );
+    return isMost(hits, rows) ? `${kindTitle(kind)} mostly fail: ${hitsSentence(report, rows, hits)}.` : [];
+  });
+}
+
+export function failureTexts(report: Report): readonly string[] {
+  return byKind(report).flatMap(([kind, rows]) => {
+    const hits = rows.filter((row) => isFailure(row) || row.outcome === 'hidden');
+    return hits.length === 0 ? [] : `${kindTitle(kind)}: ${hitsSentence(report, rows, hits)}.`;
+  });
+}
+
+/** Gateways that were restarted or unreachable in the window. `before` reveals the restart of one that has lost its counts. */
+export function interruptedGateways(
+  { run, gateways = [], marks = [] }: Report,
+  before?: Report,
+): readonly string[] {
+  const isInside = (at: string): boolean => at >= run.startedAt && at <= run.finishedAt;
+  const restarted = gateways.filter(({ id, restarts, startedAt = '' }) => {
+    const earlier = before?.gateways?.find((each) => each.id === id)?.startedAt ?? startedAt;
+    return isInside(startedAt) && (restarts > 0 || earlier < startedAt);
+  });
+  const down = marks.filter(({ what, at }) => what === 'gateway-down' && isInside(at));
+  return [...new Set([...restarted.map(({ name }) => name), ...down.map(({ detail }) => detail)])].toSorted();
+}
+
+/** What the report can say nothing about. */
+export function unseenTexts(report: Report): readonly string[] {
+  const {
+    responses,
+    coverage: { hosts },
+    gateways = [],
+  } = report;
+  if (responses === undefined) return [];
+  const idle = requestKinds.filter((kind) => kind !== 'other' && !responses.some((row) => row.kind === kind));
+  const interrupted = interruptedGateways(report);
+  const older = gateways.filter(({ startedAt }) => startedAt === undefined).map(({ name }) => name);
+  const direct = hosts?.direct ?? 0;
+  return [
+    idle.length > 0 && `${idle.map((kind) => kindNames.get(kind)).join(', ')}. No client sent any.`,
+    direct > 0 &&
+      `${count(direct)} of ${plural(direct + (hosts?.swapped ?? 0), 'host')}, whose agents still ask Consul directly.`,
+    hosts?.direct === null && 'hosts that still ask Consul directly. Consul did not say how many there are.',
+    interrupted.length > 0 && `requests to ${interrupted.join(', ')} during a restart or an outage.`,
+    older.length > 0 && `the responses of ${older.join(', ')}, which an earlier release does not count.`,
+  ].flatMap((text) => (text === false ? [] : `Not seen: ${text}`));
+}
