@@ -93,7 +93,7 @@ class Site {
 }
 
 const atSite = (script: (site: Site) => Promise<void>): Promise<unknown> =>
-  play((scene) => script(new Site(scene)), 3, { shadowPercent: 100 });
+  play((scene) => script(new Site(scene)), 3, { shadowPercent: 100, lagMsMax: 5000 });
 
 test('twenty pairs of clean windows all pass the diff, with the default thresholds', async () => {
   await atSite(async (site) => {

@@ -20,6 +20,7 @@ export interface MigrationProcessOptions {
   readonly holdMsMax: number;
   readonly requestsPerSecondMax: number;
   readonly shadowPercent: number;
+  readonly lagMsMax: number;
 }
 
 /**
@@ -54,7 +55,7 @@ export class MigrationProcess {
             },
             sourceId: undefined,
             holdMsMax: options.holdMsMax,
-            lagMsMax: 60_000,
+            lagMsMax: options.lagMsMax,
             reverseKeysMax: 10_000,
             shadowPercent: options.shadowPercent,
             shadowRequestsPerSecondMax: 50,

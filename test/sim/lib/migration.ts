@@ -122,6 +122,7 @@ export class Migration {
         holdMsMax,
         requestsPerSecondMax: this.#fleet.plan.requestsPerSecondMax,
         shadowPercent: this.#fleet.plan.shadowPercent,
+        lagMsMax: this.#fleet.plan.lagMsMax ?? 60_000,
       }),
     );
   }

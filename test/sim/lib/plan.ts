@@ -70,6 +70,8 @@ export interface Plan {
   readonly migratesCatalog: boolean;
   /** The share of reads that the migration compares with Consul. */
   readonly shadowPercent: number;
+  /** `migration.limits.lag`. Left out: a minute. */
+  readonly lagMsMax?: number;
   /** `migration.limits.requests_per_second` */
   readonly requestsPerSecondMax: number;
   /** How many of the first gateways are a group; 0 for none. */
