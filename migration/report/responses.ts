@@ -121,7 +121,7 @@ export function interruptedGateways(
   { run, gateways = [], marks = [] }: Report,
   before?: Report,
 ): readonly string[] {
-  const isInside = (at: string): boolean => at >= run.startedAt && at <= run.finishedAt;
+  const isInside = (at: string): boolean => at > run.startedAt && at <= run.finishedAt;
   const restarted = gateways.filter(({ id, restarts, startedAt = '' }) => {
     const earlier = before?.gateways?.find((each) => each.id === id)?.startedAt ?? startedAt;
     return isInside(startedAt) && (restarts > 0 || earlier < startedAt);
