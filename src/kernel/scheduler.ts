@@ -3,6 +3,9 @@ import type { Steps } from './steps.ts';
 /** How long work may keep the event loop before clients are served again. */
 const sliceMs = 2;
 
+/** In a busy process a slice lasts half as long as the rest of the round, up to this time. Otherwise long work would starve. */
+const busySliceMsMax = 10;
+
 /** A slice also ends after this many steps. That is the only limit where the clock stands still, as in the simulator. */
 const sliceStepsDefault = 4096;
 
@@ -15,14 +18,18 @@ export class Slice {
   readonly #endMs: number;
   #stepsLeft: number;
 
-  constructor(nowMs: () => number, steps = sliceStepsDefault) {
+  constructor(nowMs: () => number, steps = sliceStepsDefault, lengthMs = sliceMs) {
     this.#nowMs = nowMs;
-    this.#endMs = nowMs() + sliceMs;
+    this.#endMs = nowMs() + lengthMs;
     this.#stepsLeft = steps;
   }
 
   get isOver(): boolean {
     return this.#stepsLeft <= 0 || this.#nowMs() >= this.#endMs;
+  }
+
+  get msSinceEnd(): number {
+    return this.#nowMs() - this.#endMs;
   }
 
   /** Counts a step, and returns whether another one may follow. */
@@ -118,23 +125,24 @@ export class Scheduler {
     }
   }
 
-  #newSlice(): Slice {
-    return new Slice(this.#loop.nowMs, this.#sliceSteps);
+  #newSlice(lengthMs?: number): Slice {
+    return new Slice(this.#loop.nowMs, this.#sliceSteps, lengthMs);
   }
 
   /** Opening a slice also schedules the next round, which replaces it. */
-  #currentSlice(): Slice {
+  #currentSlice(lengthMs?: number): Slice {
     if (this.#slice !== undefined) return this.#slice;
     this.#loop.defer(() => this.#beginRound());
     // Each task is resumed by a callback of its own, so that it has run before the slice is checked for the next one.
     for (let task = 1; task < tasksPerRoundMax; task++) this.#loop.defer(() => this.#resumeAnother());
-    return (this.#slice = this.#newSlice());
+    return (this.#slice = this.#newSlice(lengthMs));
   }
 
   #beginRound(): void {
+    const othersMs = this.#slice?.msSinceEnd ?? 0;
     this.#slice = undefined;
     if (this.#waiting.length === 0) return;
-    this.#currentSlice();
+    this.#currentSlice(Math.max(sliceMs, Math.min(busySliceMsMax, othersMs / 2)));
     this.#waiting.shift()?.();
   }
 
