@@ -40,6 +40,8 @@ export interface ListScope {
    * does not wake when it recovers, and the list of critical checks may have seen the recovery already.
    */
   follows(item: CatalogItem, isNew: boolean): boolean;
+  /** Whether an entry belongs to another list, and the last reading of this list has compared it already. */
+  isRepeated?(item: CatalogItem): boolean;
 }
 
 export interface ListResult {
@@ -136,7 +138,7 @@ export class CatalogCopier {
     yield* forEach(listed, ([name, item]) => {
       counts[item.kind] += 1;
       this.#saw(name);
-      if (equal.has(name)) return;
+      if (equal.has(name) || scope.isRepeated?.(item) === true) return;
       const row = rowNamed(view, name);
       if (row !== undefined && order(item, row) <= 0) {
         if (!isOfClient(row) && !isEqual(item, row)) doubts.push(name);

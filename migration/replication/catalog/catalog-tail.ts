@@ -38,7 +38,7 @@ import { restAfter } from '../limits.ts';
 import type { CatalogItem } from '../reader/tail-reader.ts';
 import type { RuleTail } from '../rule-tail.ts';
 import { CatalogCopier, type ListResult } from './catalog-copier.ts';
-import { isExported, nodeOfName, nodeOfRow, rowNamed } from './catalog-entries.ts';
+import { isExported, nodeOfName, nodeOfRow, rowNamed, serviceOfItem } from './catalog-entries.ts';
 import { copiedEntries, isCopiedService, oddNameText, uncopiedEntriesText } from './copied-entries.ts';
 import { ListPart, type StoredList } from './list-part.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
@@ -354,7 +354,11 @@ export class CatalogTail implements RuleTail {
       probe: (options) => reader.serviceIndex(spelled, options),
       read: (options) => reader.service(spelled, options),
       store: async ({ items }, isThorough, signal) => {
-        const found = await this.#copier.storeList(items, scope, isThorough, signal);
+        const since = part.storedIndex ?? -1;
+        const changed = new Set(items.filter((item) => item.modifyIndex > since).map(({ node }) => node));
+        const isRepeated = (item: CatalogItem): boolean =>
+          serviceOfItem(item) === '' && !changed.has(item.node);
+        const found = await this.#copier.storeList(items, { ...scope, isRepeated }, isThorough, signal);
         const stored = await this.#settled(found, found.counts.service, signal);
         this.#unread.delete(name);
         this.#beginAudit();
