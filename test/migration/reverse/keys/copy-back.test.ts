@@ -467,20 +467,20 @@ describeRealConsul('after a cutover', () => {
         part.start();
         expect(await part.drained(prefix, 30_000)).toBe(true);
         const { ask } = proxy;
-        const lost: Parameters<typeof ask>[0][] = [];
+        const unanswered: Parameters<typeof ask>[0][] = [];
         proxy.ask = async (question) => {
           if (
-            lost.length > 0 ||
+            unanswered.length > 0 ||
             question.body?.toString().includes('"check-index","Key":"_gw/progress/') !== true
           )
             return ask.call(proxy, question);
-          lost.push(question);
+          unanswered.push(question);
           if (fate === 'applied') await ask.call(proxy, question);
           return { kind: 'unknown', why: 'a test' };
         };
         await part.handOver(prefix, false, 30_000);
         expect(new Set(await Promise.all(keys.map(holder)))).toEqual(new Set([id]));
-        expect(await Promise.all(lost.map((question) => ask.call(proxy, question)))).toMatchObject([
+        expect(await Promise.all(unanswered.map((question) => ask.call(proxy, question)))).toMatchObject([
           { status: 409 },
         ]);
 
