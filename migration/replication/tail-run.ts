@@ -2,7 +2,12 @@ import { setMaxListeners } from 'node:events';
 import { until } from '../../src/kernel/clock.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { copyingOf, type MigrationKind, type PhaseRule } from '../../src/state/migration/phases.ts';
+import {
+  copyingOf,
+  rehearsalPrefix,
+  type MigrationKind,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
 import { topic } from '../../src/state/topics.ts';
 import { Zones, readGrants } from '../../src/state/zones/zones.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
@@ -311,7 +316,10 @@ export class TailRun {
   #basisOf({ of, prefix, term }: PhaseRule): string {
     const { phases } = this.#deps;
     const zoned = this.#zones.under(prefix).map(({ value }) => value.prefix);
-    const own = [prefix, ...zoned.filter((each) => phases.ofKey(each)?.prefix === prefix)];
+    // A rehearsal leaves an empty zone behind, for which all other keys need not be read again.
+    const isOwn = (zone: string): boolean =>
+      zone !== rehearsalPrefix && phases.ofKey(zone)?.prefix === prefix;
+    const own = [prefix, ...zoned.filter(isOwn)];
     const terms = of === 'kv' ? own.map((each) => this.#zones.lentTerm(Kind.kv, each)) : [this.#catalogTerm];
     return JSON.stringify([this.agreement.facts.id, this.agreement.timeline, term, terms]);
   }

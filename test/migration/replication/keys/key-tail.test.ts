@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { KeyTail } from '../../../../migration/replication/keys/key-tail.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../src/state/migration/mirror.ts';
+import { rehearsalPrefix } from '../../../../src/state/migration/phases.ts';
 import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
 import { fastLimits, until } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
@@ -50,6 +52,21 @@ describe('the tail of keys', () => {
     source.set('app/a', '5');
     await until(() => fixture.keys()['app/a'] === '5');
     expect(fixture.keys()['app/in/b']).toBe('3');
+  });
+
+  test('does not begin again when a rehearsal leaves its zone behind', async () => {
+    const fixture = await mirrored({ a: '1' });
+    const starts = jest.spyOn(KeyTail.prototype, 'start');
+    expect(fixture.step('kv', rehearsalPrefix, 'mirror').kind).toBe('migration');
+    await until(() => fixture.tail.progress('kv', rehearsalPrefix)?.backfilled === true);
+    expect(fixture.step('kv', rehearsalPrefix, 'passthrough').kind).toBe('migration');
+    const expectStep = fixture.phases.ofKey(rehearsalPrefix)?.step ?? 0;
+    fixture.run({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
+    expect(fixture.phases.ofKey(rehearsalPrefix)?.prefix).toBe('');
+    source.set('a', '2');
+    await caughtUp(fixture);
+    expect(starts.mock.contexts.map((tail) => (tail as KeyTail).rule.prefix)).toEqual([rehearsalPrefix]);
+    starts.mockRestore();
   });
 
   test('splits leaves that grow too large, and finds keys in no leaf', async () => {
