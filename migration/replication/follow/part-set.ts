@@ -19,6 +19,7 @@ export class PartSet {
   #toVerify: { readonly index: number; readonly atMs: number } | undefined;
   #isCopied = false;
   #isStopped = false;
+  #passes = 0;
   #passProblem: string | undefined;
 
   constructor(deps: TailDeps, follower: Follower, tables: readonly TableName[]) {
@@ -112,6 +113,19 @@ export class PartSet {
    * that holds. It retries until the signal aborts.
    */
   async pass(signal: AbortSignal): Promise<number> {
+    this.#passes += 1;
+    try {
+      return await this.#pass(signal);
+    } finally {
+      this.#passes -= 1;
+    }
+  }
+
+  get isPassing(): boolean {
+    return this.#passes > 0;
+  }
+
+  async #pass(signal: AbortSignal): Promise<number> {
     const { gateway } = this.#deps;
     const retried = async <T>(work: () => Promise<T>): Promise<T> => {
       for (let failures = 0; ; failures++) {

@@ -195,6 +195,8 @@ export class KeyTail implements RuleTail, AuditHost {
   wasRead(leaf: LeafPart, lost: number): void {
     this.#isCursorOutdated = true;
     if (lost >= emptiedMin && leaf.content.items === 0) this.#isAuditUrgent = true;
+    // New leaves need another audit, so a pass might never end.
+    if (this.parts.isPassing) return;
     const smallest = (each: LeafPart): readonly LeafPart[] =>
       each.branches.length === 0 ? [each] : each.branches.flatMap(smallest);
     const branches = smallest(leaf);
