@@ -19,11 +19,18 @@ interface Round {
   readonly problems: Promise<readonly string[]>;
   readonly startedMs: number;
   /** Wall clock. Undefined: it is still running. */
-  ended?: { readonly atMs: number; readonly isClean: boolean; readonly problems: readonly string[] };
+  ended?: {
+    readonly atMs: number;
+    readonly isLong: boolean;
+    readonly isClean: boolean;
+    readonly problems: readonly string[];
+  };
 }
 
 /** A clean round is not repeated within the evidence that is asked for, nor within this time. */
 const freshMsMax = 600_000;
+/** A round that takes so long has read a large Consul. A short `-evidence` does not have it repeated for every step. */
+const longRoundMs = 30_000;
 /** Test writes of the whole fleet, and of each gateway at least. */
 const [fleetWrites, gatewayWritesMin] = [30, 10];
 const arriveMsMax = 5_000;
@@ -54,16 +61,15 @@ export class Probes {
     const last = this.#rounds.get(idOf(rule));
     if (last !== undefined && last.startedMs >= windowStartMs) {
       const { ended } = last;
-      if (
-        ended === undefined ||
-        (ended.isClean && clock.monoMs() - ended.atMs < Math.min(evidenceMs, freshMsMax))
-      )
+      const freshMs = ended?.isLong === true ? freshMsMax : Math.min(evidenceMs, freshMsMax);
+      if (ended === undefined || (ended.isClean && clock.monoMs() - ended.atMs < freshMs))
         return last.problems;
     }
+    const longAtMs = clock.monoMs() + longRoundMs;
     const round: Round = {
       startedMs: clock.fleetMs(),
       problems: this.#askAll(rule).then((found) => {
-        round.ended = { atMs: clock.monoMs(), ...found };
+        round.ended = { atMs: clock.monoMs(), isLong: clock.monoMs() > longAtMs, ...found };
         return found.problems;
       }),
     };
