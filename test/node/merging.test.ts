@@ -67,6 +67,7 @@ describe('an entry of another gateway', () => {
     expect(b.replica.originLog(a.replica.origin)).toEqual({
       origin: a.replica.origin,
       nodeId: a.nodeId,
+      collectedSeq: 0,
       seen: [
         { from: 1, to: 2 },
         { from: 4, to: 4 },
