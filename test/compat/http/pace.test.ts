@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import { ServerResponse, type IncomingMessage } from 'node:http';
 import { Readable, Writable } from 'node:stream';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
@@ -59,9 +59,11 @@ test('an answer is compressed once for all clients that ask at the same moment',
 });
 
 test("many clients get the source's answer some in each round", async () => {
-  expect(
-    mostOf(await roundsOf((res) => writeProxied(res, { status: 200, headers: [], body }))),
-  ).toBeLessThanOrEqual(30);
+  const rounds = await roundsOf((recorder) => {
+    const res = Object.assign(new ServerResponse(plain), { end: (chunk: Buffer) => recorder.end(chunk) });
+    writeProxied(res, { status: 200, headers: [], body });
+  });
+  expect(mostOf(rounds)).toBeLessThanOrEqual(30);
 });
 
 test('many clients get a long list some in each round, and it is held until the last has it', async () => {
