@@ -10,7 +10,7 @@
 // F1. A look proves that the copy of its part has every change from before the look was sent.
 // F2. A table index that has not moved since a look extends that proof to the time when the index was asked for.
 // F3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
-//     only on F1 and F2 (`PartSet.pass`).
+//     only on F1 and F2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
 // F4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
 
 import { Task } from '../../../src/kernel/task.ts';

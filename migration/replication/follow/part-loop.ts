@@ -68,7 +68,8 @@ export class PartLoop implements TableMember, Watcher {
   renew(askedMs: number): void {
     if (this.isProved) this.provedMs = Math.max(this.provedMs, askedMs);
     const isSilent = this.#waitsSinceMs < askedMs && !this.#isDue;
-    if (this.isProved || isSilent) this.currentMs = Math.max(this.currentMs, askedMs);
+    const lateMs = this.isProved ? 0 : this.#table.watchDelay.delayMs(askedMs);
+    if (this.isProved || isSilent) this.currentMs = Math.max(this.currentMs, askedMs - lateMs);
     this.#wake?.();
   }
 
@@ -153,11 +154,13 @@ export class PartLoop implements TableMember, Watcher {
     const waitMs = this.#isCertain ? longMs : limits.doubtMs;
     const index = this.part.waitIndex;
     let sentMs = monoMs();
+    let answeredMs = sentMs;
     const onSend = (): void => {
       started?.();
       this.#waitsSinceMs = sentMs = monoMs();
     };
     const onAnswer = (): void => {
+      answeredMs = monoMs();
       this.#waitsSinceMs = Infinity;
       // The lists wake on the changes of polled parts too.
       if (this.part.role === 'list') this.#table.task.wake();
@@ -167,6 +170,9 @@ export class PartLoop implements TableMember, Watcher {
       this.#hasTimedOut = monoMs() - sentMs >= 0.9 * waitMs;
       // When Consul restores a snapshot, it ends all watches with the state from before.
       if (!this.#hasTimedOut && this.part.waitIndex === index) this.#isDue = true;
+      // The index of a service may have moved long before the change that wakes its watch.
+      if (!this.#hasTimedOut && this.part.waitIndex > index && this.part.table === 'keys')
+        this.#table.watchDelay.woke(this.part.waitIndex, sentMs, answeredMs);
       return look;
     } catch (error) {
       if (!this.#stop.signal.aborted) this.#watches.failedAfter(monoMs() - sentMs);

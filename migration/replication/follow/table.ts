@@ -3,6 +3,7 @@ import { Task } from '../../../src/kernel/task.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, isUnreachable, orAborted } from '../errors.ts';
+import { WatchDelay } from './watch-delay.ts';
 
 /** What a table needs of the loop of one of its parts. */
 export interface TableMember {
@@ -22,6 +23,7 @@ export class Table {
   problem: string | undefined;
   readonly members = new Set<TableMember>();
   readonly turns = new Slots(looksAtOnce);
+  readonly watchDelay = new WatchDelay();
   readonly task: Task;
   readonly #deps: TailDeps;
   readonly #read: () => Promise<number>;
@@ -66,6 +68,7 @@ export class Table {
     if (askedMs < this.#askedMs) return index;
     this.#askedMs = askedMs;
     this.index = index;
+    this.watchDelay.sawIndex(index, gateway.clock.monoMs());
     this.problem = undefined;
     for (const member of this.members) member.renew(askedMs);
     return index;

@@ -173,6 +173,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
     /** Left out: a new window does not show the fault, or no later test minds it. */
     readonly heal?: () => unknown;
   }
+  let ticking: NodeJS.Timeout | undefined;
   const healLink = (): unknown => (link.fault = () => 0);
 
   test.each<Fault>([
@@ -194,8 +195,18 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
     {
       what: 'a late copy',
       cause: /replication from Consul is late/,
-      plant: () => (link.fault = (url) => (url.includes('index=') ? 6000 : 0)),
-      heal: healLink,
+      plant: () => {
+        link.fault = (url) => (url.includes('index=') ? 6000 : 0);
+        // The copy of a Consul in which nothing changes is not late.
+        ticking = setInterval(
+          () => void app.put('/v1/kv/app/tick', `${Date.now()}`).catch(() => undefined),
+          500,
+        );
+      },
+      heal: () => {
+        clearInterval(ticking);
+        healLink();
+      },
     },
     {
       what: 'a link to Consul with 300 ms of delay',
