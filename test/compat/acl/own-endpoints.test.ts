@@ -348,7 +348,7 @@ describe('with ACLs of its own', () => {
           kind: 'attached',
           blocked: [{ what: 'node' }],
         });
-      expect(await client.json(`${base}agents/leave`, { id })).toBe(false);
+
       expect(await published()).toBe(before);
 
       await heartbeat('', {
@@ -368,6 +368,19 @@ describe('with ACLs of its own', () => {
         Services: { a: { Port: 1 } },
       });
       expect(await client.json(`${base}agents/leave`, { id })).toBe(true);
+    });
+
+    test('that stops after its token was deleted turns critical, and keeps its node', async () => {
+      const { AccessorID, SecretID } = await client.json<Record<string, string>>('/v1/acl/token', {
+        Policies: [{ Name: 'none' }],
+      });
+      const { id } = await attach(SecretID ?? '');
+      await client.ask('DELETE', `/v1/acl/token/${AccessorID}`);
+      expect(await client.json(`${base}agents/leave`, { id })).toBe(false);
+      expect(await client.json(`/v1/health/node/${name}`)).toContainEqual(
+        expect.objectContaining({ CheckID: 'serfHealth', Status: 'critical' }),
+      );
+      await client.json('/v1/catalog/deregister', { Node: name });
     });
   });
 });
