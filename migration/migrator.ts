@@ -181,7 +181,9 @@ export function openMigrator(
     reverse,
     shadow,
     ...(exported && { catalog: exported }),
-    ...(writing && { fences: openTermKeyRestore(writing, pauses, zones) }),
+    ...(writing && {
+      fences: openTermKeyRestore(writing, pauses, zones, (): boolean => coordinator.isMoving),
+    }),
     ...(reading && { founding: openFounding(reading) }),
   };
 

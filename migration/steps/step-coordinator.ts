@@ -109,6 +109,11 @@ export class StepCoordinator {
     this.#parts = parts;
   }
 
+  /** Whether a cutover or a rollback is past its preparation. */
+  get isMoving(): boolean {
+    return this.#stage !== undefined && this.#stage !== 'prepare';
+  }
+
   get status(): StepsStatus {
     return { busy: this.#busy ?? null, stage: this.#stage ?? null, lastMove: this.#lastMove ?? null };
   }

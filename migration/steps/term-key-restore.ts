@@ -80,6 +80,8 @@ export function openTermKeyRestore(
   { gateway, phases, consul }: ConsulContext,
   pauses: Pick<WritePauses, 'size'>,
   zones: () => Zones,
+  /** Whether this gateway coordinates a cutover or a rollback now. */
+  isMoving: () => boolean,
 ): MigrationPart {
   let problem: string | undefined;
   const restored: string[] = [];
@@ -98,11 +100,13 @@ export function openTermKeyRestore(
       const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
       const period = leadership && Math.floor(gateway.clock.monoMs() / leaderLooksMs);
       const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
-      if (looked.get(rule.prefix) === name || pauses.size > 0) continue;
+      // A new leader resets the key while its predecessor's pause still holds writes, so that none of them fails.
+      const mustWait = leadership === undefined ? pauses.size > 0 : isMoving();
+      if (looked.get(rule.prefix) === name || mustWait) continue;
       // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
       const isCalledOff = async (): Promise<boolean> =>
         (await leadership?.settle()) !== false &&
-        pauses.size === 0 &&
+        !isMoving() &&
         ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
       try {
         if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
