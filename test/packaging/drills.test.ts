@@ -10,7 +10,9 @@ describeAsRoot('the drills', () => {
     async () => {
       const names = ['leader-killed', 'leader-cut-from-peers'];
       const args = ['--import=tsx', 'bench/drills/run.ts', '--only=grapevine', ...names];
-      const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: projectRoot() });
+      // The patient timeouts of other tests would outlast the TTL of these sessions.
+      const env = { GRAPEVINE_DRILL: '1' };
+      const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: projectRoot(), env });
       expect({ code, said: code === 0 ? '' : stdout + stderr }).toEqual({ code: 0, said: '' });
       for (const name of names) expect(stdout).toContain(`| ${name} | Grapevine |`);
     },
