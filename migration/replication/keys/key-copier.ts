@@ -3,7 +3,7 @@ import { forEach, mapEach } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
-import type { KvEntry, ReadMeta } from '../../consul/read/consul-reader.ts';
+import type { KvEntry, PointRead, ReadMeta } from '../../consul/read/consul-reader.ts';
 import { digestKv, mirrorDigest } from '../../consul/rules/digest.ts';
 import { kvAbsence, kvRecord } from '../../consul/rules/kv-record.ts';
 import type { Leaf } from '../../consul/rules/leaves.ts';
@@ -40,6 +40,7 @@ interface Difference {
 }
 
 const task = 'replicating keys';
+const singleReadsMax = 16;
 
 /** Compares Consul's responses about keys with this replica, by ../rules/leaf-decision.ts, and stores what differs. */
 export class KeyCopier {
@@ -133,8 +134,13 @@ export class KeyCopier {
     // The replica is read first, so that Consul's response cannot be older.
     const stored = await this.#stored(keys);
     const reads = await reader.getAll(keys, { signal });
+    const isGone = (key: string, at: number): boolean => {
+      const read = reads[at];
+      return read?.kind === 'read' && read.entry === null && stored.get(key)?.deleted === false;
+    };
+    const dated = await readAgain(keys.length > 1 ? keys.filter(isGone) : [], reader, signal);
     for (const [at, key] of keys.entries()) {
-      const [read, known] = [reads[at], stored.get(key)];
+      const [read, known] = [dated.get(key) ?? reads[at], stored.get(key)];
       if (read?.kind !== 'read') {
         if (known?.deleted === false) found.unproved.push(key);
         continue;
@@ -200,6 +206,20 @@ export class KeyCopier {
     await scheduler.run(task, forEach(keys, read));
     return stored;
   }
+}
+
+/**
+ * Finds an index for the tombstones of these keys. The index of a read of several keys is from before that read, when they may still
+ * have existed. That of a single key is exact, and that of a second read is at least later than the deletion.
+ */
+async function readAgain(
+  gone: readonly string[],
+  reader: TailReader,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, PointRead | undefined>> {
+  const batches = gone.length > singleReadsMax ? [gone] : gone.map((key) => [key]);
+  const reads = (await Promise.all(batches.map((keys) => reader.getAll(keys, { signal })))).flat();
+  return new Map(gone.map((key, at) => [key, reads[at]]));
 }
 
 /** A digest is compared only under an equal index. */
