@@ -28,6 +28,18 @@ function fault(
 export const groupFaults: readonly PlantedFault[] = [
   ...freshnessFaults,
   {
+    name: 'lent: late relays count after their zone was taken back',
+    file: 'src/state/zones/zones.ts',
+    change: ['successor === undefined || isWithin(successor, writer)', 'true'],
+    caughtBy: ['node/lent-zones', 'makes late relays conflicts'],
+  },
+  {
+    name: 'lent: an older value of Consul wins by the new term of its zone',
+    file: 'src/state/migration/mirror.ts',
+    change: ['!scope.isLentSince(row)', 'true'],
+    caughtBy: ['node/lent-zones', 'newer values over older ones'],
+  },
+  {
     name: "a region believes another region's rumour of its own server",
     file: 'src/swim/core.ts',
     change: ['this.#isRumour(update, current, sender)', 'false'],

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { projectRoot } from '../support/agent-process.ts';
 import type { Mutation } from './lib/mutation.ts';
-import { mutations } from './lib/mutations.ts';
+import { leavingOut, mutations } from './lib/mutations.ts';
 import { runSeed } from './lib/run-seed.ts';
 
 // The simulator must notice gateways that are broken on purpose, each with some seed, and nothing in gateways that are not.
@@ -32,6 +32,11 @@ test.each(mutations.map((mutation) => [mutation.name, mutation] as const))(
   },
   searchMsMax,
 );
+
+test('a migration that leaves gateways out dates every deletion after the value that it removes', async () => {
+  const mutation: Mutation = { name: 'none', faults: ['partition-set'], plan: leavingOut };
+  expect((await runSeed('4', { mutation })).problems).toEqual([]);
+});
 
 async function catchingSeed(mutation: Mutation, first: string): Promise<string> {
   for (const seed of new Set([first, ...Array.from({ length: seedsMax }, (_, i) => String(i + 1))])) {

@@ -4,7 +4,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { ReplicaCore } from '../../../src/node/replica/replica-core.ts';
 import { DriveLoop } from '../../../src/runtime/drive-loop.ts';
 import { matchesIndex } from '../../../src/state/kv/kv.ts';
-import { zoneOfKey, Zones } from '../../../src/state/zones/zones.ts';
+import { zoneOfKey } from '../../../src/state/zones/zones.ts';
 import type { WorkloadMix } from './clients.ts';
 import type { Mutation } from './mutation.ts';
 import type { Plan } from './plan.ts';
@@ -36,7 +36,7 @@ const migrating: Partial<Plan> = {
 };
 
 /** The same, with partitions that last until some gateways seem to have failed, and are left out of steps. */
-const leavingOut: Partial<Plan> = { ...migrating, activeMs: 40_000, faultEveryMs: 3000 };
+export const leavingOut: Partial<Plan> = { ...migrating, activeMs: 40_000, faultEveryMs: 3000 };
 
 /** One key that is written and read all the time while its zone changes hands. */
 const changingHands: Partial<Plan> = {
@@ -192,33 +192,6 @@ export const mutations: readonly Mutation[] = [
     name: 'every replica claims to be fresh',
     machine: ({ replication }) => {
       replication.freshness = () => ({ ageMs: 0 });
-    },
-  },
-  {
-    name: 'late relays count after their zone was taken back',
-    faults: ['partition-set'],
-    plan: leavingOut,
-    install: () => {
-      const { judge } = Zones.prototype;
-      Zones.prototype.judge = function (kind, key, term, writer) {
-        const verdict = judge.call(this, kind, key, term, writer);
-        return verdict.kind === 'over' ? { kind: 'legitimate' } : verdict;
-      };
-      return () => {
-        Zones.prototype.judge = judge;
-      };
-    },
-  },
-  {
-    name: 'an older value of the source wins by the new term of its lent zone',
-    faults: ['partition-set'],
-    plan: leavingOut,
-    install: () => {
-      const { isLentSince } = Zones.prototype;
-      Zones.prototype.isLentSince = () => false;
-      return () => {
-        Zones.prototype.isLentSince = isLentSince;
-      };
     },
   },
   {
