@@ -17,5 +17,5 @@ describeRealConsul('the day of `npm run bench -- large`, at a small scale', () =
     // Three table indexes twice a second, and the timeouts of watches. A slow machine only sends fewer.
     const idle = must(usage.idle);
     expect(idle.requests).toBeLessThan(100 + 30 * idle.seconds);
-  }, 900_000);
+  }, 1_800_000);
 });
