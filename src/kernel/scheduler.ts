@@ -3,9 +3,6 @@ import type { Steps } from './steps.ts';
 /** How long work may keep the event loop before clients are served again. */
 const sliceMs = 2;
 
-/** In a busy process a slice lasts half as long as the rest of the round, up to this time. Otherwise long work would starve. */
-const busySliceMsMax = 10;
-
 /** A slice also ends after this many steps. That is the only limit where the clock stands still, as in the simulator. */
 const sliceStepsDefault = 4096;
 
@@ -18,18 +15,14 @@ export class Slice {
   readonly #endMs: number;
   #stepsLeft: number;
 
-  constructor(nowMs: () => number, steps = sliceStepsDefault, lengthMs = sliceMs) {
+  constructor(nowMs: () => number, steps = sliceStepsDefault) {
     this.#nowMs = nowMs;
-    this.#endMs = nowMs() + lengthMs;
+    this.#endMs = nowMs() + sliceMs;
     this.#stepsLeft = steps;
   }
 
   get isOver(): boolean {
     return this.#stepsLeft <= 0 || this.#nowMs() >= this.#endMs;
-  }
-
-  get msSinceEnd(): number {
-    return this.#nowMs() - this.#endMs;
   }
 
   /** Counts a step, and returns whether another one may follow. */
@@ -125,24 +118,23 @@ export class Scheduler {
     }
   }
 
-  #newSlice(lengthMs?: number): Slice {
-    return new Slice(this.#loop.nowMs, this.#sliceSteps, lengthMs);
+  #newSlice(): Slice {
+    return new Slice(this.#loop.nowMs, this.#sliceSteps);
   }
 
   /** Opening a slice also schedules the next round, which replaces it. */
-  #currentSlice(lengthMs?: number): Slice {
+  #currentSlice(): Slice {
     if (this.#slice !== undefined) return this.#slice;
     this.#loop.defer(() => this.#beginRound());
     // Each task is resumed by a callback of its own, so that it has run before the slice is checked for the next one.
     for (let task = 1; task < tasksPerRoundMax; task++) this.#loop.defer(() => this.#resumeAnother());
-    return (this.#slice = this.#newSlice(lengthMs));
+    return (this.#slice = this.#newSlice());
   }
 
   #beginRound(): void {
-    const othersMs = this.#slice?.msSinceEnd ?? 0;
     this.#slice = undefined;
     if (this.#waiting.length === 0) return;
-    this.#currentSlice(Math.max(sliceMs, Math.min(busySliceMsMax, othersMs / 2)));
+    this.#currentSlice();
     this.#waiting.shift()?.();
   }
 

@@ -34,16 +34,6 @@ test('long tasks start at once, and then share one slice in each round, in turns
   expect(seen).toEqual(['aabb', 'aa', 'bb', 'aa', 'bb']);
 });
 
-test.each([
-  [2, 2],
-  [12, 6],
-  [500, 10],
-])('after %i ms of other work in a round, a slice lasts %i ms', async (othersMs, sliceMs) => {
-  const { scheduler, work, steps, rounds } = clocked();
-  const seen = await rounds(() => [scheduler.run('', steps('a', 20)), work('', 2 + othersMs)]);
-  expect(seen[1]).toHaveLength(sliceMs);
-});
-
 test('a short task returns its result directly, also while long tasks wait', async () => {
   const { scheduler, steps } = clocked();
   const long = scheduler.run('', steps('a', 10));
