@@ -109,6 +109,7 @@ export interface ReverseFact {
 /** Names of gates whose override changes what a step does. */
 export const heldLocks = 'no-held-locks';
 export const writesPastGateways = 'no-writes-past-the-gateways';
+export const indexesGrow = 'indexes-grow';
 
 type Step = Pick<GateFacts, 'of' | 'from' | 'to'>;
 
@@ -209,7 +210,7 @@ const gateRules = [
     rollback: outOfCutover,
     judge: ({ locked, to }) => judgeLostLocks(locked, to),
   },
-  { name: 'indexes-grow', remedy: 'operator', forward: into('cutover'), judge: indexGate },
+  { name: indexesGrow, remedy: 'operator', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', remedy: 'operator', forward: into('cutover'), judge: rightsGate },
   { name: 'rollback-rehearsed', remedy: 'rehearse', forward: into('cutover'), judge: rehearsalGate },
   {

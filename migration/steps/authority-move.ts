@@ -26,6 +26,8 @@ export interface Move {
   readonly holdMsMax: number;
   /** For a rollback: the operator accepts that Consul's values win for keys that were written directly at Consul. */
   readonly acceptsContested?: boolean;
+  /** For a cutover: the operator accepts that clients see an index fall. */
+  readonly acceptsLowerIndexes?: boolean;
 }
 
 /** What a move does. Gateways are named by their node names; waits are in milliseconds. */
@@ -215,7 +217,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
       entries = compared.entries;
       isWhole = compared.isWhole !== false;
       heads.set(compared.head.origin, compared.head);
-      if (lowestIndex <= actions.sourceIndex()) {
+      if (lowestIndex <= actions.sourceIndex() && move.acceptsLowerIndexes !== true) {
         throw new CalledOff(
           `a gateway would show index ${lowestIndex}, and Consul has shown ${actions.sourceIndex()}: clients that wait ` +
             'would start over',

@@ -21,7 +21,7 @@ import {
   type StepRefusal,
 } from './authority-move.ts';
 import { gatherGateFacts, type GateFactParts, type RuleBefore } from '../gates/gate-facts.ts';
-import { gatesOf, heldLocks, writesPastGateways, type Gate } from '../gates/gates.ts';
+import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '../gates/gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
 import { holdMsOf, type StepOrder } from './step-order.ts';
@@ -422,7 +422,12 @@ export class StepCoordinator {
     if (isKv && to === 'cutover') await this.#parts.sessionsReady(actMs);
     const holdMsMax = holdMsOf(order.hold ?? '') ?? settings.holdMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
-    const outcome = await moveAuthority({ of, prefix, from, to, holdMsMax, acceptsContested }, actions);
+    // That gate may have been green a moment ago.
+    const acceptsLowerIndexes = [...order.skip, ...overridden].includes(indexesGrow);
+    const outcome = await moveAuthority(
+      { of, prefix, from, to, holdMsMax, acceptsContested, acceptsLowerIndexes },
+      actions,
+    );
     // Consul's values of contested keys now win, so they are copied to the gateways.
     if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
     return outcome;

@@ -111,6 +111,15 @@ describe('a move of authority', () => {
     });
   });
 
+  test('is made although indexes fall, if the operator has skipped their gate', async () => {
+    const from = ruleOf('kv', 'app/', 'local-reads', { step: 5 });
+    const outcome = await moveAuthority(
+      { of: 'kv', prefix: 'app/', from, to: 'cutover', holdMsMax, acceptsLowerIndexes: true },
+      { ...fleetOf(quick).actions(), sourceIndex: () => 5_000_000 },
+    );
+    expect(outcome.kind).toBe('moved');
+  });
+
   test('raises the term key and lets leases expire before it compares, if a gateway is left out', async () => {
     const fleet = fleetOf(quick);
     const from = ruleOf('kv', 'app/', 'local-reads', { step: 5 });
