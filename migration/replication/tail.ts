@@ -214,6 +214,8 @@ class LiveTail implements Tail {
         p99: lagsMs.at(-1),
         canary: this.#lagsMs(this.#kvTails()).at(-1),
       },
+      // For scripts that read this field. No canary is written.
+      canaryMayWrite: null,
       reads: this.#context.consul.readRate,
       heldLocks: this.heldLocks().size,
       rules: rules.flatMap(({ of, prefix }) => {
