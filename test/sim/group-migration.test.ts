@@ -149,6 +149,42 @@ test('Consul refuses a late write of a deposed leader, although the next one has
   }, 3);
 });
 
+test('direct writes that a leader has not found yet are contested after a failover, and its backlog is sent', async () => {
+  await play(async (scene) => {
+    const { fleet, pass } = scene;
+    const { source, links } = fleet.migration;
+    const [changed, deleted, created] = [`${prefix}by/0`, `${prefix}by/1`, `${prefix}by/2`];
+    await scene.cutOver();
+    const leader = leaderOf(scene);
+    const process = must(fleet.migration.process(leader));
+    for (const each of [changed, deleted, created])
+      process.request('PUT', `/v1/kv/${each}`, 'ours', () => {});
+    await put(scene, leader, 'replicated');
+    process.request('DELETE', `/v1/kv/${created}`, undefined, () => {});
+    await pass(2000);
+    links.cut(leader, 5000);
+    source.put(changed, 'direct');
+    source.put(deleted, null);
+    source.put(created, 'direct');
+    await put(scene, leader, 'queued');
+    fleet.withdraw(leader, false, () => leader.crash('stopped'));
+    await pass(10_000);
+    const contested = [...leaderOf(scene).store.range(Kind.copiedBack, 'q/', 'q0')].map((row) =>
+      row.key.slice(2),
+    );
+    expect(contested).toEqual([changed, deleted, created]);
+    expect([changed, deleted, created, key].map((each) => source.get(each))).toEqual([
+      'direct',
+      null,
+      'direct',
+      'queued',
+    ]);
+    await restart(scene, leader);
+    fleet.migration.process(leaderOf(scene))?.order('quarantine-drop', { keys: contested }, () => {});
+    await pass(1000);
+  }, 3);
+});
+
 test('a key that was written at Consul stays contested through failovers, until an operator decides', async () => {
   await play(async (scene) => {
     const { fleet, pass } = scene;

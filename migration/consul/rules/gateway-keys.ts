@@ -13,6 +13,7 @@ export const gatewayKey = {
   copied: (prefixHash: string) => `${gatewayKeys}copied/${prefixHash}`,
   checkpoint: (nodeName: string, name: string) => `${gatewayKeys}checkpoint/${nodeName}/${name}`,
   progress: (nodeName: string, prefix: string) => `${gatewayKeys}progress/${nodeName}/${prefix}`,
+  replicated: (nameHash: string) => `${gatewayKeys}replicated/${nameHash}`,
   contested: (keyHash: string) => `${gatewayKeys}contested/${keyHash}`,
   probe: (nodeId: string) => `${gatewayKeys}probe/${nodeId}`,
 } as const;

@@ -13,6 +13,7 @@ import {
   type ReverseAction,
 } from '../rules/reverse-action.ts';
 import { keepContested, keepWritten, type Baseline, type Change } from './copy-back-store.ts';
+import type { ReplicatedMark } from './replicated-mark.ts';
 import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
 
 /** Consul takes no request that names the key: it cannot be written there either. */
@@ -23,6 +24,7 @@ export interface KeyDecisionsOptions extends Pick<
   'gateway' | 'rule' | 'consul' | 'store'
 > {
   readonly continuity: SourceContinuity;
+  readonly mark: ReplicatedMark;
   /** See `SourceLocks.explains`. */
   readonly isByLock: (key: string, there: Content | null) => boolean;
   readonly zones: Zones;
@@ -42,13 +44,16 @@ export class KeyDecisions {
   /** `there`: the key as Consul has it; null: it has none. */
   of(
     key: string,
-    there: SourceContent | null,
+    there: KvEntry | null,
     { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
   ): ReverseAction {
-    const { gateway, rule, store, zones, isByLock } = this.#options;
+    const { gateway, rule, store, zones, isByLock, mark } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
     // A rule has the highest term of its zones. So a lower term alone does not prove that a row is from before the cutover.
     const isCopy = row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
+    // A deleted lock stays at Consul during its lock-delay.
+    const isReplicated =
+      row !== undefined && mark.covers(row) && (row.value !== null || there?.lockIndex === 0);
     const unknown = row === undefined;
     const uncopied = (isCopy || unknown) && uncopiedKey(key, there?.value.length ?? 0) !== undefined;
     const written = isByLock(key, there) ? (there?.modifyIndex ?? 0) : store.written(key);
@@ -56,7 +61,7 @@ export class KeyDecisions {
       baseline,
       written,
       unseen: there !== null && !behind && this.#options.continuity.wasMissed(key, there.modifyIndex),
-      untouched: isCopy && !behind,
+      untouched: (isCopy || isReplicated) && !behind,
       unknown,
       uncopied,
     });

@@ -36,6 +36,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { Consul } from '../../consul/consul.ts';
+import { ReplicatedMark } from './replicated-mark.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -77,6 +78,7 @@ export class RuleCopyBack {
   readonly #continuity: SourceContinuity;
   readonly #decisions: KeyDecisions;
   readonly #queue: KeyQueue;
+  readonly #mark: ReplicatedMark;
   readonly locks: SourceLocks;
   readonly #abort = new AbortController();
   #wake = (): void => {};
@@ -122,9 +124,11 @@ export class RuleCopyBack {
         options.onRestored(why);
       },
     });
+    this.#mark = new ReplicatedMark(options);
     this.#decisions = new KeyDecisions({
       ...options,
       continuity: this.#continuity,
+      mark: this.#mark,
       signal: this.#abort.signal,
       isByLock: (key, there) => this.locks.explains(key, there),
     });
@@ -269,6 +273,7 @@ export class RuleCopyBack {
 
   /** Copies one batch of keys, or waits for the next ones. */
   async #round(): Promise<void> {
+    await this.#mark.load();
     const termCheck = await this.#continuity.termCheck();
     await this.#resolveBatch();
     await this.#moveLocks(termCheck);
@@ -279,6 +284,7 @@ export class RuleCopyBack {
       if (this.drained) {
         this.replicatedThrough = this.#options.gateway.view.highestIndex();
         await this.#continuity.caughtUp();
+        if (!this.locks.isRollingBack) await this.#mark.saveIfDue();
       }
       await this.#idle();
       return;
@@ -390,6 +396,7 @@ export class RuleCopyBack {
     const waitMs = Math.min(
       this.#swept ? sweepEveryMs : backoff.firstMs,
       this.locks.nextMs - gateway.clock.monoMs(),
+      Math.max(backoff.firstMs, this.#mark.dueMs - gateway.clock.monoMs()),
     );
     const idle = new AbortController();
     this.#wake = () => idle.abort();
@@ -431,8 +438,9 @@ export class RuleCopyBack {
     for (const key of keys) {
       this.#oversized.delete(key);
       if (!isOwn(key) || store.isContested(key) || this.#unnameable.has(key)) continue;
-      const value = gateway.view.get(Kind.kv, key)?.value;
-      const content = value ? decodeKv(value) : null;
+      const row = gateway.view.get(Kind.kv, key);
+      if (row !== undefined) this.#mark.note(row);
+      const content = row?.value ? decodeKv(row.value) : null;
       this.locks.changed(key, content ?? undefined);
       const index = store.written(key);
       // Only a sweep tells which keys the keeper holds.

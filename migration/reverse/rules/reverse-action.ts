@@ -17,7 +17,7 @@ export interface Known {
   readonly unseen?: boolean;
   /** The index that our last write of the key got, 0 if it removed the key. Undefined: we did not write it since. */
   readonly written: number | undefined;
-  /** No client has written the key at the gateways since the cutover, so Consul had it at the cutover. */
+  /** No client has written the key at the gateways since Consul had it: at the cutover, or from an earlier leader. */
   readonly untouched: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
