@@ -14,6 +14,7 @@ import {
   isRefusal,
   isUnknownName,
   kindTitle,
+  ownFailures,
   total,
   valuesOf,
   type IsHit,
@@ -159,7 +160,11 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
     valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name));
-  if (isCounted && isWorse)
+  // A report of 0.4 counts only the gateways' own errors. Other harm may have been there before, unless most requests fail.
+  const isNew =
+    isCounted ||
+    (isHit === isFailure && (isMost(hits, after) || (a.coverage.failed === 0 && ownFailures(hits) > 0)));
+  if (isNew && isWorse)
     return { ...metric, verdict: 'worse', cause: harm.cause(valuesOf(hits, 'by')[0] ?? '') };
   if (y.rate > 2 * x.rate && y.rate - x.rate >= riseMin)
     return { ...metric, verdict: 'unknown', why: `${change}.` };

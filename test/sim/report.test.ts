@@ -276,9 +276,17 @@ const requestsByKind = {
     JSON.stringify([{ KV: { Verb: 'set', Key: prefix + subject, Value: 'eA==' } }]),
   ],
   'Reads of the catalog': (subject) => ['GET', `/v1/health/service/${subject}`],
+  'Writes to the catalog': (Node) => [
+    'PUT',
+    '/v1/catalog/register',
+    JSON.stringify({ Node, Address: '127.0.0.9' }),
+  ],
+  'Session requests': (subject) => ['GET', `/v1/session/node/${subject}`],
+  'Prepared queries': (subject) => ['GET', `/v1/query?about=${subject}`],
 } satisfies Record<string, (subject: string) => readonly [Method, string, string?]>;
-type KindName = keyof typeof requestsByKind;
-const kindNames = Object.keys(requestsByKind) as KindName[];
+const dns = 'DNS queries';
+type KindName = keyof typeof requestsByKind | typeof dns;
+const kindNames = [...Object.keys(requestsByKind), dns] as KindName[];
 
 /** Sends a request for each subject, to the gateways in turn. Returns what the client got. */
 async function send(
@@ -287,13 +295,16 @@ async function send(
   subjects: readonly string[],
   everyMs = 60,
 ) {
-  const got: { status: number; ms: number }[] = [];
+  const got: { outcome: string; ms: number }[] = [];
   for (const [n, subject] of subjects.entries()) {
-    const [method, url, body] = requestsByKind[kind](subject);
+    const process = must(fleet.migration.process(must(fleet.gateways[n % 3])));
     const sinceMs = fleet.nowMs;
-    must(fleet.migration.process(must(fleet.gateways[n % 3]))).request(method, url, body, ({ status }) =>
-      got.push({ status, ms: fleet.nowMs - sinceMs }),
-    );
+    const done = (outcome: string): void => void got.push({ outcome, ms: fleet.nowMs - sinceMs });
+    if (kind === dns) process.lookUp(`${subject}.node.consul`, done);
+    else {
+      const [method, url, body] = requestsByKind[kind](subject);
+      process.request(method, url, body, ({ status }) => done(String(status)));
+    }
     await pass(everyMs);
   }
   while (got.length < subjects.length) await pass(500);
@@ -330,9 +341,9 @@ test("for drawn kinds, harms, shares and places, the diff agrees with the client
     const { fleet, pass } = site.scene;
     const rng = new Rng('harms');
     const draw = (below: number): number => Math.floor(rng.range(0, below));
-    for (let round = 0; round < 12; round += 1) {
-      const kind = must(kindNames[draw(kindNames.length)]);
-      const harm = must([refusal(502), refusal(429), refusal(403), 1500][round % 4]);
+    for (let round = 0; round < 2 * kindNames.length; round += 1) {
+      const kind = must(kindNames[round % kindNames.length]);
+      const harm = must([refusal(502), refusal(429), refusal(403), 1500][draw(4)]);
       const place = fleet.gateways[draw(5)];
       const harmed = (9 + draw(2) * draw(20)) * (place === undefined ? 1 : 3);
       fleet.migration.links.proxy = (gateway, request) =>
@@ -342,8 +353,14 @@ test("for drawn kinds, harms, shares and places, the diff agrees with the client
         kind,
         spared(90).map((subject, n) => (n < harmed ? `harmed-${round}-${n}` : subject)),
       );
-      const hits = got.filter(({ status, ms }) => (status !== 200 && status !== 404) || ms >= 100).length;
-      const what = typeof harm === 'number' ? 'took .* or longer' : `got ${harm.status} from Consul`;
+      const bad = got.filter(
+        ({ outcome, ms }) => !['200', '404', 'ok', 'NXDOMAIN'].includes(outcome) || ms >= 100,
+      );
+      const hits = bad.length;
+      const what =
+        typeof harm === 'number'
+          ? 'took .* or longer'
+          : `got ${bad[0]?.outcome} from ${kind === dns ? 'a gateway' : 'Consul'}`;
       expect(hits).toBeGreaterThanOrEqual(9);
       expect(await diff()).toMatch(
         new RegExp(
@@ -357,7 +374,7 @@ test("for drawn kinds, harms, shares and places, the diff agrees with the client
   });
 }, 120_000);
 
-test('the diff passes watchers that leave and three times the rate, and finds wrong content in a tenth of the reads', async () => {
+test('the diff passes watchers that leave, requests of the UI that fail, and three times the rate', async () => {
   await afterCleanWindow(async (site, diff) => {
     const { fleet, other, pass } = site.scene;
     for (let n = 0; n < 20; n += 1)
@@ -365,25 +382,39 @@ test('the diff passes watchers that leave and three times the rate, and finds wr
         `/v1/kv/${prefix}quiet?index=${fleet.migration.source.index}`,
         2000,
       );
+    for (let n = 0; n < 60; n += 1)
+      must(fleet.migration.process(other)).browse(`/v1/kv/${prefix}page?index=x`);
     await pass(3000);
     for (const kind of kindNames) await send(site, kind, spared(270), 20);
     expect((await site.report()).responses).toContainEqual(
       expect.objectContaining({ outcome: 'left', fromMs: null, count: 20 }),
     );
     expect(await diff()).not.toContain('WORSE');
+  });
+}, 120_000);
 
+test('wrong content in a drawn share of the reads, at a drawn place, is a new lasting difference', async () => {
+  await afterCleanWindow(async (site, diff) => {
+    const { fleet, pass } = site.scene;
+    const rng = new Rng('content');
+    // A tenth of the keys is sampled, so the harm must meet many.
+    await send(site, 'Writes of keys', spared(600), 10);
     await site.restart();
-    const missing = {
-      status: 404,
-      headers: { 'x-consul-index': `${fleet.migration.source.index}` },
-      body: Buffer.alloc(0),
-    };
-    fleet.migration.links.proxy = (_, request) =>
-      /^GET .*spared-\d*7\b/.test(request) ? missing : undefined;
-    await send(site, 'Reads of keys', spared(270), 20);
-    await pass(40_000);
-    expect(await diff()).toMatch(/^WORSE[^]*New lasting differences\n.*only at the gateways/);
-    fleet.migration.links.proxy = () => undefined;
+    for (const place of [undefined, fleet.gateways[Math.floor(rng.range(0, 3))]]) {
+      const digit = Math.floor(rng.range(0, 8));
+      const harmed = new RegExp(`^GET .*spared-\\d*[${digit}-${place === undefined ? digit : digit + 2}]\\b`);
+      const headers = { 'x-consul-index': `${fleet.migration.source.index}` };
+      fleet.migration.links.proxy = (gateway, request) =>
+        harmed.test(request) && gateway === (place?.name ?? gateway)
+          ? { status: 404, headers, body: Buffer.alloc(0) }
+          : undefined;
+      const got = await send(site, 'Reads of keys', spared(600), 10);
+      expect(got.filter(({ outcome }) => outcome === '404')).toHaveLength(60);
+      await pass(40_000);
+      expect(await diff()).toMatch(/^WORSE[^]*New lasting differences\n.*only at the gateways/);
+      fleet.migration.links.proxy = () => undefined;
+      await site.restart();
+    }
   });
 }, 120_000);
 

@@ -395,4 +395,17 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       await host.stop();
     }
   });
+
+  test('with Consul dead, the overview shows what `status` shows, and says that Consul owns the keys', async () => {
+    await mirror('orphaned/');
+    await consul.kill();
+    await page.goto(`${gateway.url}/ui/`);
+    await page
+      .getByText(/migration of keys below orphaned\/: is not fully replicated/)
+      .first()
+      .waitFor();
+    await page.getByText('Consul still owns').waitFor();
+    expect(await page.getByText('Nothing needs attention').count()).toBe(0);
+    expect(complaints.splice(0).filter((text) => !text.includes('status of 500'))).toEqual([]);
+  });
 });

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
 import { leaderOf } from '../../../bench/drills/leader.ts';
+import type { Report } from '../../../migration/report/model.ts';
+import { valuesOf } from '../../../migration/report/responses.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
@@ -112,7 +114,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
 
     commands.push('snapshot save');
     await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
-    await type('migrate', 'report', '-evidence=2s');
+    const { responses = [], coverage } = JSON.parse(
+      await type('migrate', 'report', '-evidence=2s', '-json'),
+    ) as Report;
+    expect(valuesOf(responses, 'kind')).toEqual(
+      expect.arrayContaining(['kv-read', 'kv-write', 'session', 'dns']),
+    );
+    expect(coverage.hosts).toEqual({ swapped: 2, direct: 0 });
     const unconfirmed = await fleet.command(['migrate', 'run', '-to=cutover', '-evidence=2s']);
     expect(unconfirmed.stdout).toMatch(/authoritative for .*, although only .* compared .*Type "yes"/);
     const cutOver = (): Promise<string> => type('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes');

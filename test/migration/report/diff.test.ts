@@ -9,6 +9,7 @@ import type { Report } from '../../../migration/report/model.ts';
 import { comparisonText } from '../../../migration/report/report-text.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { facts, healthy, syntheticEvidence, type Process } from './synthetic.ts';
+import { must } from '../../../src/kernel/assert.ts';
 
 const report = (given: Partial<Process> = {}, id = 'run-1'): Report =>
   buildReport(syntheticEvidence(given), facts({ id }, { ...healthy, ...given }));
@@ -34,6 +35,32 @@ describe('two reports compared', () => {
     expect(compareReports(bad, base, defaultThresholds)).toMatchObject({ result: 'better', exitCode: 0 });
     expect(worse.keys.known && worse.keys.appeared.length).toBeGreaterThan(0);
   });
+
+  test('the page shows before and after of what changed directly below the verdict', () => {
+    const bad = report({ seed: 2, hereMs: 3 }, 'run-2');
+    const comparison = compareReports(base, bad, defaultThresholds);
+    const top = /id="verdict".*?id="runs"/s.exec(diffHtml(comparison, base, bad))?.[0];
+    const { a, b } = must(comparison.metrics.find(({ name }) => name === 'latency:p50'));
+    expect(top).toContain(a);
+    expect(top).toContain(b);
+  });
+
+  test.each([
+    [100, 'consul', 'worse'],
+    [10, 'gateway', 'worse'],
+    [10, 'consul', 'unknown'],
+  ] as const)(
+    'after a report without counts of responses, %i of 100 errors by %s are %s',
+    (failed, by, result) => {
+      const { responses: _, ...old } = { ...base, coverage: { ...base.coverage, failed: 0 } };
+      const row = { kind: 'kv-write', gateway: 'g1', fromMs: 0, by };
+      const responses = [
+        { ...row, outcome: '500', count: failed },
+        { ...row, outcome: 'ok', count: 100 - failed },
+      ];
+      expect(compareReports(old, { ...old, responses }, defaultThresholds).result).toBe(result);
+    },
+  );
 
   test('of 100 seeded pairs of clean windows at most 5 are called different, and none is unknown', () => {
     const small = { gateways: 1, prefixes: ['app/'], transient: 2e-3, timedThousands: 1, hours: 1 };

@@ -2,10 +2,16 @@ import { makeMigration, type RunningMigration } from '../../../bin/gateway/run-m
 import { unrestricted, type Resolution } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
+import { outcomeOfPacket } from '../../../compat/dns/count-answer.ts';
+import { newCounters } from '../../../compat/dns/counters.ts';
+import { QueryHandler } from '../../../compat/dns/query-handler.ts';
 import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Method } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { defaultDnsConfig } from '../../compat/dns/catalog-fixture.ts';
+import { questionPacket } from '../../compat/dns/dns-client.ts';
 import type { Process } from './gateway.ts';
 import { sourceAddress } from './source-links.ts';
 import type { Life, VirtualTime } from './virtual-time.ts';
@@ -105,6 +111,35 @@ export class MigrationProcess {
     this.#enter(async () => done(await this.#http(method, url, body)));
   }
 
+  /** A read by a page of the UI. */
+  browse(url: string): void {
+    this.#enter(() => this.#http('GET', url, undefined, { headers: { 'x-grapevine-ui': '1' } }));
+  }
+
+  /** A DNS query for addresses. `done` gets `ok`, or the name of the error. */
+  lookUp(name: string, done: (outcome: string) => void): void {
+    const { view, nowMs, monoMs } = this.#context;
+    const handler = new QueryHandler({
+      view,
+      nowMs,
+      monoMs,
+      scheduler,
+      config: defaultDnsConfig,
+      datacenter: 'dc1',
+      translateWanAddrs: false,
+      freshness: () => this.#process.port.freshness({ kind: 'catalog' }),
+      random: () => this.#options.life.rng.float(),
+      counters: newCounters(),
+      responses: () => this.#migration.interceptor.responses?.(),
+      remote: (datacenter) => this.#migration.catalogElsewhere(datacenter),
+      execute: () => ({ kind: 'unknown' }),
+      caller: () => unrestricted,
+      onDefect: this.#options.onDefect,
+    });
+    const question = questionPacket({ name, type: 'A' }, 1);
+    this.#enter(async () => done(outcomeOfPacket(must(await handler.answer(question, 'udp', '127.0.0.1')))));
+  }
+
   /** Resolves a client's token by Consul's ACLs. */
   resolve(secret: string, done: (resolution: Resolution) => void): void {
     this.#enter(async () => done(await this.#migration.access.resolve(secret)));
@@ -115,7 +150,7 @@ export class MigrationProcess {
     this.#enter(() => {
       const left = new AbortController();
       setTimeout(() => left.abort(), ms);
-      return this.#http('GET', url, undefined, left.signal).catch(() => undefined);
+      return this.#http('GET', url, undefined, { signal: left.signal }).catch(() => undefined);
     });
   }
 

@@ -2,7 +2,7 @@ import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import { freshnessCheck } from '../../../compat/fleet/before-read.ts';
 import type { DispatcherOptions } from '../../../compat/http/dispatcher-options.ts';
 import { Dispatcher } from '../../../compat/http/dispatcher.ts';
-import { serveInProcess } from '../../../compat/http/in-process.ts';
+import { serveInProcess, type InProcessRequest } from '../../../compat/http/in-process.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method } from '../../../compat/wire/http.ts';
@@ -19,7 +19,7 @@ export type SimHttp = (
   method: Method,
   url: string,
   body?: string,
-  signal?: AbortSignal,
+  more?: Pick<InProcessRequest, 'signal' | 'headers'>,
 ) => Promise<HttpAnswer>;
 
 /** The real dispatcher, in one run of a gateway's process. */
@@ -44,8 +44,8 @@ export function simHttp(
     mayWrite: () => true,
     ...options,
   });
-  return async (method, url, text = '', signal) => {
-    const request = { method, url, body: Buffer.from(text), ...(signal && { signal }) };
+  return async (method, url, text = '', more) => {
+    const request = { method, url, body: Buffer.from(text), ...more };
     const { body, ...head } = await serveInProcess((req, res) => dispatcher.handle(req, res), request);
     return { ...head, text: body.toString() };
   };
