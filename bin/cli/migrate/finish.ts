@@ -41,12 +41,19 @@ export function registerFinish(migrate: Command): void {
       'after',
       '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage.',
     )
-    .action((flags: FinishFlags) =>
-      runSteps(flags, (runner) => finish(runner, (dryRun) => importAcls(runner, flags, dryRun))),
-    );
+    .action((flags: FinishFlags) => {
+      const said = new Set<string>();
+      return runSteps(flags, (runner) => finish(runner, (dryRun) => importAcls(runner, flags, dryRun, said)));
+    });
 }
 
-async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolean): Promise<void> {
+/** `said`: the lines that were printed. The import repeats the checks of its dry run, and prints only what is new. */
+async function importAcls(
+  runner: StepRunner,
+  flags: FinishFlags,
+  dryRun: boolean,
+  said: Set<string>,
+): Promise<void> {
   const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
@@ -61,10 +68,21 @@ async function importAcls(runner: StepRunner, flags: FinishFlags, dryRun: boolea
     toCaFile: caFile,
   };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  const once =
+    (write: (text: string) => void) =>
+    (text: string): void => {
+      if (!said.has(text)) write(text);
+      for (const line of text.split('\n')) said.add(line);
+    };
   await runOn((host) =>
     aclCommand(
       { ...set, dryRun, skip: skip.filter((name) => skippableGates.includes(name)) },
-      { ...host, print: (text) => runner.say(text) },
+      {
+        ...host,
+        print: once((text) => runner.say(text)),
+        complain: once(host.complain),
+        progress: { ...host.progress, line: once(host.progress.line) },
+      },
     ),
   );
   // With 1 the command has named what it leaves out, and imports the rest.

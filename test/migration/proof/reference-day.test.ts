@@ -141,9 +141,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
 
     await cutOver();
     await after('the second cutover');
-    expect(await type('migrate', 'finish', '-yes', from)).toMatch(
-      /Delete the migration token.*Consul can be turned off/s,
-    );
+    commands.push('migrate finish');
+    const finished = await fleet.command(['migrate', 'finish', '-yes', from]);
+    expect(finished).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/Delete the migration token.*Consul can be turned off/s),
+    });
+    expect((finished.stdout + finished.stderr).match(/The import cannot be rolled back/g)).toHaveLength(1);
     await Promise.all(consul.servers.map((server) => server.kill()));
     await refused('finished', 'run', '-to=local-reads');
     await refused('finished', 'phase', '', 'cutover');
