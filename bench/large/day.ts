@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { Report } from '../../migration/report/model.ts';
 import type { StatusBody } from '../../migration/status.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { eventually, ReferenceFleet, type FleetOptions } from '../../test/support/reference/fleet.ts';
@@ -35,6 +36,9 @@ export interface DayFigures {
   readonly usage: Partial<Record<'before' | 'copy' | 'busy' | 'idle', Usage>>;
   /** From Consul's acknowledgement of a direct write until a gateway serves it. */
   readonly lagsMs: Record<'health' | 'instance' | 'key', number[]>;
+  reportedLagMs: number;
+  /** By path, the cost of one change and one read: at Consul, and then at a gateway. */
+  readonly readCpuMs: Record<string, number[]>;
   /** What `migrate run` has printed about each write pause, and about each step that it had to repeat. */
   readonly pauses: string[];
   /** The size of Consul's lists of all keys and of all services with their health. */
@@ -53,6 +57,8 @@ export class LargeDay {
   readonly figures: DayFigures = {
     usage: {},
     lagsMs: { health: [], instance: [], key: [] },
+    reportedLagMs: 0,
+    readCpuMs: {},
     pauses: [],
     dataBytes: 0,
     reverseWrites: 0,
@@ -105,6 +111,7 @@ export class LargeDay {
     const services = Object.keys(await consul.api.json<object>('/v1/catalog/services'));
     for (const path of ['kv/?recurse', ...services.map((name) => `health/service/${name}`)])
       this.figures.dataBytes += (await consul.api.get(`/v1/${path}`)).text.length;
+    await this.#timeReads(consul);
     clients.servers = [consul.api];
     clients.hostsUse = consul.api;
     clients.start(rate);
@@ -131,6 +138,8 @@ export class LargeDay {
     await this.#run('local-reads');
     await this.#measure('busy', () => this.#timeLags());
     say(await this.#type('migrate', 'status'));
+    const report = await must(clients.servers[0]).json<Report>('/v1/grapevine/migration/report');
+    this.figures.reportedLagMs = report.operations?.tailLagP99Ms ?? Number.NaN;
     await clients.stop();
     // The last changes are followed by one more audit.
     const stoppedMs = performance.now();
@@ -196,6 +205,7 @@ export class LargeDay {
     const { say } = this.#options;
     const leader = await fleet.leader();
     const isGroup = fleet.servers.length > 1;
+    await this.#timeReads(leader);
     const archive = join(leader.directory, 'backup.snap');
     await this.#type('snapshot', 'save', archive);
     await leader.api.ask('DELETE', '/v1/kv/config/?recurse');
@@ -284,6 +294,28 @@ export class LargeDay {
       ]);
     };
     await Promise.all(range(20).map(round));
+  }
+
+  async #timeReads(server: Machine): Promise<void> {
+    const times = 5;
+    for (const path of [
+      'health/state/critical',
+      'health/service/big',
+      'health/state/any',
+      'catalog/services',
+    ]) {
+      let fromSeconds = 0;
+      // The first round only warms up.
+      for (const n of range(times + 1)) {
+        if (n === 1) fromSeconds = cpuSeconds(server);
+        await server.api.json(
+          '/v1/catalog/register',
+          this.#data.instance(0, { release: `${server.name} ${path} ${n}` }),
+        );
+        await server.api.json(`/v1/${path}`);
+      }
+      (this.figures.readCpuMs[path] ??= []).push((1000 * (cpuSeconds(server) - fromSeconds)) / times);
+    }
   }
 
   async #statuses(): Promise<readonly NonNullable<StatusBody['gateways'][number]['status']>[]> {

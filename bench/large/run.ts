@@ -1,4 +1,4 @@
-// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain]`: see docs/performance.md.
+// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain] [--lag 30s]`: see docs/performance.md.
 
 import { parseArgs } from 'node:util';
 import { LargeDay, type DayFigures, type Usage } from './day.ts';
@@ -9,6 +9,8 @@ const { values } = parseArgs({
     gateways: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '70' },
     plain: { type: 'boolean', default: false },
+    // The gateways' `migration.limits.lag`.
+    lag: { type: 'string' },
   },
 });
 const [scale, seconds] = [Number(values.scale), Number(values.seconds)];
@@ -30,6 +32,7 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
   const rows = [
     ['a change of health reaches the gateways, p95', p95(lagsMs.health)],
     ['a new instance; a directly written key, p95', `${p95(lagsMs.instance)}; ${p95(lagsMs.key)}`],
+    ['lag of the slowest part in the report, p99', `${Math.round(figures.reportedLagMs)} ms`],
     ['read from Consul under steady changes', rate(busy)],
     ['read from Consul while nothing changes', rate(idle)],
     [
@@ -49,6 +52,10 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
       'peak memory; disk of a gateway',
       `${Math.round(figures.peakMib)} MiB; ${Math.round(figures.diskMib)} MiB`,
     ],
+    ...Object.entries(figures.readCpuMs).map(([path, ms]) => [
+      `CPU for ${path}: Consul; gateway`,
+      ms.map((each) => `${Math.round(each)} ms`).join('; '),
+    ]),
     ['entries in the ledger; faults', `${figures.ledgerWrites}; ${figures.harm.length}`],
   ];
   console.log(
@@ -60,6 +67,7 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
   );
 }
 
+const lag = values.lag ?? (values.plain ? '3m' : undefined);
 const day = new LargeDay({
   scale,
   rate: scale,
@@ -67,7 +75,7 @@ const day = new LargeDay({
   isPlain: values.plain,
   gateways: {
     serversMax: Number(values.gateways),
-    ...(values.plain && { serverConfig: { migration: { limits: { lag: '3m' } } } }),
+    ...(lag !== undefined && { serverConfig: { migration: { limits: { lag } } } }),
   },
   say: (text) =>
     console.log(
