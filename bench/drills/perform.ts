@@ -42,7 +42,9 @@ async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>>
   };
   const options = { hosts: ['eu', 'eu', 'eu', 'us'], ...drill.fleet, site: network, prepare } as const;
   if (drill.phase === undefined) {
-    const fleet = await ReferenceFleet.start({ ...options, system });
+    // Consul's manual recommends this for production. It is Grapevine's default.
+    const serverConfig = { performance: { raft_multiplier: 1 }, ...options.serverConfig };
+    const fleet = await ReferenceFleet.start({ ...options, system, serverConfig });
     network.heal();
     return { fleet, hosts: fleet.hosts };
   }
