@@ -48,6 +48,6 @@ export const readinessRoutes: readonly Route[] = [
     methods: { GET: readyRoute },
     common: 'none',
     state: 'differs',
-    note: "Grapevine's own, not Consul's: 200 once this gateway has the data of its datacenter, 503 with the reason before.",
+    note: "Grapevine's own, not Consul's: for load balancers. 503 with the reason while this gateway lacks data or ACLs, hears no leader of its group, or has a stalled disk; otherwise 200.",
   },
 ];

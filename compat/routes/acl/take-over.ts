@@ -139,7 +139,7 @@ const routes: readonly Route[] = [
     bodyBytesMax: () => partBytesMax,
     sameOriginOnly: true,
     common: 'none',
-    state: 'same',
+    state: 'differs',
     note: "Grapevine's own: for `grapevine migrate acl`.",
   },
 ];

@@ -68,7 +68,7 @@ const own = {
   state: 'differs',
   sameOriginOnly: true,
 } as const satisfies Partial<Route>;
-const note = "Grapevine's own, not Consul's: moving a live Consul over, see migration.md.";
+const note = "Grapevine's own, not Consul's: migrating a running Consul, see migration.md.";
 const base = '/v1/grapevine/migration';
 
 export const migrationRoutes: readonly Route[] = [

@@ -205,7 +205,11 @@ function highestIndex(view: ReadView): number {
 
 const noRaft: Handler = () =>
   failure(501, 'Grapevine has no Raft: a gateway that is gone is removed with force-leave');
-const noAutopilot: Handler = () => failure(501, 'Grapevine has no autopilot: there is nothing to configure');
+const configuredByFile: Handler = () =>
+  failure(
+    501,
+    "Autopilot cannot be configured through the API: set the block autopilot in the servers' configuration files",
+  );
 export const operatorRoutes: readonly Route[] = [
   {
     path: '/v1/operator/raft/configuration',
@@ -235,11 +239,11 @@ export const operatorRoutes: readonly Route[] = [
   {
     path: '/v1/operator/autopilot/configuration',
     guard: needsOperator,
-    methods: { GET: autopilotConfiguration, PUT: noAutopilot },
+    methods: { GET: autopilotConfiguration, PUT: configuredByFile },
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: "There is no autopilot: GET shows Consul's defaults, PUT is refused.",
+    note: "GET shows Consul's defaults, and PUT is refused. Set `autopilot` in the servers' configuration files.",
   },
   {
     path: '/v1/operator/autopilot/health',
