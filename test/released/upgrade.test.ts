@@ -174,10 +174,13 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   });
 });
 
-const lastRelease = 'f88db4f2';
-const describeMigration = hasCommit(lastRelease) ? describeRealConsul : describe.skip;
+const withGroups = ['f88db4f2', '3bf09e90'];
+const describeMigration = withGroups.every(hasCommit) ? describeRealConsul : describe.skip;
 
-describeMigration(`a fleet with a gateway of ${lastRelease} and one of today`, () => {
+for (const commit of withGroups)
+  describeMigration(`a fleet with a gateway of ${commit} and one of today`, () => mixedMigration(commit));
+
+function mixedMigration(commit: string): void {
   const base = '/v1/grapevine/migration';
   let place: string;
   let old: readonly string[];
@@ -187,7 +190,7 @@ describeMigration(`a fleet with a gateway of ${lastRelease} and one of today`, (
 
   beforeAll(async () => {
     place = await mkdtemp(join(tmpdir(), 'grapevine-test-upgrade-'));
-    old = releasedProgram(lastRelease, place);
+    old = releasedProgram(commit, place);
   }, 60_000);
   afterEach(async () => {
     source?.close();
@@ -253,4 +256,4 @@ describeMigration(`a fleet with a gateway of ${lastRelease} and one of today`, (
     },
     240_000,
   );
-});
+}
