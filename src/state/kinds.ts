@@ -98,5 +98,5 @@ export function deletionsWin(kind: number): boolean {
   return kind === Kind.acl;
 }
 
-/** The term of sessions: they are in no zone and belong to the gateway that created them. */
+/** The term of sessions: they are in no zone and belong to the gateway that created them. See also `endTakenOverSession`. */
 export const creatorTerm = 1;

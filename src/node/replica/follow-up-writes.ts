@@ -4,8 +4,6 @@ import { relayAgain } from '../../state/migration/mirror.ts';
 import { releaseHoldings } from '../../state/sessions/end.ts';
 import { sessionValue } from '../../state/sessions/health.ts';
 import {
-  destroySession,
-  getSession,
   invalidateIfFailed,
   invalidateSessionsOfCheck,
   invalidateSessionsOfNode,
@@ -18,18 +16,19 @@ import { raiseTerm } from '../../state/zones/commands.ts';
 import { lends, type Zone } from '../../state/zones/zones.ts';
 import { grantContext } from './grants.ts';
 import type { Writer } from './writer.ts';
+import { endTakenOverSession } from '../../state/sessions/taken-over.ts';
+import { getKv } from '../../state/kv/kv.ts';
 
-/** The register of a conflict, and the term of the conflicting record. */
-export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term'>;
+/** The register of a conflict, its reason, and the term and lock holder of the conflicting record. */
+export type Conflict = Pick<SetAside, 'kind' | 'key' | 'term' | 'why' | 'ix'>;
 
 /**
  * The writes that this gateway must make because of other gateways' writes. It
  *
  * - releases locks in its zones whose session ended at another gateway;
  * - destroys its own sessions whose node or check is gone;
- * - destroys its own sessions that have lost a lock in a zone which was taken from it;
  * - updates the checks that follow a session;
- * - settles conflicts in its zones;
+ * - settles conflicts in its zones, and ends the sessions whose locks are among them;
  * - relays again a value of Consul that is newer than the row that replaced it.
  */
 export class FollowUpWrites {
@@ -39,6 +38,8 @@ export class FollowUpWrites {
   #ready: Zone[] = [];
   #overtaken: Row[] = [];
   readonly #unreleased = new Set<string>();
+  /** Lost locks whose sessions have not arrived, by session. A later leader or process finds them in `#takeCharge`. */
+  readonly #awaitingSession = new Map<string, Conflict>();
 
   constructor(writer: Writer) {
     this.#writer = writer;
@@ -53,12 +54,13 @@ export class FollowUpWrites {
   merged(before: Row | undefined, after: Row): void {
     if (after.origin === this.#writer.log.ref) return;
     switch (after.kind) {
-      case Kind.kv:
-        if (before !== undefined && this.#isLostLock(before, after)) this.#changes.push({ before, after });
-        return;
-      case Kind.session:
+      case Kind.session: {
         this.#changes.push({ before, after });
+        const lost = this.#awaitingSession.get(after.key);
+        if (lost !== undefined) this.#conflicts.push(lost);
+        this.#awaitingSession.delete(after.key);
         return;
+      }
       case Kind.node:
         if (after.value === null) this.#changes.push({ before, after });
         return;
@@ -73,17 +75,6 @@ export class FollowUpWrites {
       default:
         return;
     }
-  }
-
-  /** Whether a lock has ended under a later owner, after a takeover from this writer. */
-  #isLostLock(before: Row, after: Row): boolean {
-    if (before.ix === null || before.value === null || after.term <= before.term) return false;
-    if (after.value !== null && after.ix === before.ix) return false;
-    const chain = this.#writer.zones.ofKey(after.key)?.chain ?? [];
-    return chain.some(
-      ({ cause, term }, i) =>
-        cause === 'taken-over' && term > before.term && chain[i + 1]?.ownerId === this.#writer.nodeId,
-    );
   }
 
   conflict(conflict: Conflict): void {
@@ -152,6 +143,7 @@ export class FollowUpWrites {
         this.#conflicts.push(conflict);
         continue;
       }
+      if (conflict.why === 'lost-lock') this.#endHolder(scope, conflict);
       const stored = scope.view.get(kind, key);
       if (stored !== undefined && stored.term >= zone.value.term) continue;
       if (lends(zone.value, kind)) this.#restateLent(scope, zone, kind, key, stored);
@@ -159,6 +151,15 @@ export class FollowUpWrites {
     }
     // Once the new term is in force, `#takeCharge` settles all conflicts of the zone.
     for (const [zone, above] of outdone) raiseTerm(scope, grantContext(this.#writer), zone, above);
+  }
+
+  /** Ends the session of a lock that was granted beyond a fence, unless it holds that lock by now. */
+  #endHolder(scope: WriteScope, conflict: Conflict): void {
+    const { key, ix: id } = conflict;
+    if (id === null || getKv(scope.view, key)?.ix === id) return;
+    const session = scope.view.get(Kind.session, id);
+    if (session === undefined) this.#awaitingSession.set(id, conflict);
+    else if (session.value !== null) endTakenOverSession(scope, session);
   }
 
   /**
@@ -176,8 +177,9 @@ export class FollowUpWrites {
     const conflicts: Conflict[] = [];
     for (let after = 0; this.#writer.hasSetAside;) {
       const some = store.setAside('conflicts', after, conflictsPerRead);
-      for (const { kind, key, term, why } of some) {
-        if (why === 'over' && zones.ofRegister(kind, key) === zone) conflicts.push({ kind, key, term });
+      for (const { kind, key, term, why, ix } of some) {
+        if (why !== 'undecided' && zones.ofRegister(kind, key) === zone)
+          conflicts.push({ kind, key, term, why, ix });
       }
       after = some.at(-1)?.id ?? after;
       if (some.length < conflictsPerRead) break;
@@ -198,13 +200,6 @@ const conflictsPerRead = 200;
 function followChange(scope: WriteScope, { before, after }: Change): void {
   const [node = '', part = ''] = after.key.split(keySeparator);
   switch (after.kind) {
-    case Kind.kv: {
-      // Otherwise its client would go on renewing it, while a rival holds the lock. A twin ends with Consul's session.
-      const holder = getSession(scope.view, before?.ix ?? '');
-      if (holder !== undefined && scope.isOwn(holder) && sessionValue(holder).paired !== true)
-        destroySession(scope, holder.key);
-      return;
-    }
     case Kind.session: {
       const session = after.value !== null ? sessionValue(after) : before?.value && sessionValue(before);
       if (after.value === null) releaseHoldings(scope, after.key, session || undefined);

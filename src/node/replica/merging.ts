@@ -343,7 +343,8 @@ export class Merging {
       return;
     }
     scope.deleteWithoutLog(stored);
-    this.#changed(stored, { ...stored, value: null });
+    // Another writer has deleted it, even if the row was this gateway's own.
+    this.#changed(stored, { ...stored, value: null, origin: 0 });
   }
 
   /** After zones have changed, stored registers may have become conflicts, and conflicts may have become valid. */

@@ -1,12 +1,13 @@
 import type { ReplicatedRecord } from '../../crdt/log-entry.ts';
 import { compareVersions } from '../../crdt/version.ts';
-import { isReplicated, type Kind } from '../../state/kinds.ts';
+import { isReplicated, Kind } from '../../state/kinds.ts';
 import { quarantineRowsMax, type Row, type SetAside, type SetAsideTable } from '../../state/store.ts';
 import type { WriterStanding, Zone } from '../../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
 import type { Conflict } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
 import type { ReplicaCore } from './replica-core.ts';
+import { getKv } from '../../state/kv/kv.ts';
 
 /**
  * Why a record is in quarantine. Stored.
@@ -20,9 +21,10 @@ export type QuarantineReason = 'malformed' | 'beside-malformed' | 'forked' | 'st
 /**
  * Why a record is among the conflicts. Stored.
  * - `over`: its writer logged it after the zone had been taken from it;
+ * - `lost-lock`: the same, and it has a lock that its session did not hold here when it came;
  * - `undecided`: grants are missing here that tell whether that is so. This lasts while whole state is transferred.
  */
-export type ConflictReason = 'over' | 'undecided';
+export type ConflictReason = 'over' | 'lost-lock' | 'undecided';
 
 /** Counters since the start. */
 export interface MergeCounts {
@@ -89,13 +91,25 @@ export class SetAsideRecords {
   conflict(origin: Origin, seq: number, record: ReplicatedRecord, zone: Zone, nowUs: number): void {
     const place: Place = {
       table: 'conflicts',
-      why: 'over',
+      why: this.#isLostLock(record, zone) ? 'lost-lock' : 'over',
       zone: zone.value.prefix,
       zoneTerm: zone.value.term,
     };
     if (!this.#keep(place, origin, seq, record, nowUs)) return;
     this.#counts.conflicts += 1;
-    this.#onConflict({ kind: record.kind as Kind, key: record.key, term: record.term });
+    this.#onConflict({
+      kind: record.kind as Kind,
+      key: record.key,
+      term: record.term,
+      why: place.why,
+      ix: record.ix,
+    });
+  }
+
+  /** This is stored with the conflict, because later a lost lock looks like one that its holder has released. */
+  #isLostLock({ kind, key, value, ix }: ReplicatedRecord, { chain }: Zone): boolean {
+    if (kind !== Kind.kv || value === null || ix === null) return false;
+    return getKv(this.#core.store, key)?.ix !== ix && chain.some(({ cause }) => cause === 'taken-over');
   }
 
   quarantine(

@@ -9,6 +9,8 @@ import { isLive, type Member } from '../../swim/member.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Writer } from '../replica/writer.ts';
+import { endTakenOverSession, isTakenOverSince } from '../../state/sessions/taken-over.ts';
+import type { Zone } from '../../state/zones/zones.ts';
 
 /**
  * A gateway renews a session only if the owners of the locks that it holds have answered within this time. Both sides
@@ -110,11 +112,13 @@ export class LostSessions {
       const session = sessionValue(row);
       // The client of a twin renews it at Consul, through any gateway.
       if (failedMs === undefined || session.paired === true) continue;
-      const ownedMs = zones.map((zone) => this.#ownedMs.get(this.#tenure(zone)) ?? scope.monoMs);
+      const ownedMs = zones.map(({ value }) => this.#ownedMs.get(this.#tenure(value)) ?? scope.monoMs);
       const sinceMs = this.#left.get(ownerId) === row.ix ? -Infinity : Math.max(failedMs, ...ownedMs);
       const endMs = sinceMs + renewalMsMax + sessionTtlMultiplier * this.#ttlMsOf(session.ttl);
-      if (endMs <= scope.monoMs) releaseHoldings(scope, id, session);
-      else this.#nextMs = Math.min(this.#nextMs, endMs);
+      if (endMs > scope.monoMs) this.#nextMs = Math.min(this.#nextMs, endMs);
+      else if (zones.some((zone) => isTakenOverSince(scope.view, zone, row.born)))
+        endTakenOverSession(scope, row);
+      else releaseHoldings(scope, id, session);
     }
   }
 
@@ -134,14 +138,14 @@ export class LostSessions {
 }
 
 /** The sessions that hold locks or prepared queries in a writer's ready zones, each with those zones. */
-function holdersOf(writer: Writer): ReadonlyMap<string, readonly ZoneValue[]> {
-  const holders = new Map<string, ZoneValue[]>();
+function holdersOf(writer: Writer): ReadonlyMap<string, readonly Zone[]> {
+  const holders = new Map<string, Zone[]>();
   for (const kind of [Kind.kv, Kind.preparedQuery]) {
     for (const { key, ix } of writer.store.indexed(kind)) {
       const zone = writer.zones.ofRegister(kind, key);
       if (ix === null || zone === undefined || !writer.isReady(zone)) continue;
       const zones = holders.get(ix) ?? [];
-      if (!zones.includes(zone.value)) holders.set(ix, [...zones, zone.value]);
+      if (!zones.includes(zone)) holders.set(ix, [...zones, zone]);
     }
   }
   return holders;
