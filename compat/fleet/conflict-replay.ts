@@ -1,6 +1,6 @@
 import { compareVersions } from '../../src/crdt/version.ts';
 import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
-import { conflictById, replayOf } from '../../src/state/zones/conflicts.ts';
+import { conflictById, isLockRelease, replayOf } from '../../src/state/zones/conflicts.ts';
 import type { ReadView, SetAside } from '../../src/state/store.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { FleetOutcome, ReplayResult } from './fleet-port.ts';
@@ -18,7 +18,7 @@ const keysAtOnce = 64;
 
 /**
  * Writes conflicts again as new writes: here if this gateway owns their zone, else through the owner. Conflicts of
- * one key are written in their original order. Without ids, all that were not replayed yet.
+ * one key are written in their original order. Without ids, all that were not replayed yet, except releases of locks.
  */
 export function replayConflicts(
   orders: ConflictContext,
@@ -27,7 +27,7 @@ export function replayConflicts(
   return forEachConflict(
     orders,
     ids,
-    ({ replayed }) => !replayed,
+    (conflict) => !conflict.replayed && !isLockRelease(conflict),
     (conflict) => replay(orders, conflict),
   );
 }

@@ -192,6 +192,7 @@ export interface ConflictRow {
   readonly Seq: number;
   readonly Kept: string;
   readonly Replayed: boolean;
+  readonly LockRelease?: true;
 }
 
 export function conflictRow(view: ConflictView): ConflictRow {
@@ -214,6 +215,7 @@ export function conflictRow(view: ConflictView): ConflictRow {
     Seq: view.seq,
     Kept: goTime(view.keptMs),
     Replayed: view.replayed,
+    ...(view.isLockRelease === true && { LockRelease: true }),
   };
 }
 

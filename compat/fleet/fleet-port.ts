@@ -202,6 +202,8 @@ export interface ConflictView {
   readonly keptMs: number;
   /** Whether it was written again by a replay. */
   readonly replayed: boolean;
+  /** It is replayed only by its id. */
+  readonly isLockRelease?: boolean;
 }
 
 /** A received record that broke a rule, such as that of one writer per key, and was not merged. */

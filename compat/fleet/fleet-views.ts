@@ -14,6 +14,7 @@ import type {
   QuarantineView,
   ZoneView,
 } from './fleet-port.ts';
+import { isLockRelease } from '../../src/state/zones/conflicts.ts';
 
 // What the fleet's endpoints show of this gateway's machine.
 
@@ -111,6 +112,7 @@ export function conflictViews(
     node: writerName(machine, kept.origin),
     keptMs: Math.floor(kept.atUs / 1000),
     replayed: kept.replayed,
+    isLockRelease: isLockRelease(kept),
   }));
 }
 

@@ -114,7 +114,7 @@ function registerTakeover(zone: Command): void {
       .description(
         'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' +
           'owner that is gone permanently, or for longer than you can wait. If the gateway is in another group\n' +
-          'that has a leader, that group gets the zone.\n' +
+          'that has a leader, and a majority has its data, that group gets the zone.\n' +
           '\n' +
           'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' +
           'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' +
@@ -153,7 +153,7 @@ function registerConflicts(zone: Command): void {
           'never applies it by itself. Review each, and replay those that should count: they overwrite the present values.',
       )
       .addOption(boolFlag('export', 'Print all as JSON, one a line, values in base64.'))
-      .addOption(boolFlag('replay', 'Write them again: those of -id, or all that were not yet.'))
+      .addOption(boolFlag('replay', 'Write them again: those of -id, or all open ones.'))
       .addOption(boolFlag('drop', 'Forget them: those of -id, or all that were replayed.'))
       .addOption(listFlag('id', 'id', 'One to replay, or to drop.'))
       .addOption(boolFlag('all', 'With -drop: also those that were not replayed.'))
@@ -348,7 +348,8 @@ async function exportAll(api: Api): Promise<string> {
 
 export function renderConflicts(rows: readonly ConflictRow[]): string {
   if (rows.length === 0) return 'No conflicts.';
-  const open = rows.filter(({ Replayed: replayed }) => !replayed).length;
+  const states = rows.map(stateOf);
+  const open = states.filter((state) => state === 'open').length;
   const lines = rows.map((row) => [
     row.ID,
     row.Kind,
@@ -357,12 +358,20 @@ export function renderConflicts(rows: readonly ConflictRow[]): string {
     row.Written,
     row.Node,
     `${row.Term} < ${row.ZoneTerm}`,
-    row.Replayed ? 'replayed' : 'open',
+    stateOf(row),
   ]);
   return (
     `${columns([['ID', 'Kind', 'Key', 'What', 'Written', 'By', 'Term', 'State'], ...lines])}\n` +
-    `${count(open, 'open conflict')}. Values: -export. To write them again: -replay.`
+    `${count(open, 'open conflict')}. Values: -export. To write them again: -replay.` +
+    (states.includes('lock release')
+      ? '\nReleases of locks are not replayed. To forget them: -drop with -id or -all.'
+      : '')
   );
+}
+
+function stateOf({ Replayed: replayed, LockRelease }: ConflictRow): 'replayed' | 'lock release' | 'open' {
+  if (replayed) return 'replayed';
+  return LockRelease === true ? 'lock release' : 'open';
 }
 
 function byteLength(base64: string): number {

@@ -80,6 +80,17 @@ function replay(scope: WriteScope, conflict: SetAside): void {
   else scope.put(kind, key, value, ix);
 }
 
+/**
+ * Whether a conflict released a lock, or deleted a locked key, as the end of a session does. Its replay would overwrite or delete
+ * the key of the lock's next holder. A plain write resets the lock's index, and a tombstone keeps the holder.
+ */
+export function isLockRelease({ kind, value, ix }: SetAside): boolean {
+  if (kind !== Kind.kv) return false;
+  if (value === null) return ix !== null;
+  const { session, lockIndex } = decodeKv(value);
+  return session === '' && lockIndex > 0;
+}
+
 type Replay = KvPut | KvDelete | CatalogRegister | CatalogDeregister | PreparedQueryCommand;
 
 /**
