@@ -16,3 +16,13 @@ test('the counters of the fleet are read once for all metrics, and anew the next
     expect(counters).toHaveBeenCalledTimes(conflicts);
   }
 });
+
+test('a gauge follows the links that are down', () => {
+  const { fleet } = new StateFixture().context.agent;
+  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, nowMs: () => 0 });
+  addFleetMetrics(metrics, fleet);
+  for (const names of [['b', 'c'], []]) {
+    Object.assign(fleet, { linksDown: () => names });
+    expect(metrics.text()).toContain(`grapevine.links_down': ${names.length}.000`);
+  }
+});

@@ -109,6 +109,22 @@ describe('grapevine status', () => {
     expect(await status()).toEqual({ attention: true, text });
   });
 
+  test('names a link that is down, also among the problems that the overview shows', async () => {
+    Object.assign(fleet, { linksDown: () => ['d'] });
+    const text = expect.stringContaining('the link from a to d is down');
+    expect(await status()).toEqual({ attention: true, text });
+    expect(await get('grapevine/status')).toMatchObject({ LinksDown: ['d'], Problems: [text] });
+  });
+
+  test('suggests regional discovery only to a fleet with several regions that lacks it', async () => {
+    Object.assign(fleet, { isRegional: false });
+    expect((await status()).text).not.toContain('regional = true');
+    fleet.change('d', { facts: { ...fleet.self('lan').facts, id: nodeIdOf('d'), name: 'd', region: 'us' } });
+    expect((await status()).text).toContain('regional = true');
+    Object.assign(fleet, { isRegional: true });
+    expect((await status()).text).not.toContain('regional = true');
+  });
+
   test('warns about round trips above 10 ms in a group', async () => {
     withGroup({}, [], 10.5);
     expect((await status()).text).toContain('Note: round trips in the group eu are above 10 ms');
