@@ -26,6 +26,7 @@ import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile
 import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { MalformedError } from '../../src/wire/schema.ts';
 import { wanRelay } from '../../compat/fleet/wan-neighbour.ts';
+import { receivesZone } from '../../compat/fleet/takeover.ts';
 
 export interface FleetParts {
   readonly config: AgentConfig;
@@ -74,6 +75,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
     restore: (body) => late?.restore?.(body),
+    receivesZone: (grant) => receivesZone(replica, systemClock, grant),
     wanRelay: (body) => relay?.(body),
     http: (body) => {
       const http = late?.http;

@@ -49,6 +49,7 @@ import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 import { neverProvedMs, ZoneFreshness } from './zone-freshness.ts';
 import { WanNeighbour } from './wan-neighbour.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
+import { takeOver, type TakeoverParts } from './takeover.ts';
 
 export interface GossipFleetOptions {
   readonly machine: GatewayMachine;
@@ -124,7 +125,7 @@ export class GossipFleet implements FleetPort {
     });
     this.zone = {
       delegate: (prefix, gateway) => this.#delegate(prefix, gateway),
-      takeover: (prefix, reason) => this.#takeOver(prefix, reason),
+      takeover: (prefix, reason) => takeOver(this.#takeoverParts, prefix, reason),
       replay: (ids) => replayConflicts(this.#conflictOrders, ids),
       drop: (ids) => dropConflicts(this.#conflictOrders, ids),
     };
@@ -370,29 +371,12 @@ export class GossipFleet implements FleetPort {
     return typeof toNodeId === 'string' ? this.#order({ kind: 'zone-delegate', prefix, toNodeId }) : toNodeId;
   }
 
-  /**
-   * This server takes the zone, since the operator has chosen its data. It then delegates the zone to its group, if a majority
-   * confirms the leader. As after any delegation, the group serves only once it has this server's data.
-   */
-  async #takeOver(prefix: string, reason: string): Promise<FleetOutcome> {
-    const { machine, loop } = this.#options;
-    const { groups, replica } = machine;
-    const formerId =
-      prefix === externalNodes ? this.#catalogOwnerId : zoneOfKey(replica.zones, prefix)?.ownerId;
-    const outcome = await this.#order({ kind: 'zone-takeover', prefix, reason });
-    const id = groups
-      .writers()
-      .find((each) => each !== formerId && groups.hasSeat(each) && machine.isReachable(each));
-    if (outcome.kind === 'refused' || id === undefined) return outcome;
-    const isLed = await new Promise<boolean>((resolve) =>
-      loop.ask({ kind: 'confirm', scope: { kind: 'group', id } }, (answer) =>
-        resolve(answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed'),
-      ),
-    );
-    if (!isLed) return outcome;
-    // If this is refused, the zone stays with this server, which the response shows.
-    await this.#order({ kind: 'zone-delegate', prefix, toNodeId: id, reason: `after a takeover: ${reason}` });
-    return outcome;
+  get #takeoverParts(): TakeoverParts {
+    return {
+      ...this.#options,
+      order: (command) => this.#order(command),
+      call: (nodeId, body, waitMs) => this.call(nodeId, 'zone', body, waitMs),
+    };
   }
 
   get #conflictOrders(): ConflictContext {

@@ -32,6 +32,8 @@ export interface PeerServicesOptions {
   readonly share?: (body: Uint8Array, pool: Called['pool']) => Promise<Uint8Array>;
   /** Takes a part of an archive that is to be restored. */
   readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
+  /** Whether this server gets the data of a zone that another one has taken over. */
+  readonly receivesZone?: (grant: GrantName) => Promise<boolean>;
   /** Answers a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Answers a server that asks for a key to the secrets of access control lists. */
@@ -55,6 +57,9 @@ const eventForm = z.object({
   version: z.number(),
   lTime: z.int().check(z.nonnegative()),
 });
+
+const grantForm = z.object({ prefix: z.string(), term: z.number() });
+export type GrantName = Readonly<z.infer<typeof grantForm>>;
 
 const sessionForm = z.object({ id: text(64) });
 const renewedForm = z.object({ renewed: z.boolean() });
@@ -122,6 +127,10 @@ export class PeerServices {
           (pool === 'lan' ? this.#options.restore?.(body) : undefined) ??
           Promise.reject(new Error('it takes no archive now'))
         );
+      case 'zone':
+        if (pool === 'lan' && (await this.#options.receivesZone?.(grantForm.parse(unpack(body)))))
+          return pack({});
+        throw new Error('it lacks data of the zone');
       case 'wan-relay': {
         const reply = pool === 'lan' ? this.#options.wanRelay?.(body) : undefined;
         return reply ?? Promise.reject(new Error('it is not in the WAN pool'));
@@ -147,6 +156,10 @@ export function packEvent(event: UserEvent): Uint8Array {
 
 export function packKeyringOperation(order: KeyringOperation): Uint8Array {
   return pack(order);
+}
+
+export function packGrant({ prefix, term }: GrantName): Uint8Array {
+  return pack({ prefix, term });
 }
 
 export function packRenewal(id: string): Uint8Array {

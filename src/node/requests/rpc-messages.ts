@@ -131,7 +131,8 @@ export type CallService =
   | 'sealing-key'
   | 'share'
   | 'wan-relay'
-  | 'restore';
+  | 'restore'
+  | 'zone';
 
 export type RpcMessage =
   | Forward
@@ -209,6 +210,7 @@ export const rpcVariants = {
         'share',
         'wan-relay',
         'restore',
+        'zone',
       ),
       body,
     }),

@@ -32,6 +32,16 @@ export const cities: readonly City[] = [
   { name: 'auckland', latitude: -36.85, longitude: 174.76 },
 ];
 
+/** For fleets with more regions. Seeds draw only from `cities`. */
+export const furtherCities: readonly City[] = [
+  { name: 'paris', latitude: 48.86, longitude: 2.35 },
+  { name: 'seattle', latitude: 47.61, longitude: -122.33 },
+  { name: 'jakarta', latitude: -6.21, longitude: 106.85 },
+  { name: 'nairobi', latitude: -1.29, longitude: 36.82 },
+  { name: 'bogota', latitude: 4.71, longitude: -74.07 },
+  { name: 'osaka', latitude: 34.69, longitude: 135.5 },
+];
+
 const earthRadiusKm = 6371;
 
 /** Great-circle distance (haversine formula). */

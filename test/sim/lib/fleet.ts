@@ -8,7 +8,7 @@ import type { Row } from '../../../src/state/store.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';
 import { readZones, zoneOfKey } from '../../../src/state/zones/zones.ts';
 import { bootMachine, firstOrigin, healthAfter, ownNode } from './boot.ts';
-import { cities } from './cities.ts';
+import { cities, furtherCities } from './cities.ts';
 import { Clients } from './clients.ts';
 import { NodeClock } from './clock.ts';
 import { Disk } from './disk.ts';
@@ -80,7 +80,7 @@ export class Fleet {
     this.#freeze = options.freeze ?? false;
     this.mutation = options.mutation ?? noMutation;
     this.trace = new Trace(options.verbose ?? false);
-    const places = rng.split('places').shuffled(cities).slice(0, plan.regions);
+    const places = [...rng.split('places').shuffled(cities), ...furtherCities].slice(0, plan.regions);
     this.regionNames = places.map(({ name }) => name);
     this.network = new Network(this.queue, rng.split('network'), places);
     const owned = ['', ...Array.from({ length: plan.zones }, (_, i) => `zone-${i}/`)];

@@ -16,6 +16,8 @@ import type { EventQueue } from './event-queue.ts';
 import { bodyBytesMax, messageBytes } from './message-size.ts';
 import type { Host, Network } from './network.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
+import { receivesZone } from '../../../compat/fleet/takeover.ts';
+import { makeClock, type Clock } from '../../../src/kernel/clock.ts';
 
 /** The content of a datagram or a frame. */
 interface Parcel {
@@ -45,6 +47,8 @@ export interface GatewayPorts {
 
 /** The real parts of one run of a gateway's process. */
 export interface Process extends RunningFleet {
+  /** Virtual time. The port's clock has it only within `VirtualTime.run`. */
+  readonly clock: Clock;
   /** What the process answers to calls of other gateways. Its parts add themselves. */
   readonly services: { -readonly [Name in keyof PeerServicesOptions]: PeerServicesOptions[Name] };
 }
@@ -115,11 +119,17 @@ export class SimGateway implements Host {
     const { run, store } = this;
     const now = (): Instant => this.now;
     const timers = this.#timers();
+    const clock = makeClock({
+      monoMs: () => now().monoMs,
+      fleetMs: () => now().wallUs / 1000,
+      after: (ms, work) => timers.after(ms, work),
+    });
     const services: Process['services'] = {
       nodeName: this.name,
       keyring: undefined,
       onEvent: () => {},
       renewSession: () => false,
+      receivesZone: (grant) => receivesZone(machine.replica, clock, grant),
     };
     const peers = new PeerServices(services);
     const loop = new DriveLoop({
@@ -143,7 +153,7 @@ export class SimGateway implements Host {
       ownClock: systemClock,
       now,
     });
-    this.#process = { machine, loop, port, services };
+    this.#process = { machine, loop, port, services, clock };
     store.device = {
       flushLater: (end) => this.#at(this.#ports.queue.nowMs + this.#ports.flushMs(this), run, end),
       onFlushEnd: (hasRegisters) => this.#meetFate(hasRegisters),

@@ -61,6 +61,9 @@ export interface Traffic {
   receivedBytes: number;
   sentMessages: number;
   datagrams: number;
+  /** Sent to other regions. */
+  wanMessages: number;
+  wanBytes: number;
 }
 
 /** Whether everything that one host sends to another is lost. */
@@ -100,7 +103,14 @@ export class Network {
   }
 
   trafficOf(host: Host): Traffic {
-    return (this.#traffic[host.index] ??= { sentBytes: 0, receivedBytes: 0, sentMessages: 0, datagrams: 0 });
+    return (this.#traffic[host.index] ??= {
+      sentBytes: 0,
+      receivedBytes: 0,
+      sentMessages: 0,
+      datagrams: 0,
+      wanMessages: 0,
+      wanBytes: 0,
+    });
   }
 
   attach(at: Endpoint, host: Host): void {
@@ -148,7 +158,12 @@ export class Network {
     const target = this.#places.get(to.address)?.get(to.port);
     const traffic = this.trafficOf(source);
     traffic.sentMessages += 1;
-    traffic.sentBytes += bytes + (lane === 'packet' ? packetHeaderBytes : streamHeaderBytes);
+    const wireBytes = bytes + (lane === 'packet' ? packetHeaderBytes : streamHeaderBytes);
+    traffic.sentBytes += wireBytes;
+    if (target !== undefined && target.region !== source.region) {
+      traffic.wanMessages += 1;
+      traffic.wanBytes += wireBytes;
+    }
     if (lane === 'packet') {
       if (target !== undefined) this.#sendPacket(source, from, target, bytes, payload);
     } else if (target !== undefined) {

@@ -1,6 +1,7 @@
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import type { SimGateway } from './gateway.ts';
 import { QuietFleet } from './quiet-fleet.ts';
+import type { SessionValue } from '../../../src/state/values.ts';
 
 export function serversOf({ fleet }: QuietFleet, region: number): readonly SimGateway[] {
   return fleet.gateways.filter((_, i) => i % fleet.plan.regions === region);
@@ -42,4 +43,33 @@ export function cutRegion(quiet: QuietFleet, region: number, from?: number): () 
   const others = new Set<unknown>(from === undefined ? quiet.fleet.gateways : serversOf(quiet, from));
   const isCut = (a: unknown, b: unknown): boolean => inside.has(a) && !inside.has(b) && others.has(b);
   return quiet.fleet.network.cut((a, b) => isCut(a, b) || isCut(b, a));
+}
+
+/** Creates a session at a server, and returns its id. Its group keeps it. */
+export async function createSession(
+  quiet: QuietFleet,
+  server: SimGateway,
+  n: number,
+  over: Partial<SessionValue> = {},
+): Promise<string> {
+  const id = `55555555-0000-4000-8000-${String(n).padStart(12, '0')}`;
+  const session: SessionValue = {
+    id,
+    node: server.name,
+    name: '',
+    lockDelayNs: 0,
+    behavior: 'release',
+    ttl: '',
+    nodeChecks: [],
+    serviceChecks: [],
+    ...over,
+  };
+  const outcome = await quiet.do(server, { kind: 'session-create', session });
+  if (outcome.kind !== 'session') throw new Error(JSON.stringify(outcome));
+  return id;
+}
+
+/** As `grapevine { regional = true }`, until the process ends. */
+export function makeRegional({ process }: SimGateway): void {
+  Object.defineProperty(process.port, 'isRegional', { value: true });
 }
