@@ -114,6 +114,8 @@ test('a new server serves while the root region is away, and refuses a revoked t
     });
     await fleet.until('g3 serves', async () => (await added.get('/v1/kv/none')).status === 404);
     expect((await added.get(`/v1/kv/none?token=${token.SecretID}`)).text).toContain('ACL not found');
+    expect((await added.get(`/v1/acl/token/self?token=${token.SecretID}`)).status).toBe(403);
+    expect((await added.ask('POST', `/v1/acl/logout?token=${token.SecretID}`)).status).toBe(403);
   } finally {
     await fleet.close();
   }

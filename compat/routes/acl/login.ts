@@ -6,6 +6,7 @@ import {
   getAcl,
   listAcl,
   type AclAuthMethod,
+  wasTokenDeleted,
 } from '../../../src/state/acl/values.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { incompleteText } from '../../acl/fleet-access.ts';
@@ -148,7 +149,8 @@ async function logoutRoute(request: ApiRequest, context: RouteContext, acl: AclP
   const secret = request.token === anonymousSecret ? '' : request.token;
   const { view } = context;
   if (secret === '') return failure(401, 'Supplied token does not exist');
-  const problem = findAcl(view, 'token', secret) === undefined ? await acl.catchUp() : undefined;
+  const isUnknown = findAcl(view, 'token', secret) === undefined && !wasTokenDeleted(view, secret);
+  const problem = isUnknown ? await acl.catchUp() : undefined;
   const held = findAcl(view, 'token', secret)?.value;
   if (held === undefined) return missing(problem, failure(403, 'ACL not found'));
   if (held.authMethod === '') return failure(403, "Permission denied: token wasn't created via login");

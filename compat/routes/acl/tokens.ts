@@ -8,6 +8,7 @@ import {
   isOver,
   type AclEntry,
   type AclToken,
+  wasTokenDeleted,
 } from '../../../src/state/acl/values.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
@@ -93,6 +94,13 @@ function selfRoute(request: ApiRequest, context: RouteContext): RouteResult {
   // Where nobody can tell now, that is the answer; a token that does not exist is said to be missing.
   if (caller.refusal?.status === 500) return refusalOf(caller) ?? failure(500, '');
   if (secret === '') return failedRead(403, missing);
+  // No other gateway is asked about a token that is known to have ended.
+  const stored = findAcl(context.view, 'token', secret);
+  const hasEnded =
+    stored === undefined
+      ? wasTokenDeleted(context.view, secret)
+      : unexpired(context.view, stored, context) === undefined;
+  if (hasEnded) return failedRead(403, missing);
   return showing(request, context, {
     key: `self:${digestOf(secret)}`,
     find: (view) => unexpired(view, findAcl(view, 'token', secret), context),
