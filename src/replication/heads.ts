@@ -140,6 +140,28 @@ export class Heads {
     };
   }
 
+  /** A message with this gateway's own head and those of these groups, which must fit into it. */
+  composeOfGroups(
+    peerId: string,
+    groupIds: readonly string[],
+    now: Instant,
+    regions: readonly string[] = [],
+  ): HeadsMessage | undefined {
+    const message = this.compose(
+      peerId,
+      headsHeaderBytes + regions.length * claimBytes + headBytes,
+      now,
+      regions,
+    );
+    if (message === undefined) return undefined;
+    const heads = message.heads.slice(0, 1);
+    for (const id of groupIds) {
+      const origin = this.groups.get(id);
+      this.#tell(heads, new Set(), origin && this.#origins.find(origin), now.monoMs);
+    }
+    return { ...message, heads };
+  }
+
   /**
    * Takes in a peer's message. `behind` are the rows whose head is above what is seen here. `differs`: the peer's
    * claims have differed from what is seen here for a while. `roundTripMs` is set where the echo shows it. Calls

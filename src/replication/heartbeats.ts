@@ -5,6 +5,21 @@ import type { Topology } from './topology.ts';
 const everyMsMin = 1000;
 const everyMsMax = 10_000;
 const perSenderMs = 45;
+/** The heads of so many groups fit on every probe. */
+const fewGroups = 3;
+/** Heads of groups in one packet. */
+const groupsMax = 15;
+/** In a region of at most so many gateways, each can afford to tell all others. */
+const fewNeighbours = 8;
+
+export interface Heartbeat {
+  /** Node id. */
+  readonly to: string;
+  /** The regions to claim something of. */
+  readonly regions: readonly string[];
+  /** Ids of the groups whose heads it carries. Left out: some heads in turn. */
+  readonly groups?: readonly string[];
+}
 
 /**
  * Decides to whom this gateway sends a `heads` message of its own accord, beside those that ride on probes.
@@ -13,11 +28,16 @@ const perSenderMs = 45;
  * other, and a hub tells the members of its region. So heads of all regions arrive after three hops at most, and each
  * member sends one small packet per interval, whatever the size of the fleet. Nothing is answered: the echo in each
  * message bounds how long it travelled.
+ *
+ * Groups are in no claim. Where there are many, a probe rarely carries the head of a given one, so their heads take the same three
+ * hops. A small region also skips its hub, since regional reads are only as fresh as its own heads.
  */
 export class Heartbeats {
   readonly #topology: Topology;
   readonly #random: () => number;
   #nextMs: number;
+  /** The region of each group, by id. */
+  groups: ReadonlyMap<string, string | undefined> = new Map();
 
   constructor(topology: Topology, random: () => number, nowMs: number) {
     this.#topology = topology;
@@ -29,11 +49,8 @@ export class Heartbeats {
     return this.#nextMs;
   }
 
-  /**
-   * The peers (node ids) to send heads to now, each with the regions to claim something of. Empty before the interval
-   * is over.
-   */
-  due(now: Instant): readonly { readonly to: string; readonly regions: readonly string[] }[] {
+  /** Empty before the interval is over. */
+  due(now: Instant): readonly Heartbeat[] {
     if (now.monoMs < this.#nextMs) return [];
     const { self } = this.#topology;
     const regions = [...this.#topology.regions()];
@@ -44,11 +61,22 @@ export class Heartbeats {
     );
     this.#nextMs = now.monoMs + everyMs * (0.9 + 0.2 * this.#random());
     const hub = this.#hub(self.region);
-    if (hub !== self.id) return hub === undefined ? [] : [{ to: hub, regions: [] }];
-    const told = neighbours.filter((id) => id !== self.id).map((to) => ({ to, regions }));
+    if (hub === undefined) return [];
+    const others = neighbours.filter((id) => id !== self.id);
+    const all = this.groups.size > fewGroups ? [...this.groups.keys()] : [];
+    const near = all.length > 0 && {
+      groups: all.filter((id) => this.groups.get(id) === self.region).slice(0, groupsMax),
+    };
+    if (hub !== self.id) {
+      const receivers = near && neighbours.length <= fewNeighbours ? others : [hub];
+      return receivers.map((to) => ({ to, regions: [], ...near }));
+    }
+    const told: Heartbeat[] = others.map((to) => ({ to, regions }));
+    for (let i = 0; i < all.length; i += groupsMax)
+      for (const to of others) told.push({ to, regions: [], groups: all.slice(i, i + groupsMax) });
     for (const region of regions) {
       const other = region === self.region ? undefined : this.#hub(region);
-      if (other !== undefined) told.push({ to: other, regions: [self.region] });
+      if (other !== undefined) told.push({ to: other, regions: [self.region], ...near });
     }
     return told;
   }

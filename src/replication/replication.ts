@@ -240,8 +240,9 @@ export class Replication {
   }
 
   /** The groups that may still write, with their origins. Each counts as a member whose head only its leader knows. */
-  setGroups(origins: ReadonlyMap<string, OriginId>): void {
+  setGroups(origins: ReadonlyMap<string, OriginId>, regionOf: (id: string) => string | undefined): void {
     this.#heads.groups = origins;
+    this.#heartbeats.groups = new Map([...origins.keys()].map((id) => [id, regionOf(id)]));
     this.#regionFreshness.setGroups(origins.values());
     this.#stability.membersChanged();
   }
@@ -547,13 +548,15 @@ export class Replication {
   }
 
   #sendHeartbeats(now: Instant): void {
-    for (const { to, regions } of this.#heartbeats.due(now)) {
+    for (const { to, regions, groups } of this.#heartbeats.due(now)) {
       const peer = this.#topology.peer(to);
+      if (peer === undefined) continue;
       const bytesMax = regions.length === 0 ? memberHeadsBytes : hubHeadsBytes + regions.length * claimBytes;
-      const message = peer && this.#heads.compose(to, Math.min(packetBytes, bytesMax), now, regions);
-      if (peer !== undefined && message !== undefined) {
-        this.#outbox.sendNow(peer.endpoint, 'packet', message);
-      }
+      const message =
+        groups === undefined
+          ? this.#heads.compose(to, Math.min(packetBytes, bytesMax), now, regions)
+          : this.#heads.composeOfGroups(to, groups, now, regions);
+      if (message !== undefined) this.#outbox.sendNow(peer.endpoint, 'packet', message);
     }
   }
 

@@ -411,7 +411,10 @@ export class Groups {
     if (now.monoMs >= this.#seatsAtMs) this.#seatsAtMs = now.monoMs + seatsEveryMs;
     let hasChanged = this.#hasFleetChanged || replica.groups !== this.#registers;
     if (replica.groups !== this.#registers) this.#followRegisters();
-    if (hasChanged) replication.setGroups(new Map(this.writers().map((id) => [id, groupOrigin(id)])));
+    if (hasChanged)
+      replication.setGroups(new Map(this.writers().map((id) => [id, groupOrigin(id)])), (id) =>
+        this.regionOf(id),
+      );
     if (hasChanged)
       for (const [id, seat] of this.#seats) if (this.leaderOf(id) === undefined) seat.listConflicts();
     this.#hasFleetChanged = false;
