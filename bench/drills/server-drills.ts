@@ -17,6 +17,7 @@ import {
   shiftClock,
   starve,
 } from './hardware.ts';
+import { fleetFile } from '../../test/support/reference/grapevine.ts';
 
 /** A fault of one server. */
 interface Fault extends Pick<Drill, 'fleet' | 'hasNoConsulRow'> {
@@ -151,6 +152,11 @@ const ofAllServers: readonly Drill[] = [
     hasNoConsulRow: true,
     fleet: {
       program: () => (lastRelease ??= releasedProgram('f88db4f2', mkdtempSync(join(tmpdir(), 'release-')))),
+      // That release does not know the key `regional`.
+      prepare(machine) {
+        if (machine.isServer)
+          machine.write('zones.hcl', fleetFile('zones.hcl').replace('regional = true', ''));
+      },
     },
     run: (scene) =>
       inTurn(scene, scene.fleet.servers, async (server) => {

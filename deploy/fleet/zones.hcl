@@ -2,6 +2,9 @@
 # link between the regions is down.
 
 grapevine {
+  # Service discovery and /v1/status/leader do not depend on the other region.
+  regional = true
+
   zones = [
     { prefix = "eu/" region = "eu" group = true },
     { prefix = "us/" region = "us" group = true },

@@ -6,11 +6,13 @@ let fleet: ReferenceFleet;
 afterEach(() => fleet?.close());
 
 describe('the files of deploy/fleet', () => {
-  test('make two regions with a group and a zone each, which deny whatever a token does not allow', async () => {
+  test('make two regions with a group, a leader and a zone each, which deny whatever a token does not allow', async () => {
     fleet = await ReferenceFleet.start({ hosts: ['eu', 'us'] });
     const zones = await fleet.run(['zone', 'list']);
     expect(zones).toMatch(/^eu\/ +group eu /m);
     expect(zones).toMatch(/^us\/ +group us /m);
+
+    for (const server of fleet.servers) expect((await fleet.leader(server)).region).toBe(server.region);
 
     const balanced = new FleetClient(fleet.balancer.url, { token: fleet.tokens.app });
     for (const value of ['1', '2', '3']) {
