@@ -10,12 +10,14 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     datacenters: 'scripts/sim-datacenters.ts',
     'lock-stages': 'scripts/lock-stages.ts',
     properties: 'scripts/soak.ts',
+    regions: 'scripts/sim-regions.ts',
   },
   chaos: {
     '': 'scripts/chaos.ts',
     migration: 'scripts/migration-chaos.ts',
     'migration-day': 'scripts/migration-day.ts',
     endurance: 'scripts/endurance.ts',
+    regions: 'bench/drills/regions/run.ts',
   },
   bench: {
     '': 'bench/run.ts',

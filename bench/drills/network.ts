@@ -39,10 +39,19 @@ export class Network implements Site {
     return Promise.resolve({ address, enter: ['nsenter', `--net=/run/netns/${name}`] });
   }
 
-  /** Drops all packets between the two sides. */
-  cut(side: readonly Machine[], other: readonly Machine[]): void {
-    for (const machine of side) this.#filter(machine, `ip saddr ${setOf(other)} drop`);
-    for (const machine of other) this.#filter(machine, `ip saddr ${setOf(side)} drop`);
+  /** Drops the packets between the two sides, or a share of them. */
+  cut(side: readonly Machine[], other: readonly Machine[], percent = 100): void {
+    const drop = percent < 100 ? `numgen random mod 100 < ${percent} drop` : 'drop';
+    for (const machine of side) this.#filter(machine, `ip saddr ${setOf(other)} ${drop}`);
+    for (const machine of other) this.#filter(machine, `ip saddr ${setOf(side)} ${drop}`);
+  }
+
+  /** Cuts machines off from all others, also from those that are added later. */
+  isolate(side: readonly Machine[]): void {
+    for (const machine of side) {
+      this.#filter(machine, `ip saddr != ${setOf(side)} drop`, 'input');
+      this.#filter(machine, `ip daddr != ${setOf(side)} drop`, 'output');
+    }
   }
 
   /** As a wrong firewall rule: the others cannot reach the machine's ports, but the machine's own connections work. */

@@ -1,14 +1,14 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { runCommand } from '../../test/support/agent-process.ts';
-import { consulBinary, consulVersion } from '../../test/support/real-consul.ts';
+import { consulVersion } from '../../test/support/real-consul.ts';
 import type { Drill, Outcome } from './drill.ts';
 import { drills } from './drills.ts';
 import { programDrill } from './program-drill.ts';
 import { brokenPromises, head, missedGoals, row } from './table.ts';
+import { inNamespaces, missing, namespacesProblem } from './namespaces.ts';
 
 // `npm run drills`: see docs/drills.md.
 
@@ -34,44 +34,22 @@ function chosenDrills(names: readonly string[]): readonly Drill[] {
   return drills.filter((drill) => names.length === 0 || names.some((name) => drill.name.startsWith(name)));
 }
 
-const missing = (...programs: readonly string[]): readonly string[] =>
-  programs.filter((program) => spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0);
-
-if (process.platform !== 'linux' || process.getuid?.() !== 0)
-  command.error('The drills need Linux and root, because each machine is a network namespace.');
-const missingTools = missing('unshare', 'nsenter', 'ip', 'nft', 'strace', 'go');
-if (missingTools.length > 0)
-  command.error(
-    `Not on the PATH: ${missingTools.join(', ')}. On Debian: apt-get install iproute2 nftables strace, and Go.`,
-  );
+const problem = namespacesProblem('strace', 'go');
+if (problem !== undefined) command.error(problem);
 
 const results = mkdtempSync(join(tmpdir(), 'grapevine-drills-'));
 const checker = join(results, 'porcupine');
 execFileSync('go', ['build', '-buildvcs=false', '-o', checker, '.'], {
   cwd: join(import.meta.dirname, 'porcupine'),
 });
-const env = { CONSUL_BIN: consulBinary() };
+
 const notes: string[] = [];
 
 /** Returns the row. All processes, mounts and links of the drill end with its namespaces. */
 async function perform(drill: Drill, system: System): Promise<string | undefined> {
   const directory = join(results, `${drill.name}.${system}`);
-  const scratch = mkdtempSync(join(tmpdir(), 'grapevine-drill-'));
-  mkdirSync(directory);
-  // Patroni runs as another user.
-  execFileSync('chmod', ['755', scratch]);
-  const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-  const program = [process.execPath, '--import=tsx', join(import.meta.dirname, 'perform.ts')];
-  const { stdout, stderr } = await runCommand(
-    'unshare',
-    [...namespaces, ...program, drill.name, system, checker, directory],
-    {
-      env: { ...env, TMPDIR: scratch },
-      signal: AbortSignal.timeout(15 * 60_000),
-    },
-  );
-  rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
-  writeFileSync(join(directory, 'drill.log'), stdout + stderr);
+  const script = join(import.meta.dirname, 'perform.ts');
+  const { stderr } = await inNamespaces(script, [drill.name, system, checker], directory);
   if (!existsSync(join(directory, 'outcome.json'))) {
     notes.push(
       `FAILED ${drill.name}, ${system}: the drill did not reach its end: ${stderr.trim().split('\n')[0]}`,

@@ -14,10 +14,20 @@ import { loopbackSite, type Site } from './site.ts';
 import type { System, Tokens } from './system.ts';
 import { patientFlags } from '../patience.ts';
 
+/** The datacenter of each region. */
+const layouts = {
+  'one region': { eu: 'dc1' },
+  'two regions': { eu: 'dc1', us: 'dc1' },
+  'three regions': { eu: 'dc1', us: 'dc1', ap: 'dc1' },
+  'two datacenters': { eu: 'dc1', us: 'dc2' },
+  /** For Consul only. */
+  'three datacenters': { eu: 'dc1', us: 'dc2', ap: 'dc3' },
+};
+
 export interface FleetOptions {
   readonly system?: 'grapevine' | 'consul';
-  /** By default one datacenter with both regions. */
-  readonly layout?: 'one region' | 'two regions' | 'two datacenters';
+  /** By default one datacenter with two regions. */
+  readonly layout?: keyof typeof layouts;
   /** 1: a lone server in place of three, for data that the machine cannot hold three times. */
   readonly serversMax?: number;
   /** The region of each host. They are named `web-1`, `web-2` and so on. */
@@ -101,7 +111,7 @@ export class ReferenceFleet {
     );
   }
 
-  /** The server that leads the root zone's group, or Consul's Raft, as `through` knows it. Not while Consul owns the keys. */
+  /** The server that leads the group of its region, or Consul's Raft, as `through` knows it. Not while Consul owns the keys. */
   async leader(through: Machine = must(this.servers[0])): Promise<Machine> {
     let leader: Machine | undefined;
     await eventually(async () => {
@@ -189,16 +199,16 @@ export class ReferenceFleet {
   }
 
   async #start(): Promise<void> {
-    const { layout, source, hosts = [] } = this.#options;
-    const isFederated = layout === 'two datacenters';
-    for (const region of layout === 'one region' ? (['eu'] as const) : (['eu', 'us'] as const))
+    const { source, hosts = [] } = this.#options;
+    const isFederated = this.#datacenters.us === 'dc2';
+    for (const region of Object.keys(this.#datacenters) as Region[])
       for (const name of this.#system.serverNames(region, isFederated).slice(0, this.#options.serversMax))
         await this.#add(name, region, true);
     for (const [n, region] of hosts.entries()) await this.#add(`web-${n + 1}`, region, false);
     await allOf(this.#serversOf('eu').map((server) => this.#boot(server)));
     // So Consul's leader is in the first region too.
     if (this.#system === consul) await this.leader();
-    await allOf(this.#serversOf('us').map((server) => this.#boot(server)));
+    await allOf(this.servers.filter(({ region }) => region !== 'eu').map((server) => this.#boot(server)));
     if (source === undefined) {
       for (const name of ['app', 'dns', 'migration'] as const)
         await this.#createToken(name, fleetFile(`policies/${name}.hcl`), this.tokens[name]);
@@ -212,12 +222,16 @@ export class ReferenceFleet {
     this.takeOver(this.balancer);
   }
 
+  get #datacenters(): Partial<Record<Region, string>> {
+    return layouts[this.#options.layout ?? 'two regions'];
+  }
+
   #serversOf(region: Region): readonly Machine[] {
     return this.servers.filter((server) => server.region === region);
   }
 
   async #add(name: string, region: Region, isServer: boolean): Promise<Machine> {
-    const datacenter = region === 'us' && this.#options.layout === 'two datacenters' ? 'dc2' : 'dc1';
+    const datacenter = this.#datacenters[region] ?? 'dc1';
     const credentials = { token: this.tokens.root, ca: readFileSync(this.caFile, 'utf8') };
     const directory = join(this.#directory, name);
     const spot = await this.#site.add(name);

@@ -11,6 +11,13 @@ export function fleetFile(path: string): string {
   return readFileSync(join(projectRoot(), 'deploy/fleet', path), 'utf8');
 }
 
+/** deploy/fleet has two regions. A third one is configured like `us`. */
+function sharedFile(file: string, { servers }: Surroundings): string {
+  if (file === 'ap.hcl') return fleetFile('us.hcl').replace('"us"', '"ap"');
+  if (file !== 'zones.hcl' || !servers.some(({ region }) => region === 'ap')) return fleetFile(file);
+  return fleetFile(file).replace(/.*"us\/".*\n/, (line) => line + line.replaceAll('"us', '"ap'));
+}
+
 function sharedFiles(machine: Machine, { servers, source }: Surroundings): readonly string[] {
   if (!machine.isServer) return ['host.hcl'];
   const hasZones = servers.some(({ region, datacenter }) => region === 'us' && datacenter === 'dc1');
@@ -58,7 +65,8 @@ export const grapevine: System = {
   serverNames: (region) => [1, 2, 3].map((n) => `${region}-${n}`),
   program: gatewayCommand,
   configure(machine, surroundings) {
-    for (const file of sharedFiles(machine, surroundings)) machine.write(file, fleetFile(file));
+    for (const file of sharedFiles(machine, surroundings))
+      machine.write(file, sharedFile(file, surroundings));
     // Files are read in the order of their names, and later ones win.
     if (machine.isServer)
       machine.write(

@@ -6,7 +6,7 @@ import { type AgentProcess, startAgent } from '../agent-process.ts';
 import { type Credentials, FleetClient } from '../fleet-client.ts';
 import type { Spot } from './site.ts';
 
-export type Region = 'eu' | 'us';
+export type Region = 'eu' | 'us' | 'ap';
 
 export interface MachineFacts extends Spot {
   readonly name: string;
