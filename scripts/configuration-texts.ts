@@ -112,6 +112,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     "Whether a service's name gives only the healthy instances of this region or, if it has none, of the nearest region that has. External nodes are always included. A host is in its gateway's region. Set it wherever DNS is served, also at light agents.",
     '`false`',
   ],
+  'grapevine.quotas': [
+    '[Limits for the keys below a prefix](recovery.md#a-client-writes-without-end): `{ prefix = "us/" max_bytes = "1GiB" }`. Give all servers the same list.',
+    '',
+  ],
   'grapevine.zones': [
     'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',
     '',

@@ -31,7 +31,7 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   join: async () => (await import('./fleet/join.ts')).registerJoin,
   keygen: async () => (await import('./agent/keygen.ts')).registerKeygen,
   keyring: async () => (await import('./fleet/keyring.ts')).registerKeyring,
-  kv: async () => (await import('../../compat/cli/kv/register.ts')).registerKv,
+  kv: async () => (await import('./undo/register.ts')).registerKvWithUndo,
   leave: async () => (await import('./agent/leave.ts')).registerLeave,
   lock: async () => (await import('../../compat/cli/lock/register.ts')).registerLock,
   login: async () => (await import('../../compat/cli/login.ts')).registerLogin,

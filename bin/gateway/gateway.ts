@@ -11,8 +11,6 @@ import { renderProblems } from '../../compat/config/problems.ts';
 import { keysForRestart, reloaded } from '../../compat/config/reload.ts';
 import { EventLog, eventsTopic } from '../../compat/events/event-log.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
-import { RestoreAtOwner } from '../../compat/snapshot/restore-at-owner.ts';
-import { Snapshots } from '../../compat/snapshot/snapshots.ts';
 import { BodyStore } from '../../compat/http/body-store.ts';
 import { KeyChanges } from '../../compat/watch/key-changes.ts';
 import { LiveQueries } from '../../compat/watch/live-queries.ts';
@@ -67,6 +65,9 @@ import { addSharingMetrics } from '../../compat/sharing/sharing-metrics.ts';
 import type { ForwardedRequests } from '../../compat/http/forwarded-requests.ts';
 import { regionDistances } from '../../compat/fleet/region-distances.ts';
 import { freshnessCheck } from '../../compat/fleet/before-read.ts';
+import { addSpaceMetrics, spaceStatus, watchDisk } from '../../compat/fleet/disk-space.ts';
+import { FleetSnapshots } from '../../compat/snapshot/fleet-snapshots.ts';
+import { mirroredRules } from './mirrored-rules.ts';
 
 export interface GatewayOptions {
   readonly config: AgentConfig;
@@ -120,7 +121,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const settingsOfMigration = options.migration ?? migrationSettings(config);
   // Settings that are not from the configuration are not reloaded.
   let source = options.migration === undefined ? settingsOfMigration.source : undefined;
-  const { store, replica, nodeId, databaseProblem } = openState(config);
+  const { store, replica, space, nodeId, databaseProblem } = openState(config);
   const gateway = gatewayFacts(() => config, nodeId, options.version);
   const fail = (error: unknown): void => {
     // A start that finds no damaged row would repair nothing, and might fail in the same way without end.
@@ -324,18 +325,18 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     sharing,
     elsewhere: () => migration.datacentersElsewhere(),
   });
-  const snapshots = new RestoreAtOwner(
-    fleet,
-    new Snapshots({
-      backup: (file) => store.backup(file),
-      directory: snapshotDirectory(config),
-      gateway,
-      highestIndex: () => replica.highestIndex,
-      propose: agent.propose,
-      nowMs: fleet.port.clock.fleetMs,
-      view: store,
-    }),
-  );
+  const snapshots = new FleetSnapshots(fleet, {
+    log,
+    mirrored: () => mirroredRules(store, migration.port),
+    database: store,
+    directory: snapshotDirectory(config),
+    gateway,
+    highestIndex: () => replica.highestIndex,
+    propose: agent.propose,
+    nowMs: fleet.port.clock.fleetMs,
+    view: store,
+  });
+  addSpaceMetrics(agent.metrics, () => spaceStatus(fleet, space));
   const context: RouteContext = {
     view: store,
     gateway,
@@ -359,6 +360,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     keyChanges,
     tombstonesNeededFrom: () => migration.tombstonesNeededFrom(),
     certificateWarnings: () => certificates.warnings(),
+    space: () => spaceStatus(fleet, space),
     sessionSearch: sessionRenewals,
     sessions: {
       renew: (id) => {
@@ -479,6 +481,16 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       if (problem !== undefined) options.onFatal(problem);
     },
   });
+  const stopWatchingDisk =
+    config.stateInMemory || config.dataDir === undefined
+      ? undefined
+      : watchDisk(
+          fleet,
+          space,
+          config.dataDir,
+          () => store.size(),
+          (err) => log.warn({ err }, 'the free space of data_dir is not known'),
+        );
   const unfounded = ownershipWarning({
     config,
     replica,
@@ -503,6 +515,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       if (leaving && !isAlone) await delay(config.leave.drainMs);
       stopMetrics();
       stopHousekeeping();
+      stopWatchingDisk?.();
       lightAgents.stop();
       sharing.stop();
       acl.stop();

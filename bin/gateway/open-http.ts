@@ -28,6 +28,7 @@ import {
   settingsHeader,
   type HostSettings,
 } from '../../compat/light/host-settings.ts';
+import { logIfDestructive } from '../../compat/http/destructive-requests.ts';
 
 export interface HttpParts {
   readonly config: AgentConfig;
@@ -112,6 +113,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     propose: agent.propose,
     overLimit: (request) => limits.refusalOf(request),
     onRequest: countedRequests(agent.metrics, routeTable),
+    onWrite: (asked, res) => logIfDestructive(requests, asked, res),
     highestIndex: () => replica.highestIndex,
     hasPeers: () => hasPeers,
     isCommonIndex: (scope, index, waitedMs) => fleet.isCommonIndex(scope, index, waitedMs),

@@ -17,10 +17,12 @@ import { loadMembers } from '../../src/io/store/persisted-members.ts';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
+import { Space } from '../../src/state/space.ts';
 
 export interface State {
   readonly store: SqliteStore;
   readonly replica: Replica;
+  readonly space: Space;
   readonly nodeId: string;
   /** See `databaseWatch`; undefined where the state is in memory. */
   readonly databaseProblem: (() => string | undefined) | undefined;
@@ -44,8 +46,10 @@ export function openState(config: AgentConfig): State {
   checkDatacenter(store, config.datacenter);
   const nodeId = loadNodeId(store, dataDir, config.nodeId);
   removeDamage(store, file ?? '');
-  const replica = new Replica({ store, origin: loadOrigin(store), nodeId, nodeName: config.nodeName });
-  return { store, replica, nodeId, databaseProblem };
+  store.countPrefixes(config.quotas.map(({ prefix }) => prefix));
+  const space = new Space(config.nodeName, config.quotas, (prefix) => store.bytesBelow(prefix));
+  const replica = new Replica({ store, origin: loadOrigin(store), nodeId, nodeName: config.nodeName, space });
+  return { store, replica, space, nodeId, databaseProblem };
 }
 
 function hasPeers(store: SqliteStore): boolean {

@@ -20,6 +20,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   local: 'grapevine.agent.apply',
   'mirror-apply': 'grapevine.mirror.apply',
   restore: 'grapevine.restore.apply',
+  'restore-progress': 'grapevine.restore.apply',
   'collect-tombstones': 'grapevine.tombstones.apply',
   'zone-delegate': 'grapevine.zone.apply',
   'zone-place': 'grapevine.zone.apply',

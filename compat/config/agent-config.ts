@@ -8,6 +8,7 @@ import type { JsonObject } from '../wire/go-json.ts';
 import type { Fragment } from './config-schema.ts';
 import type { LoadOptions } from './load-options.ts';
 import type { BudgetSettings } from '../../src/sharing/budgets.ts';
+import type { Quota } from '../../src/state/space.ts';
 
 /** Where a server listens: a TCP address, or the path of a Unix socket. */
 export type Listener =
@@ -295,6 +296,7 @@ export interface AgentConfig {
   readonly fleetAcl: FleetAclSettings;
   readonly migration: MigrationConfig;
   readonly sharing: BudgetSettings;
+  readonly quotas: readonly Quota[];
   readonly leave: {
     /** For SIGTERM; `skipOnInterrupt` is for SIGINT. */
     readonly onTerminate: boolean;

@@ -78,6 +78,7 @@ export const fragmentSchema = block({
     dns_prefer_region: flag(),
     auto_group: flag(),
     regional: flag(),
+    quotas: listOf(block({ prefix: text(), max_bytes: text('a size such as "1GiB"') })),
     zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),
   }),
 

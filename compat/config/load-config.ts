@@ -20,6 +20,7 @@ import { resolveNetwork } from './resolve-network.ts';
 import { resolveServing } from './resolve-serving.ts';
 import { commandLine, Settings } from './settings.ts';
 import { resolveSharing } from './resolve-sharing.ts';
+import { resolveQuotas } from './resolve-quotas.ts';
 
 export interface ConfigFailure {
   /** At least one. `renderProblems` renders them. */
@@ -81,6 +82,7 @@ export async function loadAgentConfig(
   const migration = resolveMigration(settings);
   const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
   const sharing = resolveSharing(settings);
+  const quotas = resolveQuotas(settings);
   checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
   await refuseFileAsDataDir(settings, identity.dataDir);
   const warnings = [...found.warnings, ...settings.warnings];
@@ -96,6 +98,7 @@ export async function loadAgentConfig(
     fleetAcl,
     migration,
     sharing,
+    quotas,
     ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
     warnings,
     sources: found.sources.map((source) => source.name),

@@ -11,7 +11,7 @@ export interface ConfigKey {
 }
 
 /** Keys whose fields the documentation describes separately. */
-const definitions = ['service', 'services', 'check', 'checks', 'grapevine.zones'];
+const definitions = ['service', 'services', 'check', 'checks', 'grapevine.zones', 'grapevine.quotas'];
 
 /** All keys of a schema. A block without effect is listed as one key. */
 export function keysOf(schema: object, prefix = '', ignoredAbove = false): readonly ConfigKey[] {

@@ -256,6 +256,7 @@ const kindNames: Readonly<Partial<Record<number, string>>> = {
   [Kind.preparedQuery]: 'preparedQuery',
   [Kind.acl]: 'acl',
   [Kind.logRemoval]: 'logRemoval',
+  [Kind.restoreProgress]: 'restoreProgress',
   [Kind.group]: 'group',
   [Kind.groupLockDelay]: 'groupLockDelay',
   [Kind.groupLockIntent]: 'groupLockIntent',

@@ -4,7 +4,7 @@ import type { ApiRequest, Read, Reply } from '../wire/http.ts';
 import type { Interceptor } from './interceptor.ts';
 import type { ResultSenderOptions } from './result-sender.ts';
 import type { Asked } from '../routes/answer-here.ts';
-import type { HttpRequest } from './exchange.ts';
+import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 export type ForwardRequest = (request: ApiRequest, clientLeft: AbortSignal) => Promise<Reply>;
 
@@ -27,5 +27,7 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly ofHost?: ((req: HttpRequest) => Partial<DispatcherOptions> | undefined) | undefined;
   /** migration.page_hosts: names under which browsers may open this gateway's own pages. */
   readonly pageHosts?: readonly string[];
+  /** Sees each write that has passed the common checks, whoever then responds to it. */
+  readonly onWrite?: (asked: Omit<Asked, 'options'>, res: HttpResponse) => void;
   readonly onRequest?: (route: Route | undefined, method: string) => void;
 }

@@ -251,6 +251,7 @@ export class Dispatcher {
     const { context, interceptor, overLimit } = this.#options;
     const limited = overLimit?.(request);
     if (limited !== undefined) return this.#sender.reply(exchange, limited);
+    if (request.method !== 'GET') this.#options.onWrite?.({ request, route, context }, exchange.res);
     const copied = options && this.#options.fromCopy?.({ request, route, context, options });
     if (options && copied) return this.#sendCopied(exchange, route, request, copied, options);
     const forward = this.#forwarderOf(route, request);

@@ -13,6 +13,7 @@ import type { MirrorDigest } from './grapevine/mirror-digest.ts';
 import type { SessionRenewals, SessionSearch } from './session/renewals.ts';
 import type { SharingPort } from './grapevine/sharing-port.ts';
 import type { FreshnessCheck } from '../wire/freshness.ts';
+import type { SpaceStatus } from '../fleet/space-status.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {
@@ -69,6 +70,7 @@ export interface RouteContext {
   readonly tombstonesNeededFrom?: () => number | undefined;
   /** See `CertificateExpiry.warnings`. */
   readonly certificateWarnings?: () => readonly string[];
+  readonly space?: () => SpaceStatus;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
   /** Left out: there is no other gateway. */

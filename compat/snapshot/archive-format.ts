@@ -41,6 +41,10 @@ export interface GrapevineMeta {
   readonly datacenter: string;
   readonly node: string;
   readonly nodeId: string;
+  /** What the archive lacks, or may lack, as sentences. Releases before 0.5 wrote none. */
+  readonly notes: readonly string[];
+  /** The `ruleName` of each rule of a migration whose initial copy was known to be complete. It matters in the phase `mirror`. */
+  readonly mirrored: readonly string[];
 }
 
 /** `peers`: Raft's list of addresses in MessagePack, base64. */
@@ -65,6 +69,8 @@ export function renderMeta(
       Datacenter: grapevine.datacenter,
       Node: grapevine.node,
       NodeID: grapevine.nodeId,
+      Notes: grapevine.notes,
+      Mirrored: grapevine.mirrored,
     },
   })}\n`;
 }
@@ -89,6 +95,8 @@ export function parseMeta(text: string): Result<SnapshotMeta, string> {
             datacenter: own.string('Datacenter'),
             node: own.string('Node'),
             nodeId: own.string('NodeID'),
+            notes: own.strings('Notes'),
+            mirrored: own.strings('Mirrored'),
           },
   };
   const problem = fields.problem ?? own?.problem;

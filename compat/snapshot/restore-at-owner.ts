@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { PassThrough } from 'node:stream';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { autopilotProtocol } from '../../src/node/protocol.ts';
 import type { RunningFleet } from '../fleet/gossip-fleet.ts';
 import type { RestoreResult, SnapshotPort } from './snapshot-port.ts';
 
@@ -20,31 +19,21 @@ interface Upload {
 }
 
 /** Lets any gateway take a restore: it sends the archive on to the gateway that acts for the owner of the root zone. */
-export class RestoreAtOwner implements SnapshotPort {
+export class RestoreAtOwner {
   readonly #fleet: RunningFleet;
-  readonly #here: SnapshotPort;
+  readonly #here: SnapshotPort['restore'];
   #upload: Upload | undefined;
 
-  constructor(fleet: RunningFleet, here: SnapshotPort) {
+  constructor(fleet: RunningFleet, here: SnapshotPort['restore']) {
     this.#fleet = fleet;
     this.#here = here;
-  }
-
-  save(): Promise<AsyncIterable<Uint8Array>> {
-    return this.#here.save();
   }
 
   async restore(archive: AsyncIterable<Uint8Array>): Promise<RestoreResult> {
     const { machine, port } = this.#fleet;
     const ownerId = machine.replica.zones.find(({ prefix }) => prefix === '')?.ownerId ?? '';
     const to = machine.swim.memberById(machine.actorOf(ownerId) ?? '')?.facts;
-    if (
-      to === undefined ||
-      to.id === machine.nodeId ||
-      to.protocolMax < autopilotProtocol ||
-      !machine.isReachable(ownerId)
-    )
-      return this.#here.restore(archive);
+    if (to === undefined || to.id === machine.nodeId) return this.#here(archive);
     const id = Buffer.from(randomUUID());
     const send = async (part: Uint8Array, waitMs: number): Promise<RestoreResult | undefined> => {
       const reply = await port.call(to.id, 'restore', Buffer.concat([id, part]), waitMs);
@@ -82,7 +71,7 @@ export class RestoreAtOwner implements SnapshotPort {
 
   #begin(id: string): Upload {
     const archive = new PassThrough().on('error', () => undefined);
-    const result = this.#here.restore(archive).catch((error: unknown) => refused(errorText(error)));
+    const result = this.#here(archive).catch((error: unknown) => refused(errorText(error)));
     // The sender is gone. What has come is no whole archive, and is refused.
     const idle = setTimeout(() => {
       archive.end();

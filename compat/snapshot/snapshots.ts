@@ -1,24 +1,28 @@
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { damage, openArchiveDatabase } from '../../src/io/store/sqlite/archive-database.ts';
+import { join } from 'node:path';
+import { damage } from '../../src/io/store/sqlite/archive-database.ts';
 import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
-import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { Command, CommandOutcome, Propose } from '../../src/state/command.ts';
+import type { Propose } from '../../src/state/command.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { serverAddress } from '../routes/operator/server-address.ts';
-import { notOwnedText } from '../wire/refusal-reply.ts';
 import { renderMeta, stateName } from './archive-format.ts';
 import { readArchive } from './archive-reader.ts';
 import { writeArchive } from './archive-writer.ts';
-import type { RestoreResult, SnapshotPort } from './snapshot-port.ts';
+import type { RestoreResult } from './snapshot-port.ts';
+import { copyWithoutDeleted, verifyRows } from '../../src/io/store/sqlite/archive-copy.ts';
+import type { SqliteStore } from '../../src/io/store/sqlite/store.ts';
+import type { Restored } from '../../src/state/restore/restore.ts';
+import { lacks, leftOut, sessionsLeftOut } from './notes.ts';
+import { failureText, OpenArchive, SnapshotFailure } from './open-archive.ts';
+import { expectRoom, newPlace, removePlace } from './work-directory.ts';
+import { must } from '../../src/kernel/assert.ts';
 
 export interface SnapshotsOptions {
-  /** Copies the running database to a file. */
-  readonly backup: (file: string) => Promise<void>;
+  readonly database: Pick<SqliteStore, 'backup' | 'size'>;
   /** Directory for temporary files, on the same disk as the data. Emptied at the start. */
   readonly directory: string;
   readonly gateway: GatewayFacts;
@@ -28,10 +32,25 @@ export interface SnapshotsOptions {
   readonly view: ReadView;
 }
 
+/** The state of an archive whose sums are right. */
+export interface Unpacked {
+  readonly file: string;
+  readonly archiveNode: string;
+  /** Opens and verifies it. Call it once. */
+  readonly open: () => Promise<OpenArchive>;
+}
+
+type Restorer = (unpacked: Unpacked) => Promise<readonly Restored[]>;
+
+/** So many locked keys are named. */
+const sparedMax = 1000;
+
 /** Saves and restores archives of a running gateway. Only one restore runs at a time. */
-export class Snapshots implements SnapshotPort {
+export class Snapshots {
   readonly #options: SnapshotsOptions;
   #restoring = false;
+  /** Copies are made one after the other, so that each sees the room that the others have left. */
+  #copying: Promise<unknown> = Promise.resolve();
 
   constructor(options: SnapshotsOptions) {
     this.#options = options;
@@ -39,14 +58,20 @@ export class Snapshots implements SnapshotPort {
     rmSync(options.directory, { recursive: true, force: true });
   }
 
-  async save(): Promise<AsyncIterable<Uint8Array>> {
-    const { gateway, highestIndex, nowMs } = this.#options;
-    const place = this.#newPlace();
+  /** See `GrapevineMeta` for the arguments. @throws what `failureText` explains */
+  async save(
+    outdated: readonly string[] = [],
+    mirrored: readonly string[] = [],
+  ): Promise<AsyncIterable<Uint8Array>> {
+    const { gateway, view, nowMs } = this.#options;
+    const place = newPlace(this.#options.directory);
     try {
       const stateFile = join(place, stateName);
       const takenMs = nowMs();
-      await this.#options.backup(stateFile);
-      const index = highestIndex();
+      const notes = [...outdated, ...lacks(view, mirrored)];
+      const copied = this.#copying.then(() => this.#copy(place, stateFile));
+      this.#copying = copied.catch(() => undefined);
+      const index = await copied;
       const stateBytes = (await stat(stateFile)).size;
       const meta = renderMeta(
         {
@@ -60,6 +85,8 @@ export class Snapshots implements SnapshotPort {
             datacenter: gateway.datacenter,
             node: gateway.nodeName,
             nodeId: gateway.nodeId,
+            notes,
+            mirrored,
           },
         },
         serverAddress(gateway),
@@ -75,28 +102,50 @@ export class Snapshots implements SnapshotPort {
     }
   }
 
-  async restore(archive: AsyncIterable<Uint8Array>): Promise<RestoreResult> {
+  /** By default this gateway restores all of it. */
+  async restore(
+    archive: AsyncIterable<Uint8Array>,
+    restorer: Restorer = async ({ open }) => [await (await open()).restore()],
+  ): Promise<RestoreResult> {
     if (this.#restoring) return refusedRestore('another snapshot is being restored');
     this.#restoring = true;
     let place: string | undefined;
     try {
-      place = this.#newPlace();
-      return await this.#restoreFrom(archive, place);
+      place = newPlace(this.#options.directory);
+      return await this.#restoreFrom(archive, place, restorer);
     } finally {
       this.#restoring = false;
       if (place !== undefined) await removePlace(place);
     }
   }
 
-  /**
-   * Creates a working directory. Synchronous, so that `removePlace` cannot remove the parent between the two calls.
-   */
-  #newPlace(): string {
-    mkdirSync(this.#options.directory, { recursive: true, mode: 0o700 });
-    return mkdtempSync(join(this.#options.directory, 'work-'));
+  /** Returns the index of the copy. */
+  async #copy(place: string, stateFile: string): Promise<number> {
+    const { database, gateway, highestIndex } = this.#options;
+    const { usedBytes, freeBytes } = database.size();
+    await expectRoom(place, 2 * usedBytes + freeBytes);
+    const raw = join(place, 'raw');
+    await database.backup(raw);
+    const index = highestIndex();
+    try {
+      await scheduler.run('verifying an archive', verifyRows(raw));
+      await copyWithoutDeleted(raw, stateFile);
+    } catch (error) {
+      if (damage(error) === undefined) throw error;
+      throw new SnapshotFailure(
+        `the database of ${gateway.nodeName} is damaged (${(error as Error).message}), so its archive could not be restored: ` +
+          'save at another gateway, and see "A row is damaged" in docs/failures.md',
+      );
+    }
+    await rm(raw);
+    return index;
   }
 
-  async #restoreFrom(archive: AsyncIterable<Uint8Array>, place: string): Promise<RestoreResult> {
+  async #restoreFrom(
+    archive: AsyncIterable<Uint8Array>,
+    place: string,
+    restorer: Restorer,
+  ): Promise<RestoreResult> {
     const read = await readArchive(archive, place);
     if (!read.ok) return refusedRestore(read.error);
     const { meta, stateFile } = read.value;
@@ -105,53 +154,43 @@ export class Snapshots implements SnapshotPort {
         "this is a snapshot of Consul, whose format is Consul's own: copy a running Consul with grapevine migrate",
       );
     }
-    const { gateway, propose, view } = this.#options;
-    const opened = openArchiveDatabase(stateFile);
-    if (!opened.ok) return refusedRestore(opened.error);
-    let diff: ArchiveDiff | undefined;
+    const { gateway, view } = this.#options;
+    const { node: archiveNode, datacenter } = meta.grapevine;
+    const notes = meta.grapevine.notes.map((note) => `when it was saved: ${note}`);
+    if (datacenter !== gateway.datacenter)
+      notes.push(`the archive is of datacenter ${datacenter}, and was restored into ${gateway.datacenter}`);
+    let opened: OpenArchive | undefined;
+    const open = async (): Promise<OpenArchive> => {
+      opened = new OpenArchive(stateFile, archiveNode, this.#options);
+      await opened.compare();
+      notes.push(...leftOut(opened.state, view));
+      return opened;
+    };
     try {
-      diff = new ArchiveDiff(opened.value, view);
-      await scheduler.run('comparing an archive', diff.compare());
-      const command: Command = {
-        kind: 'restore',
-        archive: opened.value,
-        diff,
-        ownNode: gateway.nodeName,
-        archiveNode: meta.grapevine.node,
-      };
-      return resultOf(await new Promise<CommandOutcome>((resolve) => propose(command, resolve)));
+      const parts = await restorer({ file: stateFile, archiveNode, open });
+      return resultOf(parts, [...notes, ...sessionsLeftOut(must(opened).state, view)]);
     } catch (error) {
-      const problem = damage(error);
-      if (problem === undefined) throw error;
-      return refusedRestore(problem);
+      return refusedRestore(failureText(error));
     } finally {
-      diff?.close();
-      opened.value.close();
+      opened?.close();
     }
   }
 }
 
-function resultOf(outcome: CommandOutcome): RestoreResult {
-  switch (outcome.kind) {
-    case 'restored':
-      return outcome;
-    case 'refused':
-      return refusedRestore(outcome.message);
-    case 'not-owned':
-      return refusedRestore(notOwnedText(outcome));
-    default:
-      return refusedRestore(`unexpected outcome ${outcome.kind}`);
-  }
-}
-
-/** Removes a working directory, and its parent if that is empty then. */
-async function removePlace(place: string): Promise<void> {
-  await rm(place, { recursive: true, force: true });
-  try {
-    rmdirSync(dirname(place));
-  } catch {
-    // The parent is not empty.
-  }
+function resultOf(parts: readonly Restored[], notes: readonly string[]): RestoreResult {
+  const sum = (name: 'written' | 'deleted'): number => parts.reduce((count, part) => count + part[name], 0);
+  const spared = parts.flatMap((part) => part.spared);
+  const named = spared.slice(0, sparedMax).map((key) => JSON.stringify(key));
+  if (spared.length > sparedMax) named.push(`${spared.length - sparedMax} more keys`);
+  return {
+    kind: 'restored',
+    written: sum('written'),
+    deleted: sum('deleted'),
+    notes: [
+      ...notes,
+      ...named.map((key) => `left alone, because a surviving session holds the lock: ${key}`),
+    ],
+  };
 }
 
 function refusedRestore(message: string): RestoreResult {

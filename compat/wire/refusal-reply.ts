@@ -1,12 +1,14 @@
 import type { Refusal } from '../../src/state/refusal.ts';
 import { failure, type Reply } from './http.ts';
+import { noSpaceText } from '../../src/state/space.ts';
 
 /**
  * The answer to a refused command. If this gateway may not write the key now, the answer is a 500 that starts with
  * `No cluster leader`. Clients retry after that; a 503 would make Go's lock client give up its lock at once.
  */
 export function refusalReply(refusal: Refusal): Reply {
-  if (refusal.kind === 'refused') return failure(refusal.status, refusal.message);
+  if (refusal.kind === 'refused')
+    return failure(refusal.message.startsWith(noSpaceText) ? 507 : refusal.status, refusal.message);
   return failure(500, notOwnedText(refusal));
 }
 

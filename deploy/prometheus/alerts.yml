@@ -50,6 +50,18 @@ groups:
         annotations:
           summary: 'The certificate in {{ $labels.file }} at {{ $labels.instance }} expires soon, or has expired'
           description: 'Replace it, and run `grapevine reload`.'
+      - alert: GrapevineDiskLow
+        expr: max by (node) (grapevine_disk_low) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'The disk of {{ $labels.node }} is nearly full'
+          description: 'Stop the client that fills it and delete its keys, or free space (docs/recovery.md).'
+      - alert: GrapevineQuotaNearlyUsed
+        expr: max by (prefix) (grapevine_quota_used) >= 0.8
+        labels: { severity: warning }
+        annotations:
+          summary: 'The keys below "{{ $labels.prefix }}" use {{ $value | humanizePercentage }} of their quota'
+          description: 'Delete some, or raise grapevine.quotas.'
       - alert: GrapevineClockWrong
         expr: max by (node) (abs(grapevine_clock_offset_ms)) / 1000 > 0
         for: 1m

@@ -215,6 +215,15 @@ export class PhaseInterceptor implements Interceptor {
     const authorities = new Set(
       clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
     );
+    const ownsAcls =
+      asked.context.acl?.isOn === true || (this.#context.phases.source?.acl ?? 'off') === 'off';
+    if (authorities.size === 1 && authorities.has('here') && !ownsAcls && asked.request.method === 'GET') {
+      return failure(
+        409,
+        'Consul still owns the ACLs, so the snapshot of a gateway would lack all tokens and policies. Until "grapevine migrate ' +
+          'finish", save both: "consul snapshot save" at a Consul server, and "grapevine snapshot save" at a gateway',
+      );
+    }
     if (authorities.size === 1) return authorities.has('here') ? undefined : this.#source.passUnruled(asked);
     return failure(
       409,

@@ -311,6 +311,8 @@ export class GatewayMachine {
         this.#effects.push({ kind: 'force-left', token: input.token, result });
         return undefined;
       }
+      case 'set-tag':
+        return this.swim.setTag(input.name, input.value, now.monoMs);
       case 'update-self':
         return this.swim.updateSelf({ ...this.swim.self.facts, tags: input.tags }, now.monoMs);
       case 'lost':

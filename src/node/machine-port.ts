@@ -100,6 +100,8 @@ export type Input =
   | { readonly kind: 'withdraw'; readonly token: number; readonly leaves: boolean }
   | { readonly kind: 'leave'; readonly token: number }
   | { readonly kind: 'force-leave'; readonly token: number; readonly name: string; readonly prune: boolean }
+  /** Sets or removes one tag of this member. */
+  | { readonly kind: 'set-tag'; readonly name: string; readonly value: string | undefined }
   | { readonly kind: 'update-self'; readonly tags: Readonly<Record<string, string>> }
   | {
       readonly kind: 'call';

@@ -16,6 +16,7 @@ import type { SessionCreate, SessionDestroy, SessionOutcome } from './sessions/s
 import type { Txn, TxnOutcome } from './kv/txn.ts';
 import type { ZoneCommand, ZoneOutcome } from './zones/commands.ts';
 import type { SharingCommand } from './sharing/commands.ts';
+import type { RestoreProgress } from './restore/parts.ts';
 
 /** Everything that changes state. Commands are data, so that a gateway can send one to the owner of the key. */
 export type Command =
@@ -30,6 +31,7 @@ export type Command =
   | LocalCommand
   | MirrorApply
   | Restore
+  | RestoreProgress
   | CollectTombstones
   | ZoneCommand
   | GroupCommand

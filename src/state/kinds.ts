@@ -32,6 +32,8 @@ export const Kind = {
   copyAges: 21,
   /** An instance of a service in another datacenter: see `sharing/copied-services.ts`. */
   copiedService: 22,
+  /** The parts that a restore has not finished: see `restore/parts.ts`. */
+  restoreProgress: 23,
 
   /** serfHealth of a member, derived from this gateway's view of the membership. */
   memberHealth: 64,

@@ -132,6 +132,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
       into.add(topic.copiedService(after.key.split(keySeparator, 2).join(keySeparator)));
       return;
     case Kind.copyAges:
+    case Kind.restoreProgress:
     case Kind.seat:
     case Kind.logRemoval:
     case Kind.lockDelay:

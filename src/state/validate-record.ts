@@ -279,6 +279,7 @@ const forms: Readonly<Record<number, Form>> = {
     heirId: orLeftOut(isText),
   }),
   [Kind.sharing]: (value, key) => (key === 'shares' ? shares(value) : follow(value)),
+  [Kind.restoreProgress]: fields({ left: isTexts }),
   [Kind.copyAges]: fields({ writtenMs: isNumber, copies: isMap }),
   [Kind.copiedService]: fields({ node: isMap, service: isMap, checks: isMaps }),
   [Kind.logRemoval]: fields({ id: isUint, after: isUint, logs: isFences }),

@@ -151,6 +151,15 @@ export class Swim {
     if (!this.#core.leaving) this.#core.updateSelf(facts);
   }
 
+  /** Sets or removes one tag of this member. */
+  setTag(name: string, value: string | undefined, nowMs: number): void {
+    const { [name]: _, ...others } = this.self.facts.tags;
+    this.updateSelf(
+      { ...this.self.facts, tags: value === undefined ? others : { ...others, [name]: value } },
+      nowMs,
+    );
+  }
+
   takeEffects(): readonly SwimEffect[] {
     return this.#core.takeEffects();
   }

@@ -32,6 +32,7 @@ const needs: readonly (readonly [RegExp, string])[] = [
   [/^keyring (install|use|remove)/, gossipKey],
   [/^kv import/, '[{"key":"x"}]'],
   [/^kv (get|put|delete)|^force-leave|^join|^rtt/, 'x'],
+  [/^kv undo/, `x -from=${file('saved')}`],
   [/^lock/, 'x true'],
   [/^login/, `-method=x -bearer-token-file=${file('input')} -token-sink-file=${file('sink')}`],
   [/^maint/, '-enable'],

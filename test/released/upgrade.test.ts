@@ -14,6 +14,7 @@ import { gatewayCommand } from '../support/gateway-process.ts';
 import { startLightAgent } from '../support/light-agent-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
+import { commandsOf, inShell } from '../support/manual.ts';
 
 const commits = ['de4e47c', '64beaa3b'];
 
@@ -257,3 +258,36 @@ function mixedMigration(commit: string): void {
     240_000,
   );
 }
+
+const describeDowngrade = hasCommit('f88db4f2') ? describe : describe.skip;
+
+describeDowngrade('a group that is downgraded to 0.3 as the manual says', () => {
+  let fleet: FleetProcess;
+  afterAll(() => fleet?.close(), 60_000);
+
+  test('keeps its keys and a lock', async () => {
+    fleet = await FleetProcess.start({ regions: ['eu', 'eu', 'eu'], isGroup: true });
+    const program = releasedProgram('f88db4f2', await mkdtemp(join(fleet.place, 'old-')));
+    await fleet.untilTolerant();
+    const g1 = fleet.gateway('g1');
+    await g1.json('/v1/catalog/register', { Node: 'host', Address: '192.0.2.1' });
+    const { ID } = await g1.json<{ ID: string }>('/v1/session/create', { Node: 'host', NodeChecks: [] });
+    expect((await g1.put(`/v1/kv/lock?acquire=${ID}`)).text).toBe('true');
+    for (const gateway of fleet.gateways) {
+      const { dataDir, url } = gateway.agent;
+      const follow = (text: string): Promise<string> =>
+        inShell(commandsOf('operations', text).replaceAll('/var/lib/grapevine', dataDir), {
+          cwd: fleet.place,
+          env: { CONSUL_HTTP_ADDR: url },
+          signal: AbortSignal.timeout(120_000),
+        });
+      await gateway.putKey(`written/${gateway.name}`, 'later');
+      await gateway.terminate();
+      await follow('mv grapevine.db');
+      await gateway.restart({ program });
+      await follow('until grapevine status');
+    }
+    expect((await g1.keys('written/', 'recurse&consistent')).size).toBe(3);
+    expect((await g1.key('lock', 'consistent'))?.session).toBe(ID);
+  }, 400_000);
+});

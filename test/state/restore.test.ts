@@ -8,6 +8,8 @@ import type { Restored } from '../../src/state/restore/restore.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { NodeValue, ServiceValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
+import { must } from '../../src/kernel/assert.ts';
+import type { OriginRow } from '../../src/state/store.ts';
 
 const text = new TextEncoder();
 
@@ -195,6 +197,41 @@ describe('restoring an archive', () => {
     expect(keys(fixture)).toEqual({ a: 'locked ', b: `locked ${kept}` });
     expect(getSession(fixture.store, gone)).toBeUndefined();
     expect(getSession(fixture.store, kept)).toBeDefined();
+  });
+
+  test('a key that a surviving session has locked is left alone and named, and a newer session ends', () => {
+    const [archive, fixture] = [new StateFixture(), new StateFixture()];
+    const [old, newer] = ['11111111-1111-1111-1111-111111111111', '22222222-1111-1111-1111-111111111111'];
+    for (const each of [archive, fixture]) {
+      register(each, 'web-1');
+      lock(each, old, 'web-1', 'same');
+    }
+    put(archive, 'changed', 'free');
+    for (const key of ['changed', 'new']) lock(fixture, old, 'web-1', key);
+    lock(fixture, newer, 'web-1', 'ended');
+    expect(restore(fixture, archive).spared).toEqual(['changed', 'new']);
+    expect(keys(fixture)).toEqual({ same: `locked ${old}`, changed: `locked ${old}`, new: `locked ${old}` });
+    expect(getSession(fixture.store, newer)).toBeUndefined();
+  });
+
+  test("an ended session is brought back by its former owner alone, or else by the root zone's", () => {
+    const [archive, id] = [new StateFixture(), '11111111-1111-1111-1111-111111111111'];
+    register(archive, 'web-1');
+    lock(archive, id, 'web-1', 'k');
+    const origin = { ref: must(getSession(archive.store, id)).origin, nodeId: 'former' } as OriginRow;
+    jest.spyOn(archive.store, 'origins').mockReturnValue([origin]);
+    const restorers = (...owners: readonly string[]): readonly string[] =>
+      owners.filter((ownerId) => {
+        const fixture = new StateFixture();
+        register(fixture, 'web-1');
+        const part = { stage: 'sessions', ownerId, owners, zones: [''] } as const;
+        fixture.step({ kind: 'restore', archive: archive.store, ownNode: 'a', archiveNode: 'a', part });
+        return getSession(fixture.store, id) !== undefined;
+      });
+    expect([restorers('root', 'former', 'other'), restorers('root', 'other')]).toEqual([
+      ['former'],
+      ['root'],
+    ]);
   });
 
   test('zones are kept, so the gateway can still write its keys', () => {

@@ -29,6 +29,9 @@ export function renderStatus(
     ...groups.flatMap(groupWarnings),
     ...policyWarnings(status, false),
     ...tombstoneNotes(status),
+    ...(status.Space?.NotEnforcedBy ?? []).map(
+      (name) => `${name} runs a release before 0.5, so its zones have no quotas and no disk reserve`,
+    ),
     ...regionalNote(status),
   ];
   const parts = [

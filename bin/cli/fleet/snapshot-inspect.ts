@@ -30,10 +30,8 @@ interface Stat {
 }
 
 /** What an archive of a gateway or of Consul says of itself, and what takes the space in it. */
-export async function inspect(file: string, flags: InspectFlags): Promise<Printed> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-inspect-'));
-  try {
-    const { meta, stateFile } = await unpack(file, directory);
+export function inspect(file: string, flags: InspectFlags): Promise<Printed> {
+  return withUnpacked(file, async ({ meta, stateFile }) => {
     const records = meta.grapevine === undefined ? recordsOfConsul(stateFile) : recordsOfGateway(stateFile);
     const { types, keys } = await tally(records, flags);
     const Meta = { ID: meta.id, Size: meta.size, Index: meta.index, Term: meta.term, Version: meta.version };
@@ -45,6 +43,8 @@ export async function inspect(file: string, flags: InspectFlags): Promise<Printe
       TotalSizeKV: total(keys),
     };
     const tables = [statsTable('Type', types), ...(keys.length === 0 ? [] : [statsTable('Key Name', keys)])];
+    const notes = (meta.grapevine?.notes ?? []).map((note) => `Note: ${note}`);
+    if (notes.length > 0) tables.push(notes.join('\n'));
     if (calledAsConsul()) {
       const head = tabbed(Object.entries(Meta).map(([name, value]) => [` ${name}`, value]));
       return { text: [head, ...tables].join('\n\n'), json };
@@ -53,6 +53,14 @@ export async function inspect(file: string, flags: InspectFlags): Promise<Printe
       ([name, value]) => `${name.padEnd(12)} ${value}`,
     );
     return { text: [head.join('\n'), ...tables].join('\n\n'), json: { ...meta, ...json } };
+  });
+}
+
+/** Unpacks an archive into a temporary directory, for as long as `work` takes. */
+export async function withUnpacked<T>(file: string, work: (archive: ReadArchive) => Promise<T>): Promise<T> {
+  const directory = await mkdtemp(join(tmpdir(), 'grapevine-inspect-'));
+  try {
+    return await work(await unpack(file, directory));
   } finally {
     await rm(directory, { recursive: true, force: true });
   }

@@ -3,6 +3,10 @@ import { Decoder } from '@msgpack/msgpack';
 import { Kind } from '../../../src/state/kinds.ts';
 import { scanRows } from '../../../src/state/scan-rows.ts';
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import { decodeKv, type KvValue } from '../../../src/state/values.ts';
+
+export type KeyValue = Omit<KvValue, 'lockIndex'>;
 
 /** One record in the state of an archive. */
 export interface StateRecord {
@@ -11,6 +15,7 @@ export interface StateRecord {
   readonly bytes: number;
   /** Of a record of the type `KVS`. */
   readonly key: string | undefined;
+  readonly entry?: () => KeyValue;
 }
 
 /** Raft's types of messages, by their numbers. */
@@ -27,7 +32,8 @@ const consulTypes =
  * As in Consul, the header counts as part of the first record. The file is held in memory, so it can have up to 2 GiB.
  */
 export async function* recordsOfConsul(file: string): AsyncIterable<StateRecord> {
-  const decoder = new Decoder();
+  // Consul writes values as strings, although they need not be UTF-8.
+  const decoder = new Decoder({ rawStrings: true, useBigInt64: true });
   try {
     const state = await readFile(file);
     for (let counted = 0, at = endOfValue(state, 0); at < state.length; counted = at) {
@@ -35,12 +41,27 @@ export async function* recordsOfConsul(file: string): AsyncIterable<StateRecord>
       const type = consulTypes[number] ?? `Unknown(${number})`;
       const value = state.subarray(at + 1, endOfValue(state, at + 1));
       at += 1 + value.length;
-      const key = type === 'KVS' ? (decoder.decode(value) as { readonly Key?: string }).Key : undefined;
-      yield { type, bytes: at - counted, key };
+      const kv = type === 'KVS' ? keyOfConsul(decoder.decode(value) as ConsulEntry) : { key: undefined };
+      yield { type, bytes: at - counted, ...kv };
     }
   } catch (error) {
     throw new CommandFailure(`Error extracting snapshot data: ${(error as Error).message}`);
   }
+}
+
+type ConsulEntry = Partial<Record<'Key' | 'Value' | 'Session', Uint8Array | null>> & {
+  readonly Flags?: number | bigint;
+};
+
+function keyOfConsul({ Key, Value, Session, Flags = 0 }: ConsulEntry): Pick<StateRecord, 'key' | 'entry'> {
+  return {
+    key: Buffer.from(Key ?? []).toString(),
+    entry: () => ({
+      value: Value ?? new Uint8Array(),
+      flags: BigInt(Flags),
+      session: Buffer.from(Session ?? []).toString(),
+    }),
+  };
 }
 
 /** Bytes after the tags 0xc0 to 0xdf of MessagePack: all of them, or those that hold a length. */
@@ -82,22 +103,28 @@ const gatewayTypes = [
   [Kind.migration, 'Migration'],
 ] as const;
 
-/** Reads the replicated registers of a gateway's database. A record's size is that of its key and value. */
-export async function* recordsOfGateway(file: string): AsyncIterable<StateRecord> {
+/** Reads the replicated registers of a gateway's database. A record's size is that of its key and value. `check` runs first. */
+export async function* recordsOfGateway(
+  file: string,
+  check?: (state: ReadView) => void,
+): AsyncIterable<StateRecord> {
   const { SqliteStore } = await import('../../../src/io/store/sqlite/store.ts');
   let store: InstanceType<typeof SqliteStore> | undefined;
   try {
     store = new SqliteStore({ file, isArchive: true });
+    check?.(store);
     for (const [kind, type] of gatewayTypes) {
       for (const rows of scanRows(store, { kind, from: '', to: undefined })) {
         for (const { key, value } of rows) {
           const bytes = Buffer.byteLength(key) + (value?.length ?? 0);
           if (value === null) yield { type: 'Tombstone', bytes, key: undefined };
-          else yield { type, bytes, key: kind === Kind.kv ? key : undefined };
+          else if (kind === Kind.kv) yield { type, bytes, key, entry: () => decodeKv(value) };
+          else yield { type, bytes, key: undefined };
         }
       }
     }
   } catch (error) {
+    if (error instanceof CommandFailure) throw error;
     throw new CommandFailure(`Error extracting snapshot data: ${(error as Error).message}`);
   } finally {
     store?.close();

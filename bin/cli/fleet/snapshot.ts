@@ -12,6 +12,8 @@ import { fileProblem } from '../../../compat/cli/shared/file-problem.ts';
 import { boolFlag, intFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
 import { calledAsConsul } from '../../../compat/cli/shared/program-name.ts';
 import type { InspectFlags } from './snapshot-inspect.ts';
+import { buffer } from 'node:stream/consumers';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
 
 /** `grapevine snapshot save|inspect|restore`, as `consul snapshot` has them. */
 export function registerSnapshot(program: Command): void {
@@ -24,7 +26,9 @@ export function registerSnapshot(program: Command): void {
   );
   addConsulCommand<{ readonly appendFilename?: string }>(snapshot, 'save', {
     summary: 'Save an archive to a file',
-    description: 'Saves an archive, checks it, and only then puts it at FILE.',
+    description:
+      "Saves an archive, checks it, and only then puts it at FILE. Without -stale it fails unless the owners in the gateway's " +
+      'region confirm that it is up to date.',
     operands: 'FILE',
     asks: 'datacenter',
     flagsAnywhere: true,
@@ -39,8 +43,12 @@ export function registerSnapshot(program: Command): void {
       const given = fileOf(operands);
       const api = open();
       const file = await during('Error saving snapshot', withParts(api, given, flags.appendFilename ?? ''));
-      const { index } = await during('Error saving snapshot', save(api, file));
-      return { text: `Saved and verified snapshot to index ${index}`, json: { Index: index, File: file } };
+      const { index, grapevine } = await during('Error saving snapshot', save(api, file));
+      const notes = grapevine?.notes ?? [];
+      return {
+        text: withNotes(`Saved and verified snapshot to index ${index}`, notes, flags),
+        json: { Index: index, File: file },
+      };
     },
   });
   addConsulCommand<InspectFlags>(snapshot, 'inspect', {
@@ -83,13 +91,22 @@ export function registerSnapshot(program: Command): void {
     flagsAnywhere: true,
     after: `Example:
   $ grapevine snapshot save before.tgz && grapevine snapshot restore before.tgz`,
-    run: async ({ operands, api }) => {
+    run: async ({ flags, operands, api }) => {
       const file = fileOf(operands);
       await checkExists(file);
-      await during('Error restoring snapshot', restore(api(), file));
-      return { text: 'Restored snapshot', json: true };
+      const notes = await during('Error restoring snapshot', restore(api(), file));
+      return { text: withNotes('Restored snapshot', notes, flags), json: true };
     },
   });
+}
+
+/** Where a program may read standard output, the notes go to standard error. */
+function withNotes(text: string, notes: readonly string[], flags: object): string {
+  const lines = notes.map((note) => terminalText(`Note: ${note}`));
+  if (!calledAsConsul() && !('format' in flags && flags.format === 'json'))
+    return [text, ...lines].join('\n');
+  for (const line of lines) console.error(line);
+  return text;
 }
 
 function fileOf(operands: readonly string[]): string {
@@ -148,9 +165,11 @@ async function save(api: Api, file: string): Promise<SnapshotMeta> {
   }
 }
 
-async function restore(api: Api, file: string): Promise<void> {
+/** Returns what was left out. */
+async function restore(api: Api, file: string): Promise<readonly string[]> {
   await verify(file);
-  (await api.stream('PUT', snapshotPath(), { body: createReadStream(file) })).resume();
+  const body = await buffer(await api.stream('PUT', snapshotPath(), { body: createReadStream(file) }));
+  return body.length === 0 ? [] : (jsonOf<{ readonly Notes?: readonly string[] } | null>(body)?.Notes ?? []);
 }
 
 /** Consul's archive is at `/v1/snapshot`; so it is at a gateway while a migration leaves everything to Consul. */

@@ -1,10 +1,10 @@
-import { createInterface } from 'node:readline/promises';
 import { Api } from '../../../compat/cli/shared/api.ts';
 import type { ClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { during, exitCodeOf } from '../../../compat/cli/shared/failure.ts';
 import { terminalText } from '../../../compat/cli/terminal/format.ts';
 import { StepRunner, type RunHost, type RunOptions } from '../../../migration/operators/step-runner.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
+import { readLine } from '../read-line.ts';
 
 export interface StepFlags extends ClientFlags, RunOptions {
   readonly json?: boolean;
@@ -20,16 +20,6 @@ function hostOf(flags: StepFlags): RunHost {
     renderRehearsal,
     renderVerification,
   };
-}
-
-async function readLine(): Promise<string> {
-  const lines = createInterface({ input: process.stdin });
-  try {
-    for await (const line of lines) return line.trim();
-    return '';
-  } finally {
-    lines.close();
-  }
 }
 
 /** Runs a command, and sets the exit code. With `-json` it prints whether it is done, and the steps that it made. */

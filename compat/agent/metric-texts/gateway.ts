@@ -8,6 +8,11 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.tombstones': gauge(
     'Deleted rows that are still stored. `grapevine status` names who holds their collection up.',
   ),
+  'grapevine.disk_low': gauge(
+    'For each gateway of the fleet whose disk is nearly full 1, and 2 once it is down to its reserve.',
+    'node',
+  ),
+  'grapevine.quota_used': gauge('The share of a quota that is used; 1 is all of it.', 'prefix'),
   'grapevine.tls.expires_soon': gauge(
     '1 in the last 40% of the lifetime of a certificate in use, or its last 28 days if that is less.',
     'file',

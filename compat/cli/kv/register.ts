@@ -6,7 +6,8 @@ import { addKvGet } from './get.ts';
 import { addKvImport } from './import.ts';
 import { addKvPut } from './put.ts';
 
-export function registerKv(program: Command): void {
+export function registerKv(program: Command): Command {
   const kv = addGroup(program, 'kv', 'Read and write keys');
   for (const add of [addKvDelete, addKvExport, addKvGet, addKvImport, addKvPut]) add(kv);
+  return kv;
 }

@@ -4,9 +4,7 @@ import { valueOf, type KvEntry } from '../kv/entry.ts';
 import { deleteEntry, readEntries, untilLost, writeEntry } from './entries.ts';
 import { Deadline, waitMs, type AcquireLimits, type Lock, type LockOptions } from './holding.ts';
 import { HeldSession } from './session.ts';
-
-/** Marks entries as those of a semaphore, for all clients of Consul. */
-const semaphoreFlags = 0xe0f69a2baa414de0n;
+import { semaphoreFlags } from '../../../src/state/kv/semaphore.ts';
 
 /** The value of `PREFIX/.lock`: who is in, by session. */
 interface Holders {

@@ -15,6 +15,7 @@ import { lacks, needsOperator } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { copyRows } from './sharing-port.ts';
 import { statusProblems } from './status-problems.ts';
+import { partsLeft } from '../../../src/state/restore/parts.ts';
 
 /** GET /v1/grapevine/members — the gateways of the LAN pool; with `?wan` those of all datacenters. */
 function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
@@ -76,6 +77,8 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Totals: totals,
     Tombstones: { Count: view.tombstoneCount(), KeptForConsul: keptForConsul(context) },
     CertificateWarnings: context.certificateWarnings?.() ?? [],
+    Space: context.space?.(),
+    RestoreLeft: partsLeft(view),
     Copies: copyRows(view, context.sharing),
     MassFailureHosts: context.lightAgents?.attachments.inMassFailure ?? 0,
     PlaintextHosts: (context.lightAgents?.attachments.violatingTls ?? []).map((node) =>

@@ -3,6 +3,7 @@ import { duration } from '../../cli/terminal/format.ts';
 import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../fleet/fleet-json.ts';
 import { parseGoTime } from '../../wire/go-time.ts';
 import type { CopyRow } from './sharing-port.ts';
+import { spaceProblems, type SpaceStatus } from '../../fleet/space-status.ts';
 
 // What needs attention in a fleet. The gateway sends this list to the UI. `grapevine status` derives it from the same
 // response by itself, so that it also works with gateways of earlier releases.
@@ -37,6 +38,8 @@ export interface StatusView {
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
   readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };
   readonly CertificateWarnings?: readonly string[];
+  readonly Space?: SpaceStatus | undefined;
+  readonly RestoreLeft?: readonly string[];
   readonly LinksDown?: readonly string[] | undefined;
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
@@ -73,6 +76,8 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
         ? `a restore in the group ${Name} was cut short, and its data is a mixture: repeat the restore`
         : [],
     ),
+    ...unfinishedRestore(status),
+    ...(status.Space ? spaceProblems(status.Space) : []),
     ...(status.CertificateWarnings ?? []),
     ...linksDown(status),
     ...massFailure(status),
@@ -91,6 +96,12 @@ export function ofOwnRegion(status: StatusView): StatusView {
     ...status,
     Members: status.Members.filter(isNear),
     LinksDown: [],
+    Space: status.Space && {
+      ...status.Space,
+      LowDisks: status.Space.LowDisks.filter(({ Name }) =>
+        status.Members.some((member) => member.Name === Name && isNear(member)),
+      ),
+    },
     Groups: (status.Groups ?? []).filter(isNear),
     Origins: status.Origins.filter(isNear),
     // An empty list would mean that the datacenter was not founded.
@@ -172,6 +183,11 @@ export function copyProblems(copies: readonly CopyRow[]): readonly string[] {
       line === false ? [] : `the copy of ${copyName(copy)} from ${Home} ${line}`,
     );
   });
+}
+
+function unfinishedRestore({ RestoreLeft: left = [] }: StatusView): readonly string[] {
+  if (left.length === 0) return [];
+  return [`a restore has not finished ${printable(left.join(', '))}: unless it is still running, repeat it`];
 }
 
 function linksDown({ LinksDown: names = [], Gateway }: StatusView): readonly string[] {

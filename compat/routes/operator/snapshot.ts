@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { empty, failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
+import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { backendHeader } from '../../wire/query-meta.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
@@ -8,25 +8,29 @@ import { needsAclWrite } from '../rights.ts';
 import type { Route } from '../route.ts';
 import { allKeys } from '../../wire/read-scope.ts';
 import { freshnessHeaders } from '../../wire/freshness.ts';
+import { parseReadOptions } from '../../wire/read-options.ts';
 
 /** GET /v1/snapshot — a tar.gz archive of a consistent copy of the state. */
-function saveRoute(
-  request: ApiRequest,
-  context: RouteContext,
-  fresh = context.freshness.unasked(allKeys),
-): RouteResult {
+function saveRoute(request: ApiRequest, context: RouteContext): RouteResult {
   // Checked here as well, because saving starts at once.
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
-  const index = Math.max(1, ...Object.values(Kind).map((kind) => context.view.tableIndex(kind)));
+  const options = parseReadOptions(request);
+  if (!options.ok) return options.error;
   return {
     kind: 'download',
     contentType: 'application/x-gzip',
-    headers: {
-      'X-Consul-Index': String(index),
-      ...freshnessHeaders(fresh),
-      ...backendHeader,
+    // They are read once the archive is open, and so after the owners have confirmed.
+    get headers() {
+      const index = Math.max(1, ...Object.values(Kind).map((kind) => context.view.tableIndex(kind)));
+      return {
+        'X-Consul-Index': String(index),
+        ...freshnessHeaders(context.freshness.unasked(allKeys)),
+        ...backendHeader,
+      };
     },
-    open: context.snapshots.save(),
+    open: context.snapshots
+      .save(options.value.consistency)
+      .then((saved) => ('kind' in saved ? failure(500, saved.message) : saved)),
   };
 }
 
@@ -38,7 +42,8 @@ function restoreRoute(request: ApiRequest, context: RouteContext): RouteResult {
 
 async function restore(request: ApiRequest, context: RouteContext): Promise<Reply> {
   const outcome = await context.snapshots.restore(request.stream ?? bytesOf(request.body));
-  return outcome.kind === 'restored' ? empty : failure(500, outcome.message);
+  if (outcome.kind === 'refused') return failure(500, outcome.message);
+  return outcome.notes.length === 0 ? empty : json({ Notes: outcome.notes });
 }
 
 async function* bytesOf(body: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
@@ -47,6 +52,8 @@ async function* bytesOf(body: Uint8Array): AsyncGenerator<Uint8Array, void, unde
 
 const archives = {
   guard: needsAclWrite,
+  // A save asks the owners itself, since it may do without some of them.
+  reads: ({ query }) => (query.has('max_stale') ? allKeys : []),
   methods: { GET: saveRoute, PUT: restoreRoute },
   common: 'read',
   enterprise: 'ignored',
@@ -60,7 +67,7 @@ export const snapshotRoutes: readonly Route[] = [
     ...archives,
     note:
       'Consul and Grapevine restore only their own archives. While Consul owns everything in a migration, its ' +
-      'archive is returned; while it owns a part, the request is refused.',
+      'archive is returned; while it owns a part, if only the ACLs, the request is refused. A restore that leaves something out returns `Notes`.',
   },
   {
     path: '/v1/grapevine/snapshot',

@@ -171,7 +171,7 @@ function restoreJob(command: Restore, ballot: number): Job {
   let hasParts = false;
   let current: WriteScope;
   const steps = restoreReplicated(() => current, command);
-  let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0 };
+  let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0, spared: [] };
   return {
     get outcome() {
       return outcome;

@@ -25,6 +25,7 @@ import type { ReplicaCore } from './replica-core.ts';
 import type { Writer } from './writer.ts';
 import { applySharingCommand } from '../../state/sharing/commands.ts';
 import { copyRefusal } from '../../state/sharing/read-only.ts';
+import { putPartsLeft } from '../../state/restore/parts.ts';
 
 /** How many logs are looked at each time that tombstones are collected: a millisecond or so. */
 const logsPerCollection = 200;
@@ -36,7 +37,7 @@ export function decide(
   command: Command,
   writer: Writer = core,
 ): CommandOutcome {
-  const refusal = copyRefusal(scope.view, core.zones, command);
+  const refusal = copyRefusal(scope.view, core.zones, command) ?? core.space?.admit(scope.view, command);
   if (refusal !== undefined) return refusal;
   switch (command.kind) {
     case 'kv-put':
@@ -81,6 +82,9 @@ export function decide(
       return collectTombstones(scope, command, (tombstone) => core.origins.collected(tombstone));
     case 'restore':
       return atOnce(applyRestore(scope, command));
+    case 'restore-progress':
+      putPartsLeft(scope, command.left);
+      return { kind: 'catalog' };
     case 'zone-delegate':
     case 'zone-place':
     case 'zone-takeover':

@@ -160,8 +160,10 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
       const zone = zones.ofRegister(conflict.kind, conflict.key);
       return [claimOf(writer, zone, keyText(conflict.key), conflict.kind)];
     }
+    case 'restore-progress':
+      return [owned(claimOf(writer, zones.get(''), 'a restore'))];
     case 'restore': {
-      const all = zones.list.map(({ prefix }) => {
+      const all = (command.part?.zones ?? zones.list.map(({ prefix }) => prefix)).map((prefix) => {
         const kind = prefix === externalNodes ? Kind.node : Kind.kv;
         return claimOf(writer, zones.get(prefix), `the zone ${quoted(prefix)}`, kind);
       });

@@ -19,6 +19,7 @@ import { lostDots } from '../startup/damage.ts';
 import { Origins, type Origin } from './origins.ts';
 import { rightsOf } from './write-rights.ts';
 import type { Writer } from './writer.ts';
+import type { Space } from '../../state/space.ts';
 
 export interface ReplicaOptions {
   readonly store: Store;
@@ -27,6 +28,8 @@ export interface ReplicaOptions {
   readonly nodeId: string;
   /** Name of this gateway's node, whose catalog entries only this gateway writes. Left out: it has none. */
   readonly nodeName?: string;
+  /** Left out: no write is refused for its size. */
+  readonly space?: Space;
 }
 
 /**
@@ -37,6 +40,7 @@ export class ReplicaCore implements Writer {
   readonly store: Store;
   readonly nodeId: string;
   readonly origins: Origins;
+  readonly space: Space | undefined;
   readonly ambiguousStamps: AmbiguousStamps;
   /** The groups that this server leads. Their follow-up writes hear of all changes, this gateway's own included. */
   readonly led = new Set<Writer & { readonly followUps: FollowUpWrites }>();
@@ -74,6 +78,7 @@ export class ReplicaCore implements Writer {
   constructor(options: ReplicaOptions) {
     this.store = options.store;
     this.nodeId = options.nodeId;
+    this.space = options.space;
     this.lostDots = lostDots(options.store);
     this.#ownNode = options.nodeName?.toLowerCase();
     this.origins = new Origins(options.store, options.origin, options.nodeId);

@@ -12,6 +12,8 @@ export interface CallsOptions {
   readonly result: (token: number, result: CallResult) => void;
 }
 
+export const noAnswerText = 'no answer in time';
+
 /** How many calls may wait for a response. Further ones are refused. */
 const openMax = 50_000;
 
@@ -72,7 +74,7 @@ export class Calls {
     for (const [id, { token, dueMs }] of this.#open) {
       if (now.monoMs < dueMs) continue;
       this.#open.delete(id);
-      this.#options.result(token, { ok: false, error: 'no answer in time' });
+      this.#options.result(token, { ok: false, error: noAnswerText });
     }
   }
 }

@@ -3,15 +3,13 @@ import { compareVersions } from '../../crdt/version.ts';
 import { bytesEqual } from '../../kernel/codec.ts';
 import type { Steps } from '../../kernel/steps.ts';
 import { applyCatalogSideEffects } from '../catalog/side-effects.ts';
-import { getNode } from '../catalog/catalog.ts';
 import { sealingKeys } from '../acl/secrets.ts';
 import { getAcl } from '../acl/values.ts';
-import { Kind } from '../kinds.ts';
+import { isCatalog, Kind } from '../kinds.ts';
 import { defaultSourceTerm } from '../migration/mirror.ts';
 import type { Refusal } from '../refusal.ts';
 import { rowsInPages } from '../scan-rows.ts';
 import { isGatewayVersion } from '../catalog/own-node-version.ts';
-import { sessionValue } from '../sessions/health.ts';
 import { getSession } from '../sessions/sessions.ts';
 import type { ReadView, Row } from '../store.ts';
 import { keySeparator } from '../catalog/key.ts';
@@ -19,6 +17,8 @@ import { decodeKv, encodeKv } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { isInCopy } from '../sharing/in-copy.ts';
 import { followOfKey } from '../sharing/settings.ts';
+import { kindsOfStage, putPartsLeft, stages, type RestorePart } from './parts.ts';
+import { restoreSessions } from './sessions.ts';
 
 /**
  * Replaces the state of the datacenter with that of an archive, in one commit. It is an ordinary, large write of the
@@ -26,7 +26,8 @@ import { followOfKey } from '../sharing/settings.ts';
  * the archive does not have gets a tombstone. So no index falls, watchers see every change, and the archive wins
  * over what other gateways hold.
  *
- * Zones, copies from other datacenters, the gateway's own node with its services and checks, and its agent's definitions are not touched. This
+ * Zones, copies from other datacenters, the gateway's own node with its services and checks, and its agent's definitions are not touched. Nor is a key
+ * whose lock a surviving session holds, since its client would go on renewing beside a new holder. This
  * command cannot be sent to another gateway: `archive` is an open database.
  */
 export interface Restore {
@@ -38,6 +39,8 @@ export interface Restore {
   readonly ownNode: string;
   /** Node name of the gateway that made the archive. That gateway may be gone. */
   readonly archiveNode: string;
+  /** Left out: everything, for which one writer must own all zones. */
+  readonly part?: RestorePart;
 }
 
 export interface Restored {
@@ -45,23 +48,13 @@ export interface Restored {
   readonly written: number;
   readonly deleted: number;
   readonly unchanged: number;
+  /** The keys that differ from the archive, and were left alone because they are locked. */
+  readonly spared: readonly string[];
 }
 
 export type RestoreOutcome = Restored | Refusal;
 
-/** In this order, because a session needs its node, and a lock or a prepared query its session. */
-const replacedKinds = [
-  Kind.node,
-  Kind.service,
-  Kind.check,
-  Kind.coordinate,
-  Kind.session,
-  Kind.kv,
-  Kind.preparedQuery,
-  Kind.acl,
-] as const;
-
-type Counts = { -readonly [name in 'written' | 'deleted' | 'unchanged']: number };
+type Counts = Record<'written' | 'deleted' | 'unchanged', number> & { readonly spared: string[] };
 
 export function* applyRestore(scope: WriteScope, command: Restore): Steps<RestoreOutcome> {
   const outcome = yield* restoreReplicated(() => scope, command);
@@ -70,22 +63,27 @@ export function* applyRestore(scope: WriteScope, command: Restore): Steps<Restor
 }
 
 /** The registers that only this gateway has. */
-export function restoreLocal(scope: WriteScope, { archive }: Restore): void {
+export function restoreLocal(scope: WriteScope, { archive, part }: Restore): void {
+  if (part !== undefined && part.stage !== 'ACLs') return;
   restoreSealingKeys(scope, archive);
   restoreMirrorProgress(scope, archive);
 }
 
 /** A group writes these in several batches, so each step asks for its scope. */
 export function* restoreReplicated(scopeNow: () => WriteScope, command: Restore): Steps<RestoreOutcome> {
-  const counts: Counts = { written: 0, deleted: 0, unchanged: 0 };
+  const { archive, part } = command;
+  const counts: Counts = { written: 0, deleted: 0, unchanged: 0, spared: [] };
   const isKept = keptRows(scopeNow(), command);
-  for (const kind of replacedKinds) {
-    if (kind === Kind.acl && !replacesAcls(scopeNow().view, command.archive)) continue;
-    if (kind === Kind.kv && command.diff !== undefined) {
-      yield* restoreKeys(scopeNow, command.archive, command.diff, counts);
+  const ownStages = part === undefined ? stages : [part.stage];
+  for (const kind of ownStages.flatMap((stage) => kindsOfStage[stage])) {
+    if (kind === Kind.acl && !replacesAcls(scopeNow().view, archive)) continue;
+    if (kind === Kind.session || kind === Kind.kv) {
+      yield* kind === Kind.kv
+        ? restoreKeys(scopeNow, command, counts)
+        : restoreSessions(scopeNow, archive, part, counts);
       continue;
     }
-    for (const row of rowsInPages(command.archive, kind)) {
+    for (const row of rowsInPages(archive, kind)) {
       yield;
       const restored = restorable(scopeNow(), row);
       if (restored !== undefined && !isKept(row)) writeRow(scopeNow(), restored, counts);
@@ -93,38 +91,47 @@ export function* restoreReplicated(scopeNow: () => WriteScope, command: Restore)
     for (const row of rowsInPages(scopeNow().view, kind)) {
       yield;
       if (row.value === null || isKept(row)) continue;
-      const archived = command.archive.get(kind, row.key);
+      const archived = archive.get(kind, row.key);
       if (archived !== undefined && restorable(scopeNow(), archived) !== undefined) continue;
       scopeNow().delete(kind, row.key);
       counts.deleted += 1;
       applyCatalogSideEffects(scopeNow(), row, { ...row, value: null });
     }
   }
+  if (ownStages.includes('ACLs')) putPartsLeft(scopeNow(), []);
   return { kind: 'restored', ...counts };
 }
 
-/** Restores the keys that may differ. */
-function* restoreKeys(
-  scopeNow: () => WriteScope,
-  archive: ReadView,
-  diff: NonNullable<Restore['diff']>,
-  counts: Counts,
-): Steps<void> {
-  const { keys, same } = diff.result();
+/** Restores the writer's own keys, as far as they may differ. */
+function* restoreKeys(scopeNow: () => WriteScope, { archive, diff }: Restore, counts: Counts): Steps<void> {
+  const { keys, same } = diff?.result() ?? { keys: allKeys(archive, scopeNow().view), same: 0 };
   counts.unchanged += same;
   for (const key of keys) {
     yield;
-    if (followOfKey(scopeNow().view, key) !== undefined) continue;
-    const archived = archive.get(Kind.kv, key);
-    const restored = archived && restorable(scopeNow(), archived);
-    if (restored !== undefined) writeRow(scopeNow(), restored, counts);
-    else if (scopeNow().delete(Kind.kv, key)) counts.deleted += 1;
+    const scope = scopeNow();
+    if (!scope.mayWrite(Kind.kv, key) || followOfKey(scope.view, key) !== undefined) continue;
+    const [archived, held] = [archive.get(Kind.kv, key), scope.view.get(Kind.kv, key)];
+    const restored = archived && restorable(scope, archived);
+    // Only a tombstone proves that a session has ended.
+    const isLocked = held?.value && held.ix !== null && scope.view.get(Kind.session, held.ix)?.value !== null;
+    if (isLocked && !(restored && isSame(held, restored))) counts.spared.push(key);
+    else if (restored !== undefined) writeRow(scope, restored, counts);
+    else if (scope.delete(Kind.kv, key)) counts.deleted += 1;
   }
 }
 
+function* allKeys(archive: ReadView, view: ReadView): Iterable<string> {
+  for (const { key } of rowsInPages(archive, Kind.kv)) yield key;
+  for (const { key } of rowsInPages(view, Kind.kv)) if (archive.get(Kind.kv, key) === undefined) yield key;
+}
+
+function isSame(held: Row | undefined, { ix, value }: Row): boolean {
+  return Boolean(held?.value && value && held.ix === ix && bytesEqual(held.value, value));
+}
+
 /**
- * Answers whether a row must be left alone: it belongs to the node of a gateway, or is a session that another
- * gateway created. The node of the gateway that made the archive is not restored either.
+ * Returns whether a row must be left alone: it is in a copy or in another owner's zone, or belongs to the node of a gateway. The
+ * node of the gateway that made the archive is not restored either.
  */
 function keptRows(scope: WriteScope, { archive, ownNode, archiveNode }: Restore): (row: Row) => boolean {
   const nodes = new Set([ownNode.toLowerCase(), archiveNode.toLowerCase()]);
@@ -132,20 +139,14 @@ function keptRows(scope: WriteScope, { archive, ownNode, archiveNode }: Restore)
     for (const row of rowsInPages(view, Kind.node)) if (isGatewayVersion(row)) nodes.add(row.key);
   }
   return (row) => {
-    if (isInCopy(scope.view, row)) return true;
-    if (row.kind === Kind.kv || row.kind === Kind.preparedQuery || row.kind === Kind.acl) return false;
-    if (row.kind !== Kind.session) return nodes.has(row.key.split(keySeparator, 1)[0] as string);
-    const held = scope.view.get(Kind.session, row.key);
-    return held !== undefined && !scope.isOwn(held);
+    if (isInCopy(scope.view, row) || !scope.mayWrite(row.kind, row.key)) return true;
+    return isCatalog(row.kind) && nodes.has(row.key.split(keySeparator, 1)[0] as string);
   };
 }
 
-/** The row as it can be restored; undefined when it cannot: a tombstone, or something without its node or session. */
+/** The row as it can be restored; undefined when it cannot: a tombstone, or a prepared query without its session. */
 function restorable(scope: WriteScope, row: Row): Row | undefined {
   if (row.value === null) return undefined;
-  if (row.kind === Kind.session) {
-    return getNode(scope.view, sessionValue(row).node) === undefined ? undefined : row;
-  }
   if (row.ix === null || getSession(scope.view, row.ix) !== undefined) return row;
   // A prepared query ends with its session.
   if (row.kind === Kind.preparedQuery) return undefined;
@@ -157,7 +158,7 @@ function restorable(scope: WriteScope, row: Row): Row | undefined {
 function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
   const value = row.value as Uint8Array;
   const held = scope.view.get(row.kind, row.key);
-  if (held?.value && held.ix === row.ix && bytesEqual(held.value, value)) {
+  if (isSame(held, row)) {
     counts.unchanged += 1;
     return;
   }

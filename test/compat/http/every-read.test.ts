@@ -1,7 +1,12 @@
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Unconfirmed } from '../../../compat/fleet/fleet-port.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { HttpFixture } from './http-fixture.ts';
+import { FleetSnapshots, type FleetSnapshotsOptions } from '../../../compat/snapshot/fleet-snapshots.ts';
+import type { RunningFleet } from '../../../compat/fleet/gossip-fleet.ts';
 
 // Every route of the table is read at a gateway whose copy fails the freshness check.
 
@@ -29,7 +34,23 @@ beforeAll(async () => {
       return typeof member === 'function' ? member.bind(store) : member;
     },
   });
-  Object.assign(gateway.context, { view });
+  // A save asks the owners itself.
+  const port = {
+    freshness,
+    confirm: refused,
+    zones: () => [{ prefix: '', owner: 'eu', region: 'eu' }],
+    self: () => ({ facts: { region: 'eu' } }),
+  };
+  const options = {
+    view,
+    directory: mkdtempSync(join(tmpdir(), 'grapevine-test-')),
+    mirrored: async () => [],
+  };
+  const snapshots = new FleetSnapshots(
+    { port } as unknown as RunningFleet,
+    options as unknown as FleetSnapshotsOptions,
+  );
+  Object.assign(gateway.context, { view, snapshots });
 });
 
 afterAll(() => gateway.close());

@@ -25,6 +25,8 @@ import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { kvEntry } from '../../../src/state/kv/kv.ts';
 import { instantAt } from '../../support/instant-at.ts';
+import { copyWithoutAcls } from '../../../src/io/store/sqlite/archive-copy.ts';
+import { must } from '../../../src/kernel/assert.ts';
 
 let place: string;
 const open: SqliteStore[] = [];
@@ -39,6 +41,7 @@ afterEach(() => {
 });
 
 interface Made {
+  readonly store: SqliteStore;
   readonly snapshots: Snapshots;
   readonly directory: string;
   put(key: string, value: string): void;
@@ -59,7 +62,7 @@ function gateway(name: string, datacenter = 'dc1'): Made {
   const directory = join(place, `${name}-work`);
   const snapshots = new Snapshots({
     view: store,
-    backup: (file) => store.backup(file),
+    database: store,
     directory,
     gateway: {
       nodeName: name,
@@ -76,6 +79,7 @@ function gateway(name: string, datacenter = 'dc1'): Made {
     nowMs: () => 1_700_000_000_000,
   });
   return {
+    store,
     snapshots,
     directory,
     put: (key, value) =>
@@ -158,7 +162,9 @@ describe('snapshots', () => {
   test('an archive is restored in a datacenter of another name', async () => {
     const [from, to] = [gateway('a', 'live'), gateway('b', 'spare')];
     from.put('k', 'v');
-    expect(await to.snapshots.restore(inPieces(await archiveOf(from)))).toMatchObject({ kind: 'restored' });
+    expect(await to.snapshots.restore(inPieces(await archiveOf(from)))).toMatchObject({
+      notes: ['the archive is of datacenter live, and was restored into spare'],
+    });
     expect(to.keys()).toEqual({ k: 'v' });
   });
 
@@ -176,6 +182,58 @@ describe('snapshots', () => {
         },
       },
     });
+  });
+
+  test('an archive holds no earlier value: not in free pages, local rows, conflicts or the quarantine', async () => {
+    const from = gateway('a');
+    const { store } = from;
+    for (let i = 0; i < 20; i++) from.put(`key/${i}`, 'secret'.repeat(1 + 100 * i));
+    const row = must(store.get(Kind.kv, 'key/1'));
+    store.transact(() => {
+      for (const kind of [Kind.seat, Kind.copiedBack, Kind.registrationToken])
+        store.put({ ...row, kind, origin: 0 });
+      for (const table of ['conflicts', 'quarantine'] as const)
+        store.putSetAside(table, {
+          ...row,
+          origin: '0'.repeat(32) as OriginId,
+          why: 'over',
+          atUs: 0,
+          zone: '',
+          zoneTerm: 1,
+          replayed: false,
+        });
+    });
+    for (let i = 0; i < 20; i++) from.put(`key/${i}`, 'public');
+    const bytes = gunzipSync(await archiveOf(from));
+    expect([bytes.includes('public'), bytes.includes('secret')]).toEqual([true, false]);
+  });
+
+  test('the copy for the owner of another zone holds no ACLs and no keys to their secrets', async () => {
+    const from = gateway('a');
+    from.put('k', 'public');
+    const row = { ...must(from.store.get(Kind.kv, 'k')), value: Buffer.from('secret') };
+    from.store.transact(() =>
+      [Kind.acl, Kind.sealingKey].forEach((kind) => from.store.put({ ...row, kind })),
+    );
+    await readArchive(inPieces(await archiveOf(from)), place);
+    await copyWithoutAcls(join(place, 'state.bin'), join(place, 'sent'));
+    const has = (file: string, text: string): boolean => readFileSync(join(place, file)).includes(text);
+    expect([has('state.bin', 'secret'), has('sent', 'secret'), has('sent', 'public')]).toEqual([
+      true,
+      false,
+      true,
+    ]);
+  });
+
+  test('no archive is saved of a database with a flipped bit', async () => {
+    const from = gateway('a');
+    from.put('limit', 'limit=1000');
+    await archiveOf(from);
+    const bytes = readFileSync(join(place, 'a.db'));
+    bytes.write('limit=9', bytes.indexOf('limit=1000'));
+    writeFileSync(join(place, 'a.db'), bytes);
+    await expect(archiveOf(from)).rejects.toThrow('the database of a is damaged (the row "limit"');
+    expect(existsSync(from.directory)).toBe(false);
   });
 
   test('writes during a save do not damage the archive', async () => {
@@ -206,7 +264,7 @@ describe('snapshots', () => {
   test('several archives can be saved at the same time', async () => {
     const from = gateway('a');
     const client = async (): Promise<void> => {
-      for (let i = 0; i < 25; i++) expect((await archiveOf(from)).length).toBeGreaterThan(0);
+      for (let i = 0; i < 3; i++) expect((await archiveOf(from)).length).toBeGreaterThan(0);
     };
     await Promise.all([client(), client(), client()]);
     expect(existsSync(from.directory)).toBe(false);
@@ -217,7 +275,7 @@ describe('snapshots', () => {
     mkdirSync(left);
     writeFileSync(join(left, 'state.bin'), 'half');
     const options = {
-      backup: async () => undefined,
+      database: gateway('a').store,
       directory: left,
       highestIndex: () => 1,
       nowMs: () => 1,

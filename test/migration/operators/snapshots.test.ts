@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { FleetProcess } from '../../support/fleet-process.ts';
@@ -23,6 +24,37 @@ describeRealConsul('at a gateway whose source decides everything', () => {
     await gateway.putKey('since', 'the archive');
     await gateway.cli('snapshot', 'restore', file);
     expect(await (await fetch(`${consul.url}/v1/kv/since?raw`)).text()).toBe('the archive');
+  });
+
+  test('kv undo refuses an archive from passthrough, and takes one from mirror, and a snapshot of Consul', async () => {
+    const gateway = fleet.gateway('g1');
+    const [ours, consuls] = [join(fleet.place, 'ours'), join(fleet.place, 'consuls')];
+    await gateway.ask('PUT', '/v1/kv/app/%C3%A9?flags=18446744073709551615', Buffer.of(0xff, 0, 0xc3));
+    await gateway.putKey('app/empty', '');
+    await gateway.putKey('app/large', 'x'.repeat(500_000));
+    const tree = async (): Promise<string> =>
+      (await (await fetch(`${consul.url}/v1/kv/app/?recurse`)).text()).replaceAll(/Index": ?\d+/g, '');
+    const before = await tree();
+    const undoes = async (file: string): Promise<void> => {
+      await gateway.ask('DELETE', '/v1/kv/app/?recurse');
+      await gateway.putKey('app/newer', '');
+      expect(await gateway.cli('kv', 'undo', 'app/', '-from', file, '-delete', '-yes')).toMatchObject({
+        code: 0,
+      });
+      expect(await tree()).toBe(before);
+    };
+    writeFileSync(consuls, Buffer.from(await (await fetch(`${consul.url}/v1/snapshot`)).arrayBuffer()));
+    const lacksKeys = async (): Promise<boolean> =>
+      (await gateway.cli('snapshot', 'save', ours)).stdout.includes('lacks a complete copy of the keys');
+    expect(await lacksKeys()).toBe(true);
+    expect(await gateway.cli('kv', 'undo', 'app/', '-from', ours, '-delete', '-yes')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('passthrough'),
+    });
+    await undoes(consuls);
+    expect(await gateway.cli('migrate', 'phase', '', 'mirror')).toMatchObject({ code: 0 });
+    await fleet.until('the initial copy is complete', async () => !(await lacksKeys()));
+    await undoes(ours);
   });
 
   test('Consul’s own request gets an archive that the source restores', async () => {

@@ -128,6 +128,10 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await refused('-from', 'finish', '-yes');
     await refused('Stopped before final', 'finish', from);
     await after('the cutover');
+    expect(await fleet.machine('eu-1').api.get('/v1/snapshot')).toMatchObject({
+      status: 409,
+      text: expect.stringContaining('Consul still owns the ACLs'),
+    });
 
     // The rollback waits for the leader of the group us, which restarts meanwhile.
     expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);

@@ -27,6 +27,7 @@ import { byIx, columns, offHeap, pageBytes, pagesPerWrite, putParameters, putSql
 import { SqliteSideTables } from './side-tables.ts';
 import { SqliteSliced } from './sliced.ts';
 import { openDatabase, type SqliteOptions } from './open.ts';
+import { countPrefixes, prefixSizeSql } from './prefix-sizes.ts';
 
 /** More than one log entry has, whose rows may be put twice. A large value is written at once. */
 const [unwrittenMax, unwrittenValueBytesMax] = [256, 16 * 1024];
@@ -391,8 +392,29 @@ export class SqliteStore implements Store {
   /** To be called before anything else reads registers. */
   removeDamagedRows(): void {
     this.#beginWrite();
+    // With a trigger, SQLite would delete row by row, and could not find one with a damaged key.
+    countPrefixes(this.#db, []);
     keepSoundRows(this.#db);
     this.#connection.forgetTableIndexes();
+  }
+
+  /** From now on `bytesBelow` knows these prefixes, and no others. It reads all their keys. */
+  countPrefixes(prefixes: readonly string[]): void {
+    // The count needs no flush: each start repeats it.
+    this.transact(() => countPrefixes(this.#db, prefixes));
+  }
+
+  /** The size of the live keys below a counted prefix. */
+  bytesBelow(prefix: string): number {
+    return this.#afterWrites(prefixSizeSql).pluck().get(prefix) as number;
+  }
+
+  /** The pages of the database that are in use, and those that are free. */
+  size(): { readonly usedBytes: number; readonly freeBytes: number } {
+    const bytes = (name: string): number =>
+      pageBytes * (this.#db.prepare(`PRAGMA ${name}`).pluck().get() as number);
+    const freeBytes = bytes('freelist_count');
+    return { usedBytes: bytes('page_count') - freeBytes, freeBytes };
   }
 
   /** Copies the database as it is now to a file, while it is in use. Resolves when the copy is complete. */

@@ -16,7 +16,7 @@ async function read(stream: AsyncIterable<Uint8Array>): Promise<string> {
 
 class FakeSnapshots implements SnapshotPort {
   restored: string | undefined;
-  result: RestoreResult = { kind: 'restored', written: 1, deleted: 0, unchanged: 0 };
+  result: RestoreResult = { kind: 'restored', written: 1, deleted: 0, notes: [] };
 
   async save(): Promise<AsyncIterable<Uint8Array>> {
     return chunks('arch', 'ive');

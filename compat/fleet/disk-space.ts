@@ -1,0 +1,95 @@
+import { statfs } from 'node:fs/promises';
+import { recoveryProtocol } from '../../src/node/protocol.ts';
+import type { Space } from '../../src/state/space.ts';
+import type { Metrics } from '../agent/metrics.ts';
+import type { SpaceStatus } from './space-status.ts';
+import type { RunningFleet } from './gossip-fleet.ts';
+import { isLive } from './member-status.ts';
+
+const reserveBytesMax = 256 * 1024 * 1024;
+const sampleMs = 1000;
+
+/** A member has this tag while its disk is `low` or `full`. So every gateway can name the fullest ones. */
+const diskTag = 'disk';
+
+export interface DatabaseSize {
+  readonly usedBytes: number;
+  /** Pages in the file that SQLite will use again. */
+  readonly freeBytes: number;
+}
+
+/** `low`: the database has 80% of what it can get, or little is left beside the reserve. */
+export function judgeDisk(
+  disk: { readonly bytes: number; readonly freeBytes: number },
+  database: DatabaseSize,
+): { readonly roomBytes: number; readonly level: 'low' | 'full' | undefined } {
+  const reserve = Math.min(reserveBytesMax, disk.bytes / 10);
+  // SQLite's log cannot use free pages, so they count only while some of the disk itself is free.
+  const reusable = disk.freeBytes < reserve / 4 ? 0 : database.freeBytes;
+  const roomBytes = disk.freeBytes + reusable - reserve;
+  // Large values are refused before the last byte is used.
+  if (roomBytes < reserve / 20) return { roomBytes, level: 'full' };
+  return { roomBytes, level: roomBytes < Math.max(reserve, database.usedBytes / 4) ? 'low' : undefined };
+}
+
+/** Samples the disk for `space`, and tells the fleet when it gets full. Returns how to stop. */
+export function watchDisk(
+  { machine, loop }: RunningFleet,
+  space: Space,
+  dataDir: string,
+  sizeOfDatabase: () => DatabaseSize,
+  onError: (error: unknown) => void,
+): () => void {
+  let isStopped = false;
+  const sample = async (): Promise<void> => {
+    const { blocks, bavail, bsize } = await statfs(dataDir);
+    // Some file systems report no size.
+    if (isStopped || blocks === 0) return;
+    const disk = { bytes: blocks * bsize, freeBytes: bavail * bsize };
+    const { roomBytes, level } = judgeDisk(disk, sizeOfDatabase());
+    space.roomBytes = roomBytes;
+    if (machine.swim.self.facts.tags[diskTag] !== level)
+      loop.input({ kind: 'set-tag', name: diskTag, value: level });
+  };
+  const round = (): void => {
+    if (isStopped) return;
+    void sample()
+      .catch(onError)
+      .then(() => setTimeout(round, sampleMs).unref());
+  };
+  round();
+  return () => void (isStopped = true);
+}
+
+export function spaceStatus({ machine, port }: RunningFleet, space: Space): SpaceStatus {
+  const members = port
+    .members('lan')
+    .filter(isLive)
+    .map(({ facts }) => facts);
+  const actors = new Set(machine.replica.zones.map(({ ownerId }) => machine.actorOf(ownerId)));
+  return {
+    LowDisks: members.flatMap(({ name, tags }) =>
+      tags[diskTag] === undefined ? [] : { Name: name, Full: tags[diskTag] === 'full' },
+    ),
+    Quotas: space.quotas.map(({ prefix, bytesMax }) => ({
+      Prefix: prefix,
+      Bytes: space.usedBy(prefix),
+      BytesMax: bytesMax,
+    })),
+    NotEnforcedBy: members.flatMap(({ id, name, protocolMax }) =>
+      actors.has(id) && protocolMax < recoveryProtocol ? name : [],
+    ),
+  };
+}
+
+export function addSpaceMetrics(metrics: Metrics, status: () => SpaceStatus): void {
+  metrics.gauges('grapevine.disk_low', () =>
+    status().LowDisks.map(({ Name, Full }) => ({ labels: { node: Name }, value: Full ? 2 : 1 })),
+  );
+  metrics.gauges('grapevine.quota_used', () =>
+    status().Quotas.map(({ Prefix, Bytes, BytesMax }) => ({
+      labels: { prefix: Prefix },
+      value: Bytes / BytesMax,
+    })),
+  );
+}

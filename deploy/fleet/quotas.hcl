@@ -1,0 +1,9 @@
+# Every server, once all run 0.5 or later. A job that writes without end then fills only its own prefix. Keep the sum well below
+# the smallest disk: see docs/recovery.md.
+
+grapevine {
+  quotas = [
+    { prefix = "eu/" max_bytes = "1GiB" },
+    { prefix = "us/" max_bytes = "1GiB" },
+  ]
+}
