@@ -2,6 +2,7 @@ import type { Drill } from './drill.ts';
 import { hostDrills } from './host-drills.ts';
 import { migrationDrills } from './migration-drills.ts';
 import { programDrill } from './program-drill.ts';
+import { recoveryDrills } from './recovery-drills.ts';
 import { serverDrills } from './server-drills.ts';
 import { wanDrills } from './wan-drills.ts';
 
@@ -11,4 +12,5 @@ export const drills: readonly Drill[] = [
   ...hostDrills,
   ...wanDrills,
   ...migrationDrills,
+  ...recoveryDrills,
 ];

@@ -24,6 +24,7 @@ export class Clients {
   readonly #counter = new Counter(this.seen);
   readonly #history: History;
   readonly #isMigrating: boolean;
+  #isRestored = false;
 
   /** In a migration the writers send a quarter of their writes, because Consul and the gateways both store each write. */
   constructor(fleet: ReferenceFleet, hosts: readonly Machine[], isMigrating: boolean) {
@@ -76,6 +77,12 @@ export class Clients {
     return until(() => this.ledger.allWroteSince(sinceMs, present) && this.discovery.showsAllPassing, msMax);
   }
 
+  /** For a drill that restores a backup: see `Ledger.mark`. Keys that are overwritten go back in time, and are not judged. */
+  beforeBackup(): () => void {
+    this.#isRestored = true;
+    return this.ledger.mark();
+  }
+
   /** After `seen.stop`: compares what the clients were told with what the servers have. Returns the recorded history. */
   async audit(checker: string): Promise<string> {
     const isFederated = this.#fleet.servers.some(({ datacenter }) => datacenter !== 'dc1');
@@ -88,6 +95,7 @@ export class Clients {
       }, 20_000).catch(() => this.seen.wrong.push(...missing.map((key) => `${server.name} has lost ${key}`)));
     };
     await Promise.all(this.#fleet.servers.map(auditServer));
+    if (this.#isRestored) return '[]';
     await this.#counter.check(this.#balancer).catch((error: unknown) => this.seen.wrong.push(String(error)));
     return this.#history.check(checker);
   }

@@ -37,6 +37,12 @@ export class Ledger {
     this.#acknowledged.set(key, value);
   }
 
+  /** Returns a function that forgets the writes which were acknowledged since this call. */
+  mark(): () => void {
+    const { size } = this.#acknowledged;
+    return () => [...this.#acknowledged.keys()].slice(size).forEach((key) => this.#acknowledged.delete(key));
+  }
+
   /** Whether each writer has had a write acknowledged since then, but for those at machines that are gone. */
   allWroteSince(sinceMs: number, present: readonly Machine[]): boolean {
     return this.#writers.every(
