@@ -16,6 +16,9 @@ export interface ConfirmedZone {
   readonly term: number;
 }
 
+/** Stands for what a gateway writes outside of all zones: its node and its sessions. No zone has this prefix. */
+export const noZone = '\u0000own';
+
 export type Purpose = Pick<Confirm, 'session' | 'prefix'>;
 
 export interface ConsistentReadsOptions {
@@ -345,7 +348,8 @@ export class ConsistentReads {
     read.done(problem);
   }
 
-  #unconfirmed(zone: string, ownerId: string, reason: string): Unconfirmed {
+  #unconfirmed(prefix: string, ownerId: string, reason: string): Unconfirmed {
+    const zone = prefix === noZone ? 'own nodes and sessions' : prefix;
     return { kind: 'unconfirmed', zone, owner: this.#options.owner(ownerId)?.name ?? ownerId, reason };
   }
 }

@@ -22,7 +22,7 @@ import { AppliedWaiters, type Fetch } from './applied-waiters.ts';
 import { Calls } from './calls.ts';
 import { incompleteText } from '../startup/completeness.ts';
 import type { Confirmation } from './confirmation.ts';
-import { ConsistentReads, type ConfirmedZone, type Purpose } from './consistent-reads.ts';
+import { ConsistentReads, noZone, type ConfirmedZone, type Purpose } from './consistent-reads.ts';
 import { Forwarding, type ForwardingOptions } from './forwarding.ts';
 import { GroupIntents } from '../groups/group-intents.ts';
 import { noLeaderText } from '../groups/group-leader.ts';
@@ -345,6 +345,3 @@ function purposeOf(scope: ConfirmScope, session: string | undefined): Purpose {
   // A longer prefix is left out, since no replicated key is that long.
   return prefix === undefined || prefix.length > keyCharsMax ? {} : { prefix };
 }
-
-/** Stands for what a gateway writes outside of all zones: its node and its sessions. No zone has this prefix. */
-const noZone = '\u0000own';

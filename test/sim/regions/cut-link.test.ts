@@ -13,6 +13,9 @@ test('a cut link is named, fails its requests at once, and fails no member', asy
   const refusal = { reason: 'the link to group r2 is down' };
   expect(await quiet.do(server, put('r2/k', '1'))).toMatchObject(refusal);
   expect(await quiet.result(port.confirm({ kind: 'key', key: 'r2/k' }))).toMatchObject(refusal);
+  expect(await quiet.result(port.confirm({ kind: 'catalog' }))).toMatchObject({
+    zone: 'own nodes and sessions',
+  });
   expect(quiet.fleet.nowMs - startMs).toBeLessThan(100);
   expect((await quiet.do(server, put('r0/k', '1'))).kind).toBe('kv');
   expect(machine.swim.stats().failures).toBe(0);
