@@ -1,6 +1,8 @@
 import { agentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { plural, terminalText } from '../../compat/cli/terminal/format.ts';
+import { notifyProblem } from '../../src/io/host/service-manager.ts';
+import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { runAgent } from '../gateway/run-agent.ts';
 import { note, stops, type Finding } from '../../migration/swap/findings.ts';
@@ -47,7 +49,13 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
     tokens,
     agent,
     gateways: new Gateways(config),
-    startProblems: async () => [startProblem(config), config.plaintextProblem, await missingFile(config)],
+    startProblems: async () => [
+      sqliteProblem(),
+      await notifyProblem(process.env),
+      startProblem(config),
+      config.plaintextProblem,
+      await missingFile(config),
+    ],
   };
   const isListening = await agent.isListening();
   const isLight = isListening && (await agent.isGrapevine());

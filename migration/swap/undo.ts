@@ -7,12 +7,12 @@ import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { plural } from '../../compat/cli/terminal/format.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
-import { UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { sqliteProblem, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../../compat/light/host/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
-import { loses, note, type Finding } from './findings.ts';
+import { blocks, loses, note, type Finding } from './findings.ts';
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 
@@ -20,6 +20,8 @@ const retryMs = 50;
 
 /** What speaks against giving the host back to Consul's agent. */
 export async function undoFindings({ config, gateways, tokens }: Sides): Promise<readonly Finding[]> {
+  const problem = sqliteProblem();
+  if (problem !== undefined) return [blocks(problem)];
   const ofUser = userFindings(config);
   const facts = await gateways.hostFacts(nodeToken(tokens));
   if (!facts.ok) return [...ofUser, note(`the phase of the catalog is not known: ${facts.error}`)];
@@ -72,7 +74,11 @@ export async function undo(
     lines.push(
       `If "grapevine members" still lists ${config.nodeName}, run "grapevine force-leave ${config.nodeName}".`,
     );
-  return [...lines, "The swap is undone. Start Consul's agent now."];
+  return [
+    ...lines,
+    "The swap is undone. Start Consul's agent now.",
+    'With systemd: systemctl disable --now grapevine-agent && systemctl enable --now consul',
+  ];
 }
 
 /** A light agent that leaves keeps its database locked until it has ended. Dropped registrations are named in `lines`. */

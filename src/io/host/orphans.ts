@@ -1,4 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
+import { openLibc } from './libc.ts';
 
 /** How often dead processes are looked for. Node needs a moment at most to collect those that it started itself. */
 const intervalMs = 2000;
@@ -35,8 +36,8 @@ export function collectOrphans(onProblem: (why: string) => void): () => void {
 }
 
 async function openCollector(): Promise<(pid: number) => void> {
-  const { default: koffi } = await import('koffi/indirect');
-  const wait = koffi.load(null).func('int waitpid(int pid, void *status, int options)');
+  const { libc } = await openLibc();
+  const wait = libc.func('int waitpid(int pid, void *status, int options)');
   return (pid) => void wait(pid, null, doNotWait);
 }
 

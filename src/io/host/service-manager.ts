@@ -1,5 +1,6 @@
 import { errorText } from '../../kernel/error-text.ts';
 import { openUnixDatagrams } from './unix-datagram.ts';
+import { openLibc } from './libc.ts';
 
 /** What a service tells the program that runs it, with the protocol of systemd's `sd_notify`. */
 export interface ServiceManager {
@@ -37,6 +38,15 @@ export async function openServiceManager(
     onProblem(errorText(error));
     return nobody;
   }
+}
+
+/** Why systemd, if it waits for this process, would never hear that it is ready. */
+export async function notifyProblem(env: Readonly<NodeJS.ProcessEnv>): Promise<string | undefined> {
+  if (!env['NOTIFY_SOCKET']) return undefined;
+  return openLibc().then(
+    () => undefined,
+    (error: unknown) => `systemd would kill an agent that cannot notify it, and ${errorText(error)}`,
+  );
 }
 
 async function openNotifySocket(

@@ -1,3 +1,5 @@
+import { openLibc } from './libc.ts';
+
 // Of Linux.
 const unixFamily = 1;
 const datagramCloseOnExec = 0o2000002;
@@ -11,8 +13,7 @@ export type SendToPath = (path: string, message: string) => number;
 
 /** Node has no datagram sockets of this kind, so the system's own functions are called. Rejects where they are missing. */
 export async function openUnixDatagrams(): Promise<SendToPath> {
-  const { default: koffi } = await import('koffi/indirect');
-  const libc = koffi.load(null);
+  const { libc, errno } = await openLibc();
   const openSocket = libc.func('int socket(int domain, int type, int protocol)');
   const sendTo = libc.func(
     'int sendto(int fd, const void *data, size_t length, int flags, const void *address, uint32_t addressLength)',
@@ -24,6 +25,6 @@ export async function openUnixDatagrams(): Promise<SendToPath> {
     const name = path.startsWith('@') ? `\0${path.slice(1)}` : `${path}\0`;
     const address = Buffer.concat([Buffer.from([unixFamily, 0]), Buffer.from(name)]);
     const sent = Number(sendTo(fd, data, data.length, dontWaitNorSignal, address, address.length));
-    return sent < 0 ? koffi.errno() : 0;
+    return sent < 0 ? errno() : 0;
   };
 }

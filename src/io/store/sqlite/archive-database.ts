@@ -1,6 +1,6 @@
 import Database from 'better-sqlite3';
 import { err, ok, type Result } from '../../../kernel/result.ts';
-import { applicationId, schemaVersion, UnusableDatabaseError } from './open.ts';
+import { applicationId, schemaVersion, sqliteProblem, UnusableDatabaseError } from './open.ts';
 import { SqliteStore } from './store.ts';
 
 /**
@@ -9,7 +9,7 @@ import { SqliteStore } from './store.ts';
  * the operator why the archive cannot be restored here.
  */
 export function openArchiveDatabase(file: string): Result<SqliteStore, string> {
-  const problem = checkFile(file);
+  const problem = sqliteProblem() ?? checkFile(file);
   if (problem !== undefined) return err(problem);
   try {
     return ok(new SqliteStore({ file, isArchive: true }));

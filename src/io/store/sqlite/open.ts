@@ -3,6 +3,7 @@ import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import Database from 'better-sqlite3';
 import type { Row } from '../../../state/store.ts';
+import { addonProblem } from '../../host/addon-problem.ts';
 import { checksumOf, DamagedRowError } from './checksum.ts';
 import { createLiveIndexesSql } from './live-indexes.ts';
 import { columns, isInLiveRange, isNodePart } from './rows.ts';
@@ -101,11 +102,23 @@ export class UnusableDatabaseError extends Error {
   override readonly name = 'UnusableDatabaseError';
 }
 
+/** Why SQLite does not load on this machine. */
+export function sqliteProblem(): string | undefined {
+  try {
+    withUris(() => new Database(':memory:')).close();
+    return undefined;
+  } catch (error) {
+    return addonProblem("SQLite's addon", error);
+  }
+}
+
 /**
  * Opens or creates the database, checks that it is Grapevine's and undamaged, and migrates its tables.
  * @throws UnusableDatabaseError for any reason that makes it unusable
  */
 export function openDatabase(options: SqliteOptions): OpenDatabase {
+  const problem = sqliteProblem();
+  if (problem !== undefined) throw new UnusableDatabaseError(problem);
   const { file } = options;
   let db: Database.Database | undefined;
   let lock: Database.Database | undefined;
@@ -113,7 +126,7 @@ export function openDatabase(options: SqliteOptions): OpenDatabase {
   try {
     expectWritable(file);
     createPrivate(file);
-    db = withUris(() => new Database(isShared ? sharedName(file) : file, { timeout: 0 }));
+    db = new Database(isShared ? sharedName(file) : file, { timeout: 0 });
     if (!isShared) db.pragma('locking_mode = EXCLUSIVE');
     // Checked before anything is set: the journal mode is stored in the file, which may be another program's.
     const version = readVersion(db, file);
