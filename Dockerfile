@@ -5,7 +5,7 @@ COPY package.json package-lock.json .npmrc ./
 # No package needs its install script for this, and the program's own would run before its sources are here.
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
-COPY scripts/build.ts scripts/bundled-packages.ts scripts/
+COPY scripts/build.ts scripts/bundled-packages.ts scripts/foreign-package.ts scripts/
 COPY src src
 COPY compat compat
 COPY migration migration

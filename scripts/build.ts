@@ -1,8 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { bundledPackages, cycloneDx, licenceTexts } from './bundled-packages.ts';
+import { foreignPackage } from './foreign-package.ts';
 
 // `npm run build`: puts the program and all packages that it uses into `dist`, which runs without node_modules. A command loads
 // only the files that it needs. They are CommonJS, because Node loads many more of its own modules for an ES module that
@@ -40,6 +41,8 @@ const { output } = await bundle.write({
 });
 await bundle.close();
 chmodSync(join(out, 'bin/grapevine.js'), 0o755);
+cpSync('bin/consul-unit.sh', join(out, 'bin/consul-unit.sh'));
+chmodSync(join(out, 'bin/consul-unit.sh'), 0o755);
 // The package around `dist` has ES modules.
 writeFileSync(join(out, 'package.json'), `${JSON.stringify({ type: 'commonjs' })}\n`);
 
@@ -55,9 +58,19 @@ cpSync(join(sqlite, 'prebuilds'), join(out, 'prebuilds'), { recursive: true });
 const compiled = 'build/Release/better_sqlite3.node';
 if (existsSync(join(sqlite, compiled))) cpSync(join(sqlite, compiled), join(out, compiled));
 
-// What calls functions of the system: the build for this platform, if there is one.
-const koffi = `node_modules/@koromix/koffi-${process.platform}-${process.arch}`;
-if (existsSync(koffi)) cpSync(koffi, join(out, 'koffi'), { recursive: true });
+// What calls functions of Linux: the builds for all processors that have SQLite.
+const koffi = [...new Set(['x64', 'arm64', process.arch])].flatMap((arch) => {
+  try {
+    const directory = foreignPackage(`@koromix/koffi-linux-${arch}`, 'koffi');
+    for (const build of readdirSync(directory).filter((name) => /^(linux|musl)_/.test(name)))
+      cpSync(join(directory, build), join(out, 'koffi', build), { recursive: true });
+    return [directory];
+  } catch (error) {
+    // A build without a network is good for this machine.
+    console.error(`Warning: this build cannot notify systemd on ${arch}. ${String(error)}`);
+    return [];
+  }
+});
 
 // The pages.
 const pages = join(out, 'ui');
@@ -78,10 +91,7 @@ const pagesOutput = await pagesBundle.write({
 });
 await pagesBundle.close();
 
-const packages = bundledPackages([
-  ...[...output, ...pagesOutput.output].flatMap(modulesOf),
-  ...(existsSync(koffi) ? [resolve(koffi)] : []),
-]);
+const packages = bundledPackages([...[...output, ...pagesOutput.output].flatMap(modulesOf), ...koffi]);
 writeFileSync(join(out, 'third-party-licences.txt'), licenceTexts(packages));
 writeFileSync(join(out, 'sbom.cdx.json'), `${JSON.stringify(cycloneDx(packages), null, 2)}\n`);
 

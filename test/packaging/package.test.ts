@@ -59,6 +59,8 @@ async function run(command: string, args: readonly string[], cwd: string): Promi
   const env = Object.fromEntries(Object.keys(process.env).map((name) => [name, process.env[name] ?? '']));
   for (const name of Object.keys(env))
     if (/^npm_(config_local|package|lifecycle)/.test(name)) delete env[name];
+  // npm has the locked packages in its cache, and need not ask the registry about each again.
+  env['npm_config_prefer_offline'] = 'true';
   const ran = await runCommand(command, args, { cwd, env });
   if (ran.code !== 0) throw new Error(`${command} ${args.join(' ')}: ${ran.stdout}${ran.stderr}`);
   return ran.stdout;
@@ -99,6 +101,11 @@ describe('the program, installed from a package', () => {
     const licences = readFileSync(join(installed, 'dist/third-party-licences.txt'), 'utf8');
     for (const name of ['better-sqlite3', 'express', 'zod']) expect(licences).toMatch(`\n${name} `);
     expect(readFileSync(join(installed, 'dist/sbom.cdx.json'), 'utf8')).toContain('"pkg:npm/express@');
+  });
+
+  test('can notify systemd on every Linux for which it has SQLite', () => {
+    for (const build of ['linux_arm64', 'linux_x64', 'musl_arm64', 'musl_x64'])
+      expect(readdirSync(join(installed, 'dist/koffi', build))).toContain('koffi.node');
   });
 
   test('has SQLite for every platform', () => {
