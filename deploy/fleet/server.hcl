@@ -31,6 +31,12 @@ limits {
   http_max_conns_per_client = 5000
 }
 
+# For deploy/prometheus. Reading the metrics requires a token.
+telemetry {
+  prometheus_retention_time = "60s"
+  disable_hostname          = true
+}
+
 ui_config {
   enabled = true
 }

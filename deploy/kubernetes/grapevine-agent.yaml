@@ -1,5 +1,6 @@
 # Light agents in the place of Consul's client agents, which run on the nodes' own network (docs/light-agents.md#swap-consuls-agent).
 # They use HTTPS: create the secret grapevine-tls first (see grapevine.yaml), with the CA that Consul's configuration names.
+# The servers need migration.yaml, or the swap refuses. Consul's files must have a token with agent:write on the node.
 # Set the gateways, the two paths and Consul's user below. Then swap one node after the other:
 #
 #   kubectl -n grapevine apply -f deploy/kubernetes/grapevine-agent.yaml

@@ -5,12 +5,16 @@
 #     --from-literal=encrypt.json="{\"encrypt\": \"$(openssl rand -base64 32)\"}"
 #   kubectl -n grapevine apply -f deploy/kubernetes/grapevine.yaml
 #
-# Light agents need HTTPS. It is served on port 8501 if this secret exists when the servers start:
+# Light agents need HTTPS. It is served on port 8501 if this secret exists when the servers start. For a migration,
+# sign the certificate with Consul's CA:
 #
 #   grapevine tls cert create -server -additional-dnsname='*.grapevine-gossip.grapevine'
 #   kubectl -n grapevine create secret generic grapevine-tls \
 #     --from-file=server.pem=dc1-server-consul-0.pem --from-file=server-key.pem=dc1-server-consul-0-key.pem \
 #     --from-literal=tls.hcl='ports { https = 8501 } cert_file = "/etc/grapevine-tls.d/server.pem" key_file = "/etc/grapevine-tls.d/server-key.pem"'
+#
+# To migrate, set Consul's servers in migration.yaml, and apply that file before this one. The tokens are then Consul's.
+# Otherwise make the first token: kubectl -n grapevine exec grapevine-0 -- grapevine acl bootstrap
 #
 # Clients ask http://grapevine.grapevine:8500. docs/install.md#on-kubernetes says how to change the number of gateways.
 apiVersion: v1
@@ -27,6 +31,7 @@ data:
       "client_addr": "0.0.0.0",
       "bootstrap_expect": 3,
       "retry_join": ["grapevine-gossip"],
+      "acl": { "enabled": true, "default_policy": "deny", "enable_token_persistence": true },
       "telemetry": { "prometheus_retention_time": "60s", "disable_hostname": true }
     }
 ---
@@ -83,6 +88,7 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: grapevine }
+      # Prometheus needs a token with deploy/fleet/policies/metrics.hcl.
       annotations:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '8500'
@@ -113,6 +119,7 @@ spec:
             - -config-dir=/etc/grapevine.d
             - -config-dir=/etc/grapevine-gossip.d
             - -config-dir=/etc/grapevine-tls.d
+            - -config-dir=/etc/grapevine-migration.d
             - -node=$(POD_NAME)
             - -bind=$(POD_IP)
           env:
@@ -130,8 +137,9 @@ spec:
           readinessProbe:
             httpGet: { path: /v1/grapevine/ready, port: http }
             periodSeconds: 5
+          # A path that is never forwarded, so that an outage of Consul restarts no gateway.
           livenessProbe:
-            httpGet: { path: /v1/status/leader, port: http }
+            httpGet: { path: /, port: http }
             initialDelaySeconds: 30
             periodSeconds: 10
             failureThreshold: 6
@@ -147,6 +155,8 @@ spec:
             - { name: config, mountPath: /etc/grapevine.d, readOnly: true }
             - { name: gossip-key, mountPath: /etc/grapevine-gossip.d, readOnly: true }
             - { name: tls, mountPath: /etc/grapevine-tls.d, readOnly: true }
+            - { name: migration, mountPath: /etc/grapevine-migration.d, readOnly: true }
+            - { name: consul, mountPath: /etc/grapevine-consul.d, readOnly: true }
       volumes:
         - name: config
           configMap: { name: grapevine }
@@ -154,6 +164,10 @@ spec:
           secret: { secretName: grapevine-gossip }
         - name: tls
           secret: { secretName: grapevine-tls, optional: true }
+        - name: migration
+          configMap: { name: grapevine-migration, optional: true }
+        - name: consul
+          secret: { secretName: grapevine-consul, optional: true }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

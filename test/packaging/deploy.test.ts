@@ -26,7 +26,9 @@ afterAll(() => rmSync(directory, { recursive: true }));
 
 describe('the manifests for Kubernetes', () => {
   const documents = parseAllDocuments(
-    `${textOf('kubernetes/grapevine.yaml')}---\n${textOf('kubernetes/grapevine-agent.yaml')}`,
+    ['grapevine', 'grapevine-agent', 'migration']
+      .map((name) => textOf(`kubernetes/${name}.yaml`))
+      .join('---\n'),
   ).map(
     (each) =>
       each.toJS() as {
@@ -87,6 +89,29 @@ describe('the manifests for Kubernetes', () => {
     expect(flags.filter((flag) => flag.includes(`.${gateways?.serviceName}.`))).toHaveLength(
       gateways?.replicas ?? 0,
     );
+  });
+
+  test('give the servers ACLs, and a Consul to migrate with files that are mounted', () => {
+    const mountOf = (source: string): string | undefined => {
+      const volume = pod?.volumes?.find(
+        ({ configMap, secret }) => (configMap?.name ?? secret?.secretName) === source,
+      );
+      return container?.volumeMounts?.find(({ name }) => name === volume?.name)?.mountPath;
+    };
+    const read = ['grapevine', 'grapevine-migration']
+      .filter((name) => container?.args?.includes(`-config-dir=${mountOf(name)}`))
+      .flatMap((name) => Object.values(find<ConfigMap>('ConfigMap', name).data ?? {}));
+    const secrets = mountOf('grapevine-consul');
+    expect(read.map((text) => JSON.parse(text) as object)).toMatchObject([
+      { acl: { enabled: true, default_policy: 'deny' } },
+      {
+        migration: {
+          source: expect.any(Array),
+          ca_file: `${secrets}/ca.pem`,
+          token_file: `${secrets}/migration.token`,
+        },
+      },
+    ]);
   });
 
   test('name only ports, volumes and labels that are there', () => {

@@ -1,13 +1,18 @@
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { FleetClient } from '../support/fleet-client.ts';
 import { ReferenceFleet } from '../support/reference/fleet.ts';
+import { describeWithTool } from '../support/tools.ts';
+import { scrape } from './prometheus.ts';
 
 let fleet: ReferenceFleet;
-afterEach(() => fleet?.close());
 
 describe('the files of deploy/fleet', () => {
-  test('make two regions with a group, a leader and a zone each, which deny whatever a token does not allow', async () => {
+  beforeAll(async () => {
     fleet = await ReferenceFleet.start({ hosts: ['eu', 'us'] });
+  });
+  afterAll(() => fleet?.close());
+
+  test('make two regions with a group, a leader and a zone each, which deny whatever a token does not allow', async () => {
     const zones = await fleet.run(['zone', 'list']);
     expect(zones).toMatch(/^eu\/ +group eu /m);
     expect(zones).toMatch(/^us\/ +group us /m);
@@ -27,6 +32,21 @@ describe('the files of deploy/fleet', () => {
     const asOtherHost = host.client(fleet.hostTokens.get('web-1'));
     expect((await asOtherHost.put('/v1/agent/maintenance?enable=true')).status).toBe(403);
   });
+
+  describeWithTool('prometheus', 'with the job of deploy/prometheus', () => {
+    test('show the metrics of every server to Prometheus, and to nobody without a token', async () => {
+      expect(await scrape(fleet, '{__name__=~"grapevine_.+"}')).toEqual(
+        new Set(fleet.servers.map(({ url }) => new URL(url).host)),
+      );
+      expect((await fleet.machine('eu-1').client().get('/v1/agent/metrics?format=prometheus')).status).toBe(
+        403,
+      );
+    });
+  });
+});
+
+describe('the files of deploy/fleet, with dc2.hcl', () => {
+  afterAll(() => fleet?.close());
 
   test('make two datacenters that accept the same tokens', async () => {
     fleet = await ReferenceFleet.start({ layout: 'two datacenters', hosts: ['us'] });

@@ -1,0 +1,2 @@
+# The token with which Prometheus scrapes the servers.
+agent_prefix "" { policy = "read" }
