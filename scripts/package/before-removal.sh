@@ -1,0 +1,13 @@
+#!/bin/sh
+# For dpkg and rpm, which also call it in an upgrade.
+case "$1" in remove | 0) ;; *) exit 0 ;; esac
+
+if [ -L /etc/systemd/system/consul.service.wants/grapevine-agent.service ]; then
+  echo 'This host was swapped, and now has no agent. To return to Consul, install Grapevine again and undo the swap.' >&2
+fi
+for unit in /opt/grapevine/deploy/systemd/*; do
+  [ ! -d /run/systemd/system ] || systemctl stop "${unit##*/}"
+  ! command -v systemctl >/dev/null || systemctl --quiet disable "${unit##*/}"
+done
+rm -f /etc/systemd/system-generators/grapevine-consul /etc/sysusers.d/grapevine-consul.conf
+echo "Grapevine's configuration, its data and the user grapevine are kept."

@@ -1,0 +1,48 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { nfpm, run } from './tools.ts';
+import { type Arch, glibcNeeded, manifest } from './tree.ts';
+
+/** Packs a tree as a .deb or an .rpm, as the name of `file` says. `settings` replace those for nfpm. */
+export function packNative(tree: string, arch: Arch, file: string, settings: object = {}): void {
+  const work = mkdtempSync(join(tmpdir(), 'grapevine-nfpm-'));
+  try {
+    // Debian 11 and Ubuntu 20.04 may have a /lib that is not /usr/lib.
+    const unitDirectory = file.endsWith('.deb') ? '/lib/systemd/system' : '/usr/lib/systemd/system';
+    const units = readdirSync('deploy/systemd').map((name) => {
+      const text = readFileSync(join('deploy/systemd', name), 'utf8');
+      writeFileSync(join(work, name), text.replaceAll('/usr/local/bin/grapevine', '/usr/bin/grapevine'));
+      return { src: join(work, name), dst: join(unitDirectory, name), file_info: { mode: 0o644 } };
+    });
+    const glibc = `2.${glibcNeeded(tree)}`;
+    const config = {
+      name: 'grapevine',
+      arch: arch === 'x64' ? 'amd64' : arch,
+      version: manifest.version,
+      description: manifest.description,
+      license: manifest.license,
+      maintainer: 'The Grapevine authors',
+      section: 'net',
+      // No configuration and no data belongs to the package, so no upgrade or removal touches them.
+      contents: [
+        { type: 'tree', src: tree, dst: '/opt/grapevine' },
+        { type: 'symlink', src: '/opt/grapevine/bin/grapevine', dst: '/usr/bin/grapevine' },
+        ...units,
+      ],
+      scripts: {
+        postinstall: 'scripts/package/after-install.sh',
+        preremove: 'scripts/package/before-removal.sh',
+      },
+      overrides: {
+        deb: { depends: [`libc6 (>= ${glibc})`, 'libstdc++6', 'passwd'] },
+        rpm: { depends: [`glibc >= ${glibc}`, 'libstdc++', '/usr/sbin/useradd'] },
+      },
+      ...settings,
+    };
+    writeFileSync(join(work, 'nfpm.json'), JSON.stringify(config));
+    run(nfpm(), ['package', '--config', join(work, 'nfpm.json'), '--target', file]);
+  } finally {
+    rmSync(work, { recursive: true });
+  }
+}

@@ -1,0 +1,127 @@
+import { type ChildProcess, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { must } from '../../src/kernel/assert.ts';
+import { type CommandResult, runCommand } from '../support/agent-process.ts';
+import { eventually } from '../support/reference/fleet.ts';
+
+/** They need a terminal, take long, or would reach out to the kernel, which is the machine's. */
+const masked = ['console-getty', 'ldconfig', 'dbus'].concat(
+  ['binfmt', 'firstboot', 'journal-catalog-update', 'logind', 'sysctl', 'sysusers'].map(
+    (name) => `systemd-${name}`,
+  ),
+);
+
+/** A container that boots real systemd. It has this machine's loopback, and a copy-on-write view of its /usr. Needs root and Debian. */
+export class SystemdHost {
+  readonly #place = mkdtempSync(join(tmpdir(), 'grapevine-host-'));
+  #container: ChildProcess | undefined;
+
+  constructor() {
+    mkdirSync(join(this.#place, 'changes'));
+    for (const path of [
+      'usr',
+      'root',
+      'etc/systemd/system',
+      'etc/apt/apt.conf.d',
+      'var/lib/apt/lists/partial',
+      'var/cache/apt/archives/partial',
+    ])
+      mkdirSync(this.path(path), { recursive: true });
+    for (const name of ['bin', 'sbin', 'lib', 'lib64']) symlinkSync(`usr/${name}`, this.path(name));
+    for (const unit of [...masked.map((name) => `${name}.service`), 'dbus.socket'])
+      symlinkSync('/dev/null', this.path(`etc/systemd/system/${unit}`));
+    for (const file of ['/etc/os-release', '/etc/debian_version', '/etc/ld.so.cache'])
+      this.write(file, readFileSync(file));
+    this.write('etc/machine-id', `${randomBytes(16).toString('hex')}\n`);
+    this.write('etc/hostname', 'localhost\n');
+    this.write('etc/hosts', '127.0.0.1 localhost\n');
+    this.write('etc/nsswitch.conf', 'passwd: files\ngroup: files\nhosts: files\n');
+    this.write('etc/passwd', 'root:x:0:0::/root:/bin/sh\n');
+    this.write('etc/group', 'root:x:0:\n');
+    this.write('etc/pam.d/runuser', 'auth sufficient pam_rootok.so\nsession required pam_permit.so\n');
+    this.write('etc/dpkg/dpkg.cfg', 'force-unsafe-io\n');
+    const packages = readFileSync('/var/lib/dpkg/status', 'utf8')
+      .split('\n\n')
+      .filter((entry) => /^Package: (libc6|libstdc\+\+6|passwd)\n/.test(entry))
+      .map((entry) =>
+        entry.match(/^(Package|Status|Version|Architecture|Maintainer|Description): .*\n/gm)?.join(''),
+      );
+    this.write('var/lib/dpkg/status', packages.join('\n'));
+  }
+
+  /** Where this machine sees a path of the container, outside /usr, /run and /tmp. */
+  path(path: string): string {
+    return join(this.#place, 'root', path);
+  }
+
+  write(path: string, content: string | Buffer, mode = 0o644): void {
+    mkdirSync(dirname(this.path(path)), { recursive: true });
+    writeFileSync(this.path(path), content, { mode });
+  }
+
+  copy(from: string, path: string): void {
+    cpSync(from, this.path(path), { recursive: true, dereference: true });
+  }
+
+  /** Shuts down if it runs. Resolves when all enabled units have started or failed. */
+  async boot(): Promise<void> {
+    await this.#shutDown();
+    const container = spawn(
+      'systemd-nspawn',
+      [
+        ...[
+          '--quiet',
+          '--boot',
+          '--register=no',
+          '--keep-unit',
+          '--link-journal=no',
+          '--resolv-conf=off',
+          '--console=read-only',
+        ],
+        `--machine=grapevine-${process.pid}`,
+        `--directory=${this.path('')}`,
+        `--overlay=/usr:${join(this.#place, 'changes')}:/usr`,
+      ],
+      { stdio: ['ignore', 'pipe', 'pipe'] },
+    );
+    this.#container = container;
+    let output = '';
+    for (const stream of [container.stdout, container.stderr])
+      stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
+    // Only then is it certain that the container's first process has all its namespaces.
+    await eventually(() => Promise.resolve(output.includes('Reached target') || container.exitCode !== null));
+    if (container.exitCode !== null) throw new Error(`systemd did not boot: ${output}`);
+    await eventually(async () =>
+      /running|degraded/.test((await this.command('systemctl is-system-running --wait')).stdout),
+    );
+  }
+
+  /** Runs lines of the shell as root, until one fails. */
+  command(script: string): Promise<CommandResult> {
+    const { pid } = must(this.#container);
+    const init = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
+    const env = ['PATH=/usr/sbin:/usr/bin', 'HOME=/root', 'LC_ALL=C.UTF-8'];
+    return runCommand('nsenter', [`--target=${init}`, '--all', 'env', '-i', ...env, 'sh', '-ec', script]);
+  }
+
+  /** As `command`, for lines that must succeed. Returns their output. */
+  async run(script: string): Promise<string> {
+    const { code, stdout, stderr } = await this.command(script);
+    if (code === 0) return stdout.trim();
+    const journal = await this.command('journalctl --output=cat --lines=40');
+    throw new Error(`"${script}" exited with ${code}:\n${stdout}${stderr}\n${journal.stdout}`);
+  }
+
+  async close(): Promise<void> {
+    await this.#shutDown();
+    rmSync(this.#place, { recursive: true, force: true });
+  }
+
+  async #shutDown(): Promise<void> {
+    if (this.#container?.kill() === true) await once(this.#container, 'exit');
+  }
+}

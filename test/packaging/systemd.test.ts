@@ -1,0 +1,259 @@
+import { Resolver } from 'node:dns/promises';
+import { readFileSync } from 'node:fs';
+import { machine } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { packNative } from '../../scripts/package/native.ts';
+import { type Arch, layOut, manifest } from '../../scripts/package/tree.ts';
+import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
+import { eventually, ReferenceFleet } from '../support/reference/fleet.ts';
+import type { Machine } from '../support/reference/machine.ts';
+import { describeAsRoot, describeWithTool } from '../support/tools.ts';
+import { SystemdHost } from './systemd-host.ts';
+
+// The .deb is that of `npm run package`, but uncompressed and with better-sqlite3's own addon: compiling takes minutes.
+
+const arch = process.arch as Arch;
+const units = '/etc/systemd/system';
+/** A unit for each way to depend on consul.service. */
+const dependents = { database: 'Requires', template: 'Wants', scheduler: 'BindsTo' };
+const applications = Object.keys(dependents).join(' ');
+
+let consul: ReferenceFleet;
+let fleet: ReferenceFleet;
+let host: SystemdHost;
+/** The container has its address, configuration and token. */
+let web: Machine;
+
+async function setUp(): Promise<void> {
+  host = new SystemdHost();
+  const tree = host.path('srv/tree');
+  layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
+  const deb = { compression: 'none' };
+  packNative(tree, arch, host.path(`srv/grapevine-1-${machine()}.deb`), { deb });
+  host.write('srv/tree/package.json', JSON.stringify({ ...manifest, version: '99.0.0' }));
+  packNative(tree, arch, host.path('srv/next.deb'), { deb, version: '99.0.0' });
+
+  consul = await ReferenceFleet.start({
+    system: 'consul',
+    layout: 'one region',
+    serversMax: 1,
+    hosts: ['eu'],
+  });
+  fleet = await ReferenceFleet.start({ source: consul, layout: 'one region', serversMax: 1 });
+  web = consul.machine('web-1');
+  await Promise.all([web.terminate(), migrateTo('mirror')]);
+
+  host.copy('test/packaging/consul-package', 'srv/consul');
+  host.copy(consulBinary(), 'srv/consul/usr/bin/consul');
+  host.copy(join(web.directory, 'consul.json'), 'etc/consul.d/a.json');
+  host.copy(consul.caFile, 'etc/consul.d/ca.pem');
+  const id = readFileSync(join(web.dataDir, 'node-id'), 'utf8');
+  host.write('opt/consul/node-id', id);
+  host.write(
+    'srv/consul/etc/consul.d/consul.hcl',
+    'data_dir = "/opt/consul"\nca_file = "/etc/consul.d/ca.pem"\n',
+  );
+  // Each fails unless the agent's port is open when it starts.
+  for (const [name, dependency] of Object.entries(dependents))
+    host.write(
+      `${units}/${name}.service`,
+      `[Unit]\n${dependency}=consul.service\nAfter=consul.service\nStartLimitIntervalSec=0\n[Service]\nExecStartPre=/usr/bin/curl -sS ${web.url}\n` +
+        'ExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n',
+    );
+  // Two names of this host, which make two batches.
+  host.write(
+    'srv/hosts',
+    '[consul_clients]\nfirst\nsecond\n[all:vars]\nansible_python_interpreter=/usr/bin/python3\nansible_pipelining=true\n',
+  );
+  await host.boot();
+  await host.run(`rm -f /usr/bin/node /usr/bin/nodejs /usr/local/bin/node
+    chmod -R go-w /srv/consul; dpkg-deb -Znone --build /srv/consul; dpkg -i /srv/consul.deb; chown -R consul: /opt/consul
+    systemctl enable --now consul ${applications}`);
+  await register('database');
+}
+
+/** Waits for the gates that cannot be skipped, such as the initial copy. */
+async function migrateTo(phase: string): Promise<void> {
+  for (const kind of ['kv', 'catalog'])
+    await eventually(async () => {
+      const step = {
+        kind,
+        prefix: '',
+        phase,
+        override: true,
+        skip: ['acl-verdicts'],
+        reason: 'a test has no evidence',
+      };
+      const { result, message } = await fleet
+        .machine('eu-1')
+        .api.json<{ result: string; message: string }>('/v1/grapevine/migration/step', step);
+      if (result !== 'done' && result !== 'waiting') throw new Error(message);
+      return true;
+    });
+}
+
+const playbook = (flags: string): string =>
+  `ansible-playbook -i /srv/hosts -c local /srv/tree/deploy/ansible/swap.yml -e packages=/srv ${flags}`;
+const pidOf = (unit: string): Promise<string> => host.run(`systemctl show --value -p MainPID ${unit}`);
+
+async function register(Name: string): Promise<void> {
+  const service = JSON.stringify({ Name, Check: { TTL: '24h', Status: 'passing' } });
+  await eventually(async () => (await web.api.put('/v1/agent/service/register', service)).status === 200);
+}
+
+/** The applications run, the host has exactly this agent, and its DNS finds the services. */
+async function expectServed(agent: 'consul' | 'grapevine', ...services: readonly string[]): Promise<void> {
+  await eventually(async () => (await host.run('systemctl list-jobs --no-legend')) === '');
+  await host.run(`for unit in consul ${applications}; do systemctl is-active $unit; done`);
+  const processes = await host.run(String.raw`cat /proc/[0-9]*/cmdline | tr '\0' ' '`);
+  expect(new Set(processes.match(/(consul|grapevine)(?=(\.js)? (agent|swap) )/g))).toEqual(new Set([agent]));
+  const resolver = new Resolver();
+  resolver.setServers([`${web.address}:8600`]);
+  for (const name of services)
+    await eventually(async () => (await resolver.resolve4(`${name}.service.consul`)).includes(web.address));
+}
+
+function steps(): void {
+  beforeAll(setUp, 900_000);
+  afterAll(async () => {
+    await host?.close();
+    await fleet?.close();
+    await consul?.close();
+  });
+
+  test('installing starts nothing and leaves Consul alone', async () => {
+    const before = await pidOf('consul');
+    await host.run('dpkg -i /srv/grapevine-1-*.deb');
+    expect(await host.run('command -v node || grapevine version')).toContain(`v${manifest.version}`);
+    expect(await host.run('ln -s /usr/bin/grapevine /tmp/consul; /tmp/consul version')).toMatch(/^Consul v/);
+    expect(
+      await host.run(`find ${units} -name 'grapevine*'; systemctl list-units --no-legend 'grapevine*'`),
+    ).toBe('');
+    expect(await pidOf('consul')).toBe(before);
+  });
+
+  test('addons that cannot load are explained before Consul is touched, and the playbook stops at that host', async () => {
+    const before = await pidOf('consul');
+    await host.run(
+      `cd /opt/grapevine/dist; rm -r koffi; LC_ALL=C sed -i 's/GLIBC_2.34/GLIBC_2.99/' prebuilds/*`,
+    );
+    const { code, stdout } = await host.command(playbook(`-e gateways=${fleet.machine('eu-1').url}`));
+    const tooOld = "SQLite's addon cannot be loaded: this system's C or C++ library is too old";
+    expect([code, stdout]).toEqual([2, expect.stringContaining(`Error: ${tooOld}`)]);
+    expect(stdout).toContain('Error: systemd would kill an agent that cannot notify it');
+    expect(stdout).not.toContain('[second]');
+    const agent = await host.command('unshare --net grapevine agent -dev');
+    expect([agent.code, agent.stdout]).toEqual([1, expect.stringContaining(tooOld)]);
+    expect(agent.stdout + agent.stderr).not.toMatch(/^\s+at /m);
+    expect(await pidOf('consul')).toBe(before);
+    await host.run('cp -r /srv/tree/dist/koffi /srv/tree/dist/prebuilds /opt/grapevine/dist');
+  });
+
+  test('the playbook swaps a consul.service in /etc with a drop-in, and dependent units keep running and can restart', async () => {
+    host.write(
+      `${units}/consul.service.d/flags.conf`,
+      '[Service]\nExecStart=\nExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d -rejoin\n',
+    );
+    await host.run(`cp /usr/lib/systemd/system/consul.service ${units}; systemctl reenable consul`);
+    const before = await pidOf('database template');
+    await host.run(playbook(`--limit first -e gateways=${fleet.machine('eu-1').url}`));
+    await expectServed('grapevine', 'database');
+    expect(await pidOf('database template')).toBe(before);
+    await host.run(`systemctl restart ${applications}; systemctl reload consul`);
+    await register('later');
+    await expectServed('grapevine', 'database', 'later');
+  });
+
+  test("the playbook's undo brings back Consul's own unit, with what was registered meanwhile", async () => {
+    const before = await pidOf('database template');
+    await host.run(playbook('--limit first -e undo=true'));
+    expect(await pidOf('database template')).toBe(before);
+    expect(await host.run('systemctl show -p ExecStart consul; systemctl is-enabled consul')).toMatch(
+      /-rejoin.*\nenabled$/,
+    );
+    await host.run(`systemctl restart ${applications}`);
+    await expectServed('consul', 'database', 'later');
+  });
+
+  test("a swap at boot waits for Consul's agent, and after the finish a reboot does not start that again", async () => {
+    await host.run(
+      `rm -r ${units}/consul.service ${units}/consul.service.d; systemctl reenable consul grapevine-agent`,
+    );
+    // Consul's start ends when its servers show the host.
+    const isShown = `curl -s ${web.url}/v1/health/service/later?passing -H X-Consul-Token:${consul.tokens.root} | grep -q serfHealth`;
+    host.write(
+      `${units}/consul.service.d/wait.conf`,
+      `[Service]\nExecStartPost=/bin/sh -c 'until ${isShown}; do sleep 0.5; done'\n`,
+    );
+    await host.boot();
+    expect(await host.run('journalctl --sync; journalctl -b -u grapevine-agent')).toContain(
+      "telling Consul's agent to leave",
+    );
+    await expectServed('grapevine', 'database', 'later');
+    for (const phase of ['dual', 'shadow', 'local-reads', 'cutover']) await migrateTo(phase);
+    await fleet.run(['migrate', 'finish', '-yes', `-from=${consul.machine('consul-eu-1').url}`]);
+    await consul.machine('consul-eu-1').kill();
+    await host.boot();
+    await expectServed('grapevine', 'database', 'later');
+  });
+
+  test("removing Consul's package as the manual says stops nothing, and an upgrade restarts the light agent", async () => {
+    const [application, agent] = [await pidOf('database template'), await pidOf('grapevine-agent')];
+    const [lines = 'false'] =
+      /^cp -a \/etc\/consul\.d[^`]+/m.exec(readFileSync('docs/light-agents.md', 'utf8')) ?? [];
+    await host.run(`${lines}test ! -e /usr/bin/consul`);
+    expect(await pidOf('grapevine-agent')).toBe(agent);
+    await host.run('dpkg -i /srv/next.deb');
+    expect(await host.run('grapevine version')).toContain('v99.0.0');
+    expect(await pidOf('grapevine-agent')).not.toBe(agent);
+    expect(await pidOf('database template')).toBe(application);
+    await expectServed('grapevine', 'database', 'later');
+  });
+
+  test('after a reboot without the user consul, the application runs and is discoverable', async () => {
+    // The package's own userdel fails while the light agent runs.
+    const user = await host.run(
+      'id consul; systemctl stop grapevine-agent; userdel consul; groupdel consul || true',
+    );
+    await host.boot();
+    await expectServed('grapevine', 'database', 'later');
+    expect(await host.run('id consul')).toBe(user);
+    expect(await fleet.machine('eu-1').api.json('/v1/health/service/database?passing')).toMatchObject([
+      { Node: { Node: 'web-1' } },
+    ]);
+  });
+
+  test('grapevine.service runs a light agent with nothing of Consul, and removing the package keeps its files', async () => {
+    const tokens = { agent: consul.tokens.root, dns: consul.tokens.dns, default: consul.tokens.app };
+    const site = {
+      node_name: 'new',
+      bind_addr: web.address,
+      client_addr: web.address,
+      acl: { tokens },
+      services: [{ name: 'new' }],
+    };
+    host.write(
+      'etc/grapevine.d/site.json',
+      JSON.stringify({ ...site, grapevine: { gateways: [fleet.machine('eu-1').url] } }),
+    );
+    host.copy(consul.caFile, 'etc/grapevine.d/tls/ca.pem');
+    await host.run(`systemctl disable --now grapevine-agent; userdel consul; rm -r /etc/consul.d /opt/consul ${units}/consul.service.d
+      cp /opt/grapevine/deploy/fleet/host.hcl /etc/grapevine.d
+      ln -s /lib/systemd/system/grapevine.service ${units}/consul.service; systemctl enable grapevine`);
+    await host.boot();
+    await expectServed('grapevine', 'new');
+    await host.run(
+      'dpkg --purge grapevine; ls /etc/grapevine.d/site.json /var/lib/grapevine/agent.db; test ! -e /opt/grapevine',
+    );
+    expect(await web.isListening()).toBe(false);
+  });
+}
+
+describeAsRoot('the .deb', () =>
+  describeWithTool('systemd-nspawn', 'on a host with systemd and without Node', () =>
+    describeWithTool('/usr/bin/ansible-playbook', 'with Ansible', () =>
+      describeRealConsul("and Consul's agent", steps),
+    ),
+  ),
+);
