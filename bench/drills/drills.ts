@@ -4,6 +4,7 @@ import { migrationDrills } from './migration-drills.ts';
 import { programDrill } from './program-drill.ts';
 import { recoveryDrills } from './recovery-drills.ts';
 import { serverDrills } from './server-drills.ts';
+import { upgradeDrills } from './upgrade-drills.ts';
 import { wanDrills } from './wan-drills.ts';
 
 export const drills: readonly Drill[] = [
@@ -12,5 +13,6 @@ export const drills: readonly Drill[] = [
   ...hostDrills,
   ...wanDrills,
   ...migrationDrills,
+  ...upgradeDrills,
   ...recoveryDrills,
 ];

@@ -48,8 +48,14 @@ async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>>
     network.heal();
     return { fleet, hosts: fleet.hosts };
   }
-  const source = await ReferenceFleet.start({ ...options, system: 'consul', layout: 'one region' });
-  const fleet = await ReferenceFleet.start({ source, prepare });
+  const source = await ReferenceFleet.start({
+    hosts: options.hosts,
+    site: network,
+    prepare: (machine) => void machines.push(machine),
+    system: 'consul',
+    layout: 'one region',
+  });
+  const fleet = await ReferenceFleet.start({ ...drill.fleet, source, prepare });
   await fleet.run(['migrate', 'run', `-to=${drill.phase}`]);
   for (const [n, host] of source.hosts.entries())
     for (const server of fleet.servers) if (server !== fleet.servers[n]) network.turnAway(server, host);

@@ -1,11 +1,6 @@
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../src/kernel/assert.ts';
-import { gatewayCommand } from '../../test/support/gateway-process.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
-import { releasedProgram } from '../../test/support/released.ts';
 import { type Drill, faultMs, type Scene } from './drill.ts';
 import {
   delayFlushes,
@@ -17,7 +12,6 @@ import {
   shiftClock,
   starve,
 } from './hardware.ts';
-import { fleetFile } from '../../test/support/reference/grapevine.ts';
 
 /** A fault of one server. */
 interface Fault extends Pick<Drill, 'fleet' | 'hasNoConsulRow'> {
@@ -123,7 +117,7 @@ function atAllServers(name: string, inject: (server: Machine) => Repair | Promis
 }
 
 /** The leader comes last, as both products advise. */
-async function inTurn(
+export async function inTurn(
   scene: Scene,
   servers: readonly Machine[],
   work: (server: Machine) => Promise<void>,
@@ -136,34 +130,12 @@ async function inTurn(
   }
 }
 
-let lastRelease: readonly string[] | undefined;
-
 const ofAllServers: readonly Drill[] = [
   {
     name: 'all-restarted',
     isOfOneMachine: false,
     run: (scene) =>
       inTurn(scene, serversOfEu(scene), (server) => server.terminate().then(() => server.restart())),
-  },
-  {
-    // From release 0.3. The hosts stay on that release.
-    name: 'all-upgraded',
-    isOfOneMachine: false,
-    hasNoConsulRow: true,
-    fleet: {
-      program: () => (lastRelease ??= releasedProgram('f88db4f2', mkdtempSync(join(tmpdir(), 'release-')))),
-      // That release does not know the key `regional`.
-      prepare(machine) {
-        if (machine.isServer)
-          machine.write('zones.hcl', fleetFile('zones.hcl').replace('regional = true', ''));
-      },
-    },
-    run: (scene) =>
-      inTurn(scene, scene.fleet.servers, async (server) => {
-        await server.terminate();
-        server.command = [...gatewayCommand(), ...server.command.slice(server.command.indexOf('agent'))];
-        await server.restart();
-      }),
   },
   {
     // As an autoscaling group does it: a new server starts, an old one disappears, and nobody runs a command.

@@ -145,7 +145,7 @@ export class ReferenceFleet {
   /** The command line that swaps a host of Consul. It must run in the host's directory. */
   swapCommand(host: Machine): readonly string[] {
     const gateways = this.#serversOf(host.region).map(({ url }) => `-gateway=${url}`);
-    return [...grapevine.program(), 'swap', '-config-dir=.', ...gateways];
+    return [...(this.#options.program?.() ?? grapevine.program()), 'swap', '-config-dir=.', ...gateways];
   }
 
   /** Replaces Consul's agent on a host of the source with a light agent. */

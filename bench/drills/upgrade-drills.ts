@@ -1,0 +1,56 @@
+import { mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { must } from '../../src/kernel/assert.ts';
+import { gatewayCommand } from '../../test/support/gateway-process.ts';
+import { fleetFile } from '../../test/support/reference/grapevine.ts';
+import type { Machine } from '../../test/support/reference/machine.ts';
+import { releasedProgram } from '../../test/support/released.ts';
+import type { Drill } from './drill.ts';
+import { inTurn } from './server-drills.ts';
+
+function startingWith(commit: string): Pick<Drill, 'isOfOneMachine' | 'hasNoConsulRow' | 'fleet'> {
+  let program: readonly string[] | undefined;
+  return {
+    isOfOneMachine: false,
+    hasNoConsulRow: true,
+    fleet: {
+      program: () => (program ??= releasedProgram(commit, mkdtempSync(join(tmpdir(), 'release-')))),
+      // Earlier releases do not know the key `regional`.
+      prepare(machine) {
+        if (machine.isServer)
+          machine.write('zones.hcl', fleetFile('zones.hcl').replace('regional = true', ''));
+      },
+    },
+  };
+}
+
+async function upgrade(machine: Machine): Promise<void> {
+  await machine.terminate();
+  const at = machine.command.findIndex((word) => word === 'agent' || word === 'swap');
+  machine.command = [...gatewayCommand(), ...machine.command.slice(at)];
+  await machine.restart();
+}
+
+export const upgradeDrills: readonly Drill[] = [
+  {
+    // From release 0.3. The hosts stay on that release.
+    ...startingWith('f88db4f2'),
+    name: 'all-upgraded',
+    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
+  },
+  {
+    // From release 0.4. One host is upgraded too, and the others go through the cutover with that release.
+    ...startingWith('3bf09e90'),
+    name: 'local-reads-all-upgraded',
+    phase: 'local-reads',
+    async run(scene) {
+      const { fleet, hosts } = scene;
+      await inTurn(scene, fleet.servers, upgrade);
+      scene.harm(must(hosts[2]));
+      await upgrade(must(hosts[2]));
+      await fleet.run(['migrate', 'report', '-restart', '-reason=upgraded']);
+      await fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes']);
+    },
+  },
+];
