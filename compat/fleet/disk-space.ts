@@ -1,4 +1,6 @@
-import { statfs } from 'node:fs/promises';
+import { stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { recoveryProtocol } from '../../src/node/protocol.ts';
 import type { Space } from '../../src/state/space.ts';
 import type { Metrics } from '../agent/metrics.ts';
@@ -42,11 +44,15 @@ export function watchDisk(
 ): () => void {
   let isStopped = false;
   const sample = async (): Promise<void> => {
+    const file = await stat(join(dataDir, databaseFile));
     const { blocks, bavail, bsize } = await statfs(dataDir);
     // Some file systems report no size.
     if (isStopped || blocks === 0) return;
-    const disk = { bytes: blocks * bsize, freeBytes: bavail * bsize };
-    const { roomBytes, level } = judgeDisk(disk, sizeOfDatabase());
+    const database = sizeOfDatabase();
+    // New pages that are only in SQLite's log need room again at the next checkpoint.
+    const dueBytes = Math.max(0, database.usedBytes + database.freeBytes - file.size);
+    const disk = { bytes: blocks * bsize, freeBytes: bavail * bsize - dueBytes };
+    const { roomBytes, level } = judgeDisk(disk, database);
     space.roomBytes = roomBytes;
     if (machine.swim.self.facts.tags[diskTag] !== level)
       loop.input({ kind: 'set-tag', name: diskTag, value: level });

@@ -9,6 +9,7 @@ import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
 import { Client } from './client.ts';
 import { spawnGateway, untilServing, type Spawned, type SpawnOptions } from './spawned.ts';
+import { semaphoreFlags } from '../../src/state/kv/semaphore.ts';
 
 let ports: PortBlock;
 let place: string;
@@ -195,7 +196,14 @@ describe('a disk that fills up', () => {
       const client = new Client(first.url);
       const answers: unknown[] = [];
       for (let i = 0; i < 1000; i++) {
-        const answer = await client.send('PUT', `/v1/kv/fill/${i}`, `${i}:${'x'.repeat(50_000)}`);
+        let answer = await client.send('PUT', `/v1/kv/fill/${i}`, `${i}:${'x'.repeat(50_000)}`);
+        // Small locks pass the reserve, so they fill the rest.
+        if (answer?.status === 507)
+          answer = await client.send(
+            'PUT',
+            `/v1/kv/fill/${i}?flags=${semaphoreFlags}`,
+            `${i}:${'x'.repeat(4000)}`,
+          );
         if (answer === undefined) break;
         answers.push([answer.status, answer.text]);
       }
