@@ -125,13 +125,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     expect(unconfirmed.stdout).toMatch(/authoritative for .*, although only .* compared .*Type "yes"/);
     const cutOver = (): Promise<string> => type('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes');
     await cutOver();
-    await refused('-from', 'finish', '-yes');
-    await refused('Stopped before final', 'finish', from);
-    await after('the cutover');
     expect(await fleet.machine('eu-1').api.get('/v1/snapshot')).toMatchObject({
       status: 409,
       text: expect.stringContaining('Consul still owns the ACLs'),
     });
+    await refused('-from', 'finish', '-yes');
+    await refused('Stopped before final', 'finish', from);
+    await after('the cutover');
 
     // The rollback waits for the leader of the group us, which restarts meanwhile.
     expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);
