@@ -128,9 +128,12 @@ zone.
 Grapevine does not use these keys; most are about Raft, the service mesh or licences. \`validate\` and the log name them.
 
 ${keys
-  .filter(({ ignored }) => ignored)
+  .filter(({ name, ignored }) => ignored && name !== 'tls.internal_rpc')
   .map(({ name }) => `\`${name}\``)
   .join(', ')}.
+
+Gateways encrypt their own traffic with the gossip key. So \`tls.internal_rpc\` has an effect only on checks (\`enable_agent_tls_for_checks\`), and on
+light agents (\`verify_outgoing\`, \`verify_server_hostname\`).
 
 ## Flags of \`grapevine agent\`
 

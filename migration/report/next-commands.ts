@@ -109,7 +109,7 @@ function afterTrial({ run, totals, verdict }: Report): readonly NextCommand[] {
   if (totals.compared === 0)
     return [next(`try -from=${from}`, 'and point a client at the address that it prints')];
   return [
-    next(`agent -migration-source=${from} …`, 'starts a gateway for the migration (docs/getting-started.md)'),
+    next(`agent -migration-source=${from} …`, 'starts a gateway for the migration (docs/runbook.md)'),
   ];
 }
 

@@ -13,9 +13,9 @@ function block(page: string, text: string): string {
 test('the commands of the manual work in a shell, on the fleet of the first steps', async () => {
   const cwd = mkdtempSync(join(tmpdir(), 'grapevine-test-walk-'));
   const script = `trap 'kill %1 %2; wait' EXIT
-    ${block('getting-started', '-bootstrap')}
+    ${block('zones', '-bootstrap')}
     for _ in $(seq 60); do curl -sf -X PUT http://127.0.0.3:8500/v1/kv/ready && break; sleep 1; done
-    ${block('getting-started', 'zone delegate')}
+    ${block('zones', 'us/greeting')}
     ${block('consistency', 'cas=0')}
     ${block('security', 'keyring install')}
     curl -s -X PUT 'http://127.0.0.3:8500/v1/kv/app/[0-1000]' > /dev/null
