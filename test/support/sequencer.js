@@ -5,7 +5,7 @@ const longFiles = [
   /proof\/(cutovers|every-phase|large-day|reference-|report-faults)/,
   /packaging\/(drills|demo|fleet|systemd|tutorial|walk)/,
   /endurance\/endurance|fleet\/chaos|conformance\/(kv|light-agent)/,
-  /sim\/(seeds|absences|mutations|run-seed|roaming|acl\/access)|group\/model|store\/stores/,
+  /sim\/(seeds|absences|mutations|run-seed|roaming|regions\/thirty|acl\/access)|group\/model|store\/stores/,
 ];
 
 const isLong = ({ path }) => longFiles.some((pattern) => pattern.test(path));

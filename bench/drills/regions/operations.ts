@@ -13,12 +13,20 @@ export interface Operation {
 
 /** A request that takes longer has waited for something. */
 const waitMsMax = 3000;
+/** A save without `?stale` first waits for every owner, for up to `rpc_hold_timeout`. */
+const saveMsMax = waitMsMax + 7000;
 
-async function ask(api: FleetClient, request: string, body?: unknown, status = 200): Promise<FleetAnswer> {
+async function ask(
+  api: FleetClient,
+  request: string,
+  body?: unknown,
+  status = 200,
+  msMax = waitMsMax,
+): Promise<FleetAnswer> {
   const [method = '', path] = request.split(' ');
   const text = body === undefined ? undefined : JSON.stringify(body);
   const answer = await api
-    .ask(method, `/v1/${path}`, text, AbortSignal.timeout(waitMsMax))
+    .ask(method, `/v1/${path}`, text, AbortSignal.timeout(msMax))
     .catch((cause: unknown) => {
       throw new Error(`${request}: ${String(cause)}`, { cause });
     });
@@ -46,7 +54,10 @@ export async function operationsAt(host: Machine, inAp: string): Promise<readonl
     await login(host),
     local('read the own token', () => ask(api, 'GET acl/token/self')),
     local('fire an event', () => ask(api, 'PUT event/fire/drill')),
-    local('save a snapshot', () => ask(api, 'GET snapshot')),
+    local('save a snapshot', async () => {
+      await ask(api, 'GET snapshot?stale');
+      await ask(api, 'GET snapshot', undefined, 200, saveMsMax);
+    }),
     { name: 'write a key of ap', needs: ['ap'], run: () => ask(api, `PUT kv/ap/k?${inAp}`, 1) },
     { name: 'write a key in no zone', needs: ['eu'], run: () => ask(api, 'PUT kv/service/k', 1) },
     {
