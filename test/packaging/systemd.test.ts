@@ -224,6 +224,16 @@ function steps(): void {
     ]);
   });
 
+  test('the light agent starts through a wrapper with a warning, and consul.env loads no code as root', async () => {
+    host.write('srv/wrapper', '#!/bin/sh\nexec /opt/grapevine/bin/grapevine "$@"\n', 0o755);
+    host.write('etc/consul.d/consul.env', 'LD_PRELOAD=/missing.so\n');
+    const log = await host.run(`ln -sf /srv/wrapper /usr/bin/grapevine; systemctl restart grapevine-agent
+      ln -sf /opt/grapevine/bin/grapevine /usr/bin/grapevine; journalctl --sync; journalctl -b`);
+    expect(log).toContain('Warning: units that depend on consul.service may start Consul again');
+    expect(log).not.toContain('missing.so');
+    await expectServed('grapevine', 'database', 'later');
+  });
+
   test('grapevine.service runs a light agent with nothing of Consul, and removing the package keeps its files', async () => {
     const tokens = { agent: consul.tokens.root, dns: consul.tokens.dns, default: consul.tokens.app };
     const site = {
