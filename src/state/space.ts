@@ -116,15 +116,16 @@ function growthsOf(view: ReadView, command: Command): readonly Growth[] {
 }
 
 function ofOp(view: ReadView, op: TxnOp): readonly Growth[] {
-  const isSet = op.verb === 'set' || op.verb === 'cas';
   if (op.kind === 'kv') {
     const { key, verb } = op;
+    const isSet = verb === 'set' || verb === 'cas';
     if (isSet || verb === 'lock' || verb === 'unlock') return [ofPut(view, op, !isSet)];
     if (!verb.startsWith('delete')) return [];
     const rows = rowsInPages(view, Kind.kv, key, verb === 'delete-tree' ? prefixEnd(key) : `${key}\0`);
     return Array.from(rows, (row) => ({ key: row.key, bytes: -sizeOf(row.key, row.value) }));
   }
-  if (!isSet || op.kind === 'unknown') return [];
+  // `cas` passes: the closing pass of a cutover copies Consul's last changes with it, and runs only once.
+  if (op.verb !== 'set' || op.kind === 'unknown') return [];
   if (op.kind === 'node') return ofNewRow(view, Kind.node, catalogKey(op.node.node), op.node);
   return op.kind === 'service'
     ? ofNewRow(view, Kind.service, catalogKey(op.service.node, op.service.id), op.service)

@@ -89,6 +89,15 @@ test.each(['quota', 'reserve'])('at the %s only writes that add data are refused
   ]).toEqual(Array(8).fill(200));
 });
 
+test("the reserve takes the catalog's compare-and-set, by which a cutover copies Consul's last changes", () => {
+  space.roomBytes = -1;
+  const node = { id: '', node: 'late', address: '10.0.0.1', taggedAddresses: null, meta: null };
+  const write = (verb: 'set' | 'cas'): number =>
+    statusOf({ kind: 'txn', ops: [{ kind: 'node', verb, index: 0n, node }] });
+  expect([write('set'), write('cas')]).toEqual([507, 200]);
+  expect(store.get(Kind.node, 'late')).toBeDefined();
+});
+
 test('writes between two samples use the room up', () => {
   space.roomBytes = 5000;
   expect(['a', 'b', 'c'].map((key) => put(key, 1000))).toEqual([200, 200, 507]);
