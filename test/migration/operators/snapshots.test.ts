@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 
-describeRealConsul('at a gateway whose source decides everything', () => {
+describeRealConsul('at a gateway in front of a Consul', () => {
   let consul: RealConsul;
   let fleet: FleetProcess;
 
@@ -24,6 +24,11 @@ describeRealConsul('at a gateway whose source decides everything', () => {
     await gateway.putKey('since', 'the archive');
     await gateway.cli('snapshot', 'restore', file);
     expect(await (await fetch(`${consul.url}/v1/kv/since?raw`)).text()).toBe('the archive');
+  });
+
+  test('Consul’s own request gets an archive that the source restores', async () => {
+    const body = await (await fetch(`${fleet.gateway('g1').agent.url}/v1/snapshot`)).arrayBuffer();
+    expect((await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body })).status).toBe(200);
   });
 
   test('kv undo refuses an archive from passthrough, and takes one from mirror, and a snapshot of Consul', async () => {
@@ -57,8 +62,33 @@ describeRealConsul('at a gateway whose source decides everything', () => {
     await undoes(ours);
   });
 
-  test('Consul’s own request gets an archive that the source restores', async () => {
-    const body = await (await fetch(`${fleet.gateway('g1').agent.url}/v1/snapshot`)).arrayBuffer();
-    expect((await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body })).status).toBe(200);
+  test('kv undo changes, recreates and deletes keys on both sides, in each phase from dual to cutover', async () => {
+    const gateway = fleet.gateway('g1');
+    const file = join(fleet.place, 'phases');
+    const tree = async (url: string): Promise<string> =>
+      (await (await fetch(`${url}/v1/kv/walk/?recurse&consistent`)).text()).replaceAll(
+        /Index": ?\d+|\s/g,
+        '',
+      );
+    for (const phase of ['dual', 'shadow', 'local-reads', 'cutover']) {
+      await fleet.until(`the step to ${phase}`, async () => {
+        const order = ['phase', '', phase, '-override', '-reason', 'a test is short'];
+        const { code, stdout, stderr } = await gateway.cli('migrate', ...order);
+        if (code !== 0 && !(stdout + stderr).includes(`is in phase ${phase}`))
+          throw new Error(stdout + stderr);
+        return true;
+      });
+      for (const key of ['changed', 'deleted']) await gateway.putKey(`walk/${key}`, phase);
+      const before = await tree(gateway.agent.url);
+      expect(await gateway.cli('snapshot', 'save', file)).toMatchObject({ code: 0 });
+      for (const key of ['changed', 'newer']) await gateway.putKey(`walk/${key}`, 'a mistake');
+      await gateway.ask('DELETE', '/v1/kv/walk/deleted');
+      expect(await gateway.cli('kv', 'undo', 'walk/', '-from', file, '-delete', '-yes')).toMatchObject({
+        code: 0,
+        stdout: expect.stringContaining('recreate 1, change 1, delete 1'),
+      });
+      expect(await tree(gateway.agent.url)).toBe(before);
+      await fleet.until(`Consul has the undo of ${phase}`, async () => (await tree(consul.url)) === before);
+    }
   });
 });
