@@ -11,6 +11,11 @@ export async function takeOverQueries(gateway: GatewayPort, consul: Consul): Pro
   if (gateway.view.tableIndex(Kind.preparedQuery) > 0) return;
   const { queries } = await readSourceQueries(consul);
   for (const { value: query } of queries) {
-    await gateway.propose({ kind: 'prepared-query-put', query, isNew: true });
+    const outcome = await gateway.propose({ kind: 'prepared-query-put', query, isNew: true });
+    if (outcome.kind === 'refused')
+      gateway.log.warn(
+        { name: query.name, why: outcome.message },
+        'a prepared query of Consul was not imported: create it again',
+      );
   }
 }
