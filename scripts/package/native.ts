@@ -35,7 +35,8 @@ export function packNative(tree: string, arch: Arch, file: string, settings: obj
         preremove: 'scripts/package/before-removal.sh',
       },
       overrides: {
-        deb: { depends: [`libc6 (>= ${glibc})`, 'libstdc++6', 'passwd'] },
+        // `systemctl reload` needs /bin/kill.
+        deb: { depends: [`libc6 (>= ${glibc})`, 'libstdc++6', 'passwd'], recommends: ['procps'] },
         rpm: { depends: [`glibc >= ${glibc}`, 'libstdc++', '/usr/sbin/useradd'] },
       },
       ...settings,
