@@ -55,6 +55,7 @@ export function removalsOf(
   const checks = new Set([...found.checks.keys()].map((id) => id.toLowerCase()));
   const idOf = (row: Row): string => mirrorName(row).slice(mirrorName(row).indexOf('/') + 1);
   const isNamed = (row: Row): boolean => {
+    if (row.value === null) return false;
     const id = idOf(row).toLowerCase();
     if (row.kind === mirrorKinds.service) {
       return !services.has(id) && (whole || id === serviceId.toLowerCase());

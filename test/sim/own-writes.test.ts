@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { getService } from '../../src/state/catalog/catalog.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
 
@@ -167,4 +168,26 @@ test('a list over two phases has the age of the copy at a server that has lost i
     await pass(100);
     expect(ageMs).toBeGreaterThan(5000);
   });
+});
+
+test('a deregistration is stored before its response, also on a node that has lost a check before', async () => {
+  const script = async (scene: Scene): Promise<void> => {
+    const { fleet, other } = scene;
+    const ids = ['first', 'second'];
+    for (const ID of ids) {
+      const Check = { CheckID: ID, Name: ID, ServiceID: ID, Status: 'passing' };
+      const body = { Node: 'db', Address: '192.0.2.1', Service: { ID, Service: 'db' }, Check };
+      await send(scene, other, 'PUT', '/v1/catalog/register', JSON.stringify(body));
+    }
+    await scene.pass(2000);
+    // Only its own relay can tell this server.
+    fleet.migration.links.proxy = (name) => (name === other.name ? undefined : 2000);
+    for (const ServiceID of ids) {
+      expect(getService(other.store, 'db', ServiceID)).toBeDefined();
+      await send(scene, other, 'PUT', '/v1/catalog/deregister', JSON.stringify({ Node: 'db', ServiceID }));
+      expect(getService(other.store, 'db', ServiceID)).toBeUndefined();
+    }
+    fleet.migration.links.proxy = () => undefined;
+  };
+  await play(script, 0, { migratesCatalog: true });
 });
