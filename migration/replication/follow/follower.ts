@@ -13,6 +13,7 @@
 //     only on F1 and F2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
 // F4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
 
+import type { Slots } from '../../../src/kernel/slots.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import type { TailDeps } from '../deps.ts';
 import { PartLoop, type Inherited } from './part-loop.ts';
@@ -41,9 +42,9 @@ export class Follower {
     return this.#loops.size;
   }
 
-  add(part: Part, inherited: Inherited): PartLoop {
+  add(part: Part, inherited: Inherited, ruleTurns: Slots): PartLoop {
     const table = this.tables[part.table];
-    const loop = new PartLoop(this.#deps, table, this.watches, part, inherited);
+    const loop = new PartLoop(this.#deps, { table, watches: this.watches, ruleTurns }, part, inherited);
     this.#loops.add(loop);
     if (table.members.add(loop).size === 1) table.task.wake();
     return loop;

@@ -1,3 +1,4 @@
+import type { Slots } from '../../../src/kernel/slots.ts';
 import type { Waiting } from '../../consul/read/consul-reader.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, isUnreachable, orAborted, retryMsAfter } from '../errors.ts';
@@ -10,6 +11,13 @@ export interface Inherited {
   readonly currentMs: number;
   /** It already has a reading, so it can begin with a watch. */
   readonly isRead?: boolean;
+}
+
+/** What a part shares with others. */
+interface Shared {
+  readonly table: Table;
+  readonly watches: Watches;
+  readonly ruleTurns: Slots;
 }
 
 /** Follows one part, by a watch or by polling, and knows how current its copy is (rules F1 to F3 of follower.ts). */
@@ -27,6 +35,7 @@ export class PartLoop implements TableMember, Watcher {
   readonly #deps: TailDeps;
   readonly #table: Table;
   readonly #watches: Watches;
+  readonly #ruleTurns: Slots;
   readonly #stop = new AbortController();
   /** The table index before the last look that proved the copy. */
   #provedAt: number | undefined;
@@ -41,12 +50,13 @@ export class PartLoop implements TableMember, Watcher {
   #hasTimedOut = false;
   #wake: (() => void) | undefined;
 
-  constructor(deps: TailDeps, table: Table, watches: Watches, part: Part, inherited: Inherited) {
+  constructor(deps: TailDeps, { table, watches, ruleTurns }: Shared, part: Part, inherited: Inherited) {
     this.part = part;
     this.currentMs = inherited.currentMs;
     this.#deps = deps;
     this.#table = table;
     this.#watches = watches;
+    this.#ruleTurns = ruleTurns;
     this.#isDue = inherited.isRead !== true;
     this.ended = this.#run();
   }
@@ -131,7 +141,7 @@ export class PartLoop implements TableMember, Watcher {
       if (pauseMs > 0) await this.#deps.gateway.clock.sleep(pauseMs, signal);
       return look;
     };
-    return this.#table.turns.run(turn, signal);
+    return this.#ruleTurns.run(() => this.#table.turns.run(turn, signal), signal);
   }
 
   async #probeBesideWatch(): Promise<void> {

@@ -1,10 +1,11 @@
+import { Slots } from '../../../src/kernel/slots.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, retryMsAfter } from '../errors.ts';
 import type { Follower } from './follower.ts';
 import type { Inherited, PartLoop } from './part-loop.ts';
 import type { Part, Role, TableName } from './part.ts';
-import type { Table } from './table.ts';
+import { looksAtOnce, type Table } from './table.ts';
 
 const probesAtOnce = 8;
 
@@ -16,6 +17,8 @@ export class PartSet {
   readonly #follower: Follower;
   readonly #tables: readonly Table[];
   readonly #loops = new Map<Part, PartLoop>();
+  /** Only so many parts of a rule queue at their table, so that the initial copy of one rule does not hold up the others. */
+  readonly #turns = new Slots(looksAtOnce);
   #toVerify: { readonly index: number; readonly atMs: number } | undefined;
   #isCopied = false;
   #isStopped = false;
@@ -34,7 +37,7 @@ export class PartSet {
     const currentMs = this.#isCopied
       ? (inherited?.currentMs ?? this.#deps.gateway.clock.monoMs())
       : -Infinity;
-    this.#loops.set(part, this.#follower.add(part, { ...inherited, currentMs }));
+    this.#loops.set(part, this.#follower.add(part, { ...inherited, currentMs }, this.#turns));
   }
 
   remove(part: Part): void {

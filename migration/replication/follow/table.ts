@@ -14,7 +14,7 @@ export interface TableMember {
 }
 
 /** Parts of a table that are polled or copied at once. More would only wait for the request budget, ahead of urgent requests. */
-const looksAtOnce = 6;
+export const looksAtOnce = 6;
 
 /** Reads one of Consul's table indexes regularly, and shares the polling of that table among its parts. */
 export class Table {

@@ -54,6 +54,19 @@ describe('the tail of keys', () => {
     expect(fixture.keys()['app/in/b']).toBe('3');
   });
 
+  test('copies a small rule without waiting for the initial copy of a large one', async () => {
+    for (let n = 0; n < 1000; n++) source.set(`large/${n}/key`, 'x');
+    source.set('small/a', 'x');
+    const fixture = start({ limits: { leafNamesMax: 2 } });
+    const listed: string[] = [];
+    source.beforeList = (prefix) => {
+      if (listed.push(prefix) === 20) fixture.step('kv', 'small/', 'mirror');
+    };
+    fixture.step('kv', 'large/', 'mirror');
+    await until(() => listed.includes('small/'));
+    expect(listed.indexOf('small/')).toBeLessThan(100);
+  });
+
   test('does not begin again when a rehearsal leaves its zone behind', async () => {
     const fixture = await mirrored({ a: '1' });
     const starts = jest.spyOn(KeyTail.prototype, 'start');
