@@ -48,6 +48,8 @@ export interface RunOptions {
 }
 
 const pollMs = 1000;
+/** At 300,000 keys, checking the gates of a cutover takes minutes. */
+const longCheckMs = 60_000;
 const patienceMsDefault = 120_000;
 /** While a run waits for the same gates, it repeats them with their progress: first after this time, then ever more rarely. */
 const [retellMsFirst, retellMsMax] = [30_000, 3_600_000];
@@ -174,7 +176,10 @@ export class StepRunner {
     const firstPassesAtMs = new Map<string, number>();
     let told = { names: '', atMs: 0, againMs: 0 };
     for (;;) {
-      const report = await this.#step(step, true);
+      const cancel = systemClock.after(longCheckMs, () =>
+        this.say(`${subjectText(step)}: still checking the gates, which compares everything with Consul`),
+      );
+      const report = await this.#step(step, true).finally(cancel);
       const blocking = report.gates.filter(
         ({ name, state }) => state !== 'green' && !report.overridden.includes(name),
       );
