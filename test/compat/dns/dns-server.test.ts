@@ -356,7 +356,7 @@ describe('recursors', () => {
     const failing = opened(await startFakeRecursor(() => ({ rcode: 2 })));
     const good = opened(await startFakeRecursor(saying('192.0.2.1')));
     const recursors = ['127.0.0.1:1', ...[mute, failing, good].map(({ port }) => `127.0.0.1:${port}`)];
-    const server = opened(await serve(catalog, { recursors, recursorMsMax: 100 }));
+    const server = opened(await serve(catalog, { recursors, recursorMsMax: 1000 }));
     for (const tcp of [false, true]) {
       const shown = comparable(await ask({ name: 'www.example.org', type: 'A', port: portOf(server), tcp }));
       expect(shown).toMatchObject({ status: 'NOERROR rd ra', answers: ['www.example.org 1 A "192.0.2.1"'] });

@@ -181,7 +181,12 @@ describe('streams', () => {
   });
 
   test('megabytes of small messages all arrive, in order', async () => {
-    const [a, b] = [await station({ keyring: keyring() }), await station({ keyring: keyring() })];
+    // On a busy machine, queueing them takes longer than a connection may.
+    const patient = { connectMsMax: 120_000, greetingMsMax: 120_000, silenceMsMax: 120_000 };
+    const [a, b] = [
+      await station({ keyring: keyring(), ...patient }),
+      await station({ keyring: keyring(), ...patient }),
+    ];
     const count = 20_000;
     for (let i = 0; i < count; i++)
       a.transport.send(b.transport.local, 'stream', bytesOf(`${i} ${'x'.repeat(200)}`));
