@@ -19,7 +19,7 @@ import { residentMib } from './memory.ts';
 type Options = Readonly<Record<'agents' | 'settle' | 'batch' | 'seconds', number>>;
 
 /** For all rounds together, besides `settle` and `seconds`. */
-const runMsMax = 260_000;
+const runMsMax = 480_000;
 /** After this time no further hosts are started, and the round goes on with those that it has. */
 const attachingMsMax = 80_000;
 /** For one step, such as a restart. */
@@ -112,10 +112,10 @@ async function watchFault(
       server
         .output()
         .split('\n')
-        .filter((line) => line.includes('sends no heartbeats')),
+        .filter((line) => /sends no heartbeats|light agents of a failed gateway are critical/.test(line)),
     );
   const [earlier, shown, over] = [new Set(verdicts()), new Set<string>(), new AbortController()];
-  let [asked, answered] = [0, 0];
+  let [asked, answered, critical] = [0, 0, 0];
   const watching = servers.map(async ({ api }) => {
     for (; !over.signal.aborted; await sleep(1000)) {
       const answer = await api
@@ -136,17 +136,14 @@ async function watchFault(
     over.abort();
     delays.disable();
     await Promise.all(watching);
-    for (const host of verdicts()
-      .filter((line) => !earlier.has(line))
-      .flatMap(named))
-      shown.add(host);
-    row(
-      `${name}: hosts shown as critical (goal: 0)`,
-      `${shown.size}; ${answered} of ${asked} reads succeeded`,
-    );
+    const logged = verdicts().filter((line) => !earlier.has(line));
+    for (const host of logged.flatMap(named)) shown.add(host);
+    // The hosts of a failed gateway are logged only as a number.
+    critical = Math.max(shown.size, ...logged.map((line) => Number(/nodes=(\d+)/.exec(line)?.[1] ?? 0)));
+    row(`${name}: hosts shown as critical (goal: 0)`, `${critical}; ${answered} of ${asked} reads succeeded`);
     row(`${name}: longest stall of the hosts' process`, `${(delays.max / 1e9).toFixed(1)} s`);
   }
-  return shown.size;
+  return critical;
 }
 
 /** Rejects if `work` has not ended in time. It may go on until the fleet is closed. */
