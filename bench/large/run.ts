@@ -1,4 +1,4 @@
-// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain] [--lag 30s]`: see docs/performance.md.
+// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain] [--lag 30s] [--rate 1]`: see docs/performance.md.
 
 import { parseArgs } from 'node:util';
 import { LargeDay, type DayFigures, type Usage } from './day.ts';
@@ -11,11 +11,17 @@ const { values } = parseArgs({
     plain: { type: 'boolean', default: false },
     // The gateways' `migration.limits.lag`.
     lag: { type: 'string' },
+    // Clients work as at this scale. Default: `--scale`.
+    rate: { type: 'string' },
   },
 });
-const [scale, seconds] = [Number(values.scale), Number(values.seconds)];
-if (!(scale >= 0.1 && seconds > 0) || !['1', '3'].includes(values.gateways))
-  throw new Error('--scale must be at least 0.1, --seconds above 0, and --gateways 1 or 3');
+const [scale, seconds, clientRate] = [
+  Number(values.scale),
+  Number(values.seconds),
+  Number(values.rate ?? values.scale),
+];
+if (!(scale >= 0.1 && seconds > 0 && clientRate > 0) || !['1', '3'].includes(values.gateways))
+  throw new Error('--scale must be at least 0.1, --seconds and --rate above 0, and --gateways 1 or 3');
 
 const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(bytes < 1e7 ? 2 : 0);
 const percent = (usage: Usage | undefined, of: 'consulCpuSeconds' | 'gatewayCpuSeconds'): string =>
@@ -70,7 +76,7 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
 const lag = values.lag ?? (values.plain ? '3m' : undefined);
 const day = new LargeDay({
   scale,
-  rate: scale,
+  rate: clientRate,
   windowMs: 1000 * seconds,
   isPlain: values.plain,
   gateways: {
