@@ -335,6 +335,7 @@ export class Attachments {
     const attachment = this.#byNode.get(key);
     if (attachment !== undefined) return this.#compare(attachment);
     const health = attachedHealth(this.#options.view, key);
+    if (health !== undefined && !this.#options.isOwn(health)) this.#silent.arrived(key);
     const isOurs =
       health !== undefined && this.#options.isOwn(health) && checkValue(health).status !== 'critical';
     return isOurs ? this.#silent.expect(key) : this.#silent.forget(key);

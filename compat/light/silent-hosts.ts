@@ -29,6 +29,11 @@ export class SilentHosts {
   /** Hosts return one by one when the fault is repaired. So the last of them get the usual time after a mass failure. */
   #massFailureSeenMs = -Infinity;
   #silent = 0;
+  /**
+   * When the last of the hosts that an earlier process left behind has attached, here or elsewhere. The others' silence counts from
+   * then, because a thousand hosts need more than `silenceMsMax` for their TLS handshakes.
+   */
+  #arrivedMs = -Infinity;
 
   /** `share`: more than this part of the hosts, from 0 to 1, are a mass failure. */
   constructor(share: number) {
@@ -41,12 +46,18 @@ export class SilentHosts {
   }
 
   heard(node: string): void {
+    this.arrived(node);
     this.#hosts.set(node, { heardMs: this.#runningMs, wasHeard: true });
   }
 
   /** Starts counting for a host, unless that is done already. */
   expect(node: string): void {
     if (!this.#hosts.has(node)) this.#hosts.set(node, { heardMs: this.#runningMs, wasHeard: false });
+  }
+
+  /** The host has attached to some gateway. */
+  arrived(node: string): void {
+    if (this.#hosts.get(node)?.wasHeard === false) this.#arrivedMs = this.#runningMs;
   }
 
   forget(node: string): void {
@@ -66,10 +77,13 @@ export class SilentHosts {
     this.#silent = silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
     if (this.#silent > 0) this.#massFailureSeenMs = this.#runningMs;
     const isHolding = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
+    const areArriving = this.#runningMs - this.#arrivedMs < silenceMsMax;
     const failed: string[] = [];
     for (const [node, { heardMs, wasHeard }] of this.#hosts) {
       // A heartbeat is dated to the tick before it, so that one more must pass.
-      const limitMs = isHolding && wasHeard ? massFailureMsMax - tickMs : silenceMsMax + tickMs;
+      const limitMs = (wasHeard ? isHolding : areArriving)
+        ? massFailureMsMax - tickMs
+        : silenceMsMax + tickMs;
       if (this.#runningMs - heardMs >= limitMs) failed.push(node);
     }
     return failed;

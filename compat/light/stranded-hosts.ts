@@ -84,6 +84,9 @@ export class StrandedHosts {
     if (before !== gateway && before !== undefined) {
       this.#hosts.get(before)?.delete(key);
       this.#gatewayOf.delete(key);
+      // The hosts of that gateway are still moving, so the time of the others begins again.
+      if (this.#downSinceMs.has(before) && gateway !== undefined)
+        this.#downSinceMs.set(before, this.#options.monoMs());
     }
     if (gateway !== undefined) {
       this.#hosts.set(gateway, (this.#hosts.get(gateway) ?? new Set()).add(key));

@@ -315,3 +315,27 @@ test('a host stops moving while all gateways are slow, and later leaves one sile
   await world.pass(5200);
   expect(must(host.gateway).name).not.toBe(silent.name);
 });
+
+test.each(['stays away', 'restarts'])(
+  'when a gateway %s, its hosts stay passing for as long as they keep arriving, and then a dead one fails',
+  async (fate) => {
+    const world = await worldWith(3, 150);
+    const [own, other] = [world.gateway(1), world.gateway(2)];
+    const [dead, ...slow] = world.hosts.filter((host) => host.gateway === own);
+    expect(slow.length).toBeGreaterThan(30);
+    must(dead).die();
+    for (const host of slow) for (const gateway of world.fleet.gateways) host.cutFrom.add(gateway);
+    own.crash('simulated');
+    if (fate === 'restarts') world.restart(own);
+    for (const host of slow) {
+      host.cutFrom.delete(other);
+      await world.pass(700);
+      expect(statuses(world, slow)).toEqual(only('passing'));
+    }
+    await world.pass(40_000);
+    expect([statuses(world, slow), statuses(world, [must(dead)])]).toEqual([
+      only('passing'),
+      only('critical'),
+    ]);
+  },
+);
