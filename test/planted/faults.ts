@@ -72,7 +72,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'an archive of one side is given for both',
     file: 'migration/routing/phase-interceptor.ts',
-    change: ['authorities.size === 1', 'true'],
+    change: ['if (authorities.size === 1)', 'if (true)'],
     caughtBy: ['migration/routing/phase-interceptor', 'no archive'],
   },
   {

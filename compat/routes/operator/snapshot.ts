@@ -66,8 +66,8 @@ export const snapshotRoutes: readonly Route[] = [
     path: '/v1/snapshot',
     ...archives,
     note:
-      'Consul and Grapevine restore only their own archives. While Consul owns everything in a migration, its ' +
-      'archive is returned; while it owns a part, if only the ACLs, the request is refused. A restore that leaves something out returns `Notes`.',
+      "Consul's archives cannot be restored. In a migration it reaches Consul while Consul owns everything, and is refused while " +
+      'Consul owns a part, even only the ACLs. A restore may return `Notes`.',
   },
   {
     path: '/v1/grapevine/snapshot',

@@ -62,7 +62,11 @@ describe('operator endpoints', () => {
     ] as const) {
       const answer = await ask(fixture, method, `/v1/operator/${path}`);
       expect(answer.status).toBe(501);
-      expect(answer.body).toMatch(/^Grapevine has no (Raft|autopilot): /);
+      expect(answer.body).toMatch(
+        path.startsWith('raft')
+          ? /^Grapevine has no Raft: /
+          : /^Autopilot cannot be configured through the API: /,
+      );
     }
     expect((await ask(fixture, 'GET', '/v1/operator/keyring')).body).toContain(
       '\t* gateway: Keyring is empty (encryption not enabled)\n',
