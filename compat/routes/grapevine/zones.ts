@@ -23,11 +23,21 @@ function listRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult 
   return json(sortedZones(agent.fleet).map(zoneRow), query.has('pretty'));
 }
 
-/** Without the zone of a migration's rehearsal: a zone cannot be removed, and no client uses that one. */
+/**
+ * A migration's rehearsal leaves an empty zone, and a zone cannot be removed. Reads of all keys, snapshots and restores need its owner.
+ * So it moves with the root zone, and is listed only if it has another owner.
+ */
+function isRehearsalWithRoot(fleet: FleetPort): boolean {
+  const [root, rehearsal] = ['', rehearsalPrefix].map((each) =>
+    fleet.zones().find(({ prefix }) => prefix === each),
+  );
+  return rehearsal !== undefined && rehearsal.ownerId === root?.ownerId;
+}
+
 export function sortedZones(fleet: FleetPort): ReturnType<FleetPort['zones']> {
   return fleet
     .zones()
-    .filter(({ prefix }) => prefix !== rehearsalPrefix)
+    .filter(({ prefix }) => prefix !== rehearsalPrefix || !isRehearsalWithRoot(fleet))
     .toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1));
 }
 
@@ -51,7 +61,7 @@ function delegateRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
   if (fields.problem !== undefined) return undecodable(fields.problem);
   if (prefix === undefined) return failure(400, missingPrefix);
   if (gateway === '') return failure(400, 'Missing gateway name: say in Gateway who is to own the zone');
-  return zoneAfter(agent.fleet, prefix, agent.fleet.zone.delegate(prefix, gateway), request);
+  return zoneAfter(agent.fleet, prefix, (each) => agent.fleet.zone.delegate(each, gateway), request);
 }
 
 /**
@@ -69,7 +79,7 @@ function takeoverRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
   if (reason === '') {
     return failure(400, 'Missing reason: a takeover is kept with its reason, for whoever asks later');
   }
-  return zoneAfter(agent.fleet, prefix, agent.fleet.zone.takeover(prefix, reason), request);
+  return zoneAfter(agent.fleet, prefix, (each) => agent.fleet.zone.takeover(each, reason), request);
 }
 
 const missingPrefix =
@@ -78,12 +88,14 @@ const missingPrefix =
 function zoneAfter(
   fleet: FleetPort,
   prefix: string,
-  order: Promise<FleetOutcome>,
+  move: (prefix: string) => Promise<FleetOutcome>,
   { query }: ApiRequest,
 ): DeferredReply {
   const answer = async (): Promise<Reply> => {
-    const outcome = await order;
+    const takesRehearsal = prefix === '' && isRehearsalWithRoot(fleet);
+    const outcome = await move(prefix);
     if (outcome.kind === 'refused') return failure(outcome.status, outcome.message);
+    if (takesRehearsal) await move(rehearsalPrefix);
     const zone = fleet.zones().find((each) => each.prefix === prefix);
     return json(zone === undefined ? null : zoneRow(zone), query.has('pretty'));
   };

@@ -50,6 +50,23 @@ test('zones are sorted by prefix and show their owner, its start and the reason'
   ]);
 });
 
+test.each(['delegate', 'takeover'])(
+  "%s of the root zone takes the rehearsal's hidden zone along",
+  async (verb) => {
+    fleet.zoneList.push(zoneView('_gw/rehearsal/', 'a'));
+    expect(await get('zones')).toHaveLength(2);
+    await put(verb, { Prefix: '', Gateway: 'b', Reason: 'b' });
+    expect(fleet.asked).toEqual([`${verb}  b`, `${verb} _gw/rehearsal/ b`]);
+  },
+);
+
+test("the rehearsal's zone is listed if it has another owner than the root zone", async () => {
+  fleet.zoneList.push(zoneView('_gw/rehearsal/', 'b'));
+  expect(await get('zones')).toContainEqual(
+    expect.objectContaining({ Prefix: '_gw/rehearsal/', Owner: 'b' }),
+  );
+});
+
 describe('a delegation', () => {
   test('a delegation answers with the delegated zone', async () => {
     const text = await put('delegate', { Prefix: 'us/', Gateway: 'b' });
