@@ -103,6 +103,8 @@ describe.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90'])('what gateways of
   test('has a report that can be shown and compared with one of today', async () => {
     const old = join(stored, 'report.json');
     expect(await grapevine('report', 'show', old)).toMatchObject({ code: 0, stderr: '' });
+    // The requests that failed while the gateways started would rightly count as harm.
+    await put(`${eu.url}/v1/grapevine/migration/report/restart`, JSON.stringify({ reason: 'started' }));
     const today = join(place, 'today.json');
     await writeFile(today, JSON.stringify(await ask(`${eu.url}/v1/grapevine/migration/report`)));
     expect(await grapevine('report', 'diff', old, today)).toMatchObject({ code: tooLittleData, stderr: '' });
