@@ -68,9 +68,10 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
     return watchers.map(({ seen }, i) => seen.slice(before[i]));
   };
   /** Node, node id and service id of each instance of the service. */
+  /** From the side's own copy. In `local-reads`, Consul serves a default read while another client's registration is on its way. */
   const instances = (side: FleetClient): Promise<readonly string[]> =>
     side
-      .json<{ Node: string; ID: string; ServiceID: string }[]>('/v1/catalog/service/web')
+      .json<{ Node: string; ID: string; ServiceID: string }[]>('/v1/catalog/service/web?stale')
       .then((rows) => rows.map(({ Node, ID, ServiceID }) => `${Node} ${ID} ${ServiceID}`));
   const idOf = async (agent: FleetClient): Promise<string> =>
     (await agent.json<{ Config: { NodeID: string } }>('/v1/agent/self')).Config.NodeID;
