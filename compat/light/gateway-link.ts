@@ -181,7 +181,13 @@ export class GatewayLink {
 
   /** As `gateway`, after an attempt to attach that is under way: a session needs the node. */
   async chosen(): Promise<string | undefined> {
-    if (this.#running === undefined && this.#gateway === undefined) await this.#choose(undefined);
+    if (this.#running === undefined && this.#gateway === undefined) {
+      await this.#options.gateways.refresh();
+      const { gateway } = await this.#choice.nearest(undefined, undefined);
+      // Once the link runs, only its own choice counts: heartbeats would not watch any other gateway.
+      if (this.#running === undefined) this.#gateway ??= gateway;
+    }
+
     await this.#choosing;
     return this.#gateway;
   }

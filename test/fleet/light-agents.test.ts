@@ -142,10 +142,18 @@ describe('a light agent with two gateways', () => {
     const { gateway: url } = (await host.json<Self>('/v1/agent/self')).Stats.grapevine;
     const frozen = must(fleet.gateways.find((gateway) => gateway.agent.url === url));
     frozen.pause();
-    await until(
-      async () => ![url, ''].includes((await host.json<Self>('/v1/agent/self')).Stats.grapevine.gateway),
-    );
-    frozen.resume();
+    try {
+      await until(
+        async () => ![url, ''].includes((await host.json<Self>('/v1/agent/self')).Stats.grapevine.gateway),
+      );
+    } catch (cause) {
+      const others = fleet.gateways.flatMap((gateway) => (gateway === frozen ? [] : gateway.agent));
+      const logs = [...others, agent].map((each) => each.output().slice(-3000)).join('\n');
+      throw new Error(`the agent did not leave ${frozen.name}:\n${logs}`, { cause });
+    } finally {
+      frozen.resume();
+    }
+
     await until(async () => (await g1.put('/v1/kv/moved', 'after')).status === 200);
     // The index of one gateway may wake a query at another early.
     expect(await waiting).toMatchObject({ status: 200, text: expect.stringMatching(/^(before|after)$/) });

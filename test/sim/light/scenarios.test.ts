@@ -57,6 +57,16 @@ test('hosts that come at once to a slow gateway are refused before they give up,
   expect(statuses(world, world.hosts)).toEqual(only('passing'));
 });
 
+test('requests from before the start do not lead a host to another gateway than its heartbeats', async () => {
+  const world = await worldWith(3, 0);
+  for (let i = 0; i < 20; i++) world.addHost(0).start(2);
+  await world.pass(3000);
+  const astray = world.hosts.filter(
+    ({ gateway, name }) => !world.agentsOf(must(gateway)).attachments.isAttached(name),
+  );
+  expect(astray.map(({ name }) => name)).toEqual([]);
+});
+
 test('after a mass death the hosts keep their state for five minutes at most', async () => {
   const world = await worldWith(1, 12);
   for (const host of world.hosts) host.die();

@@ -198,7 +198,8 @@ export class SimHost {
     };
   }
 
-  start(): this {
+  /** `requests`: so many ask for a gateway before the link starts, as the agent's watches do. */
+  start(requests = 0): this {
     const { fleet, rng } = this.#world;
     const run = (this.#run += 1);
     const ports: RunnerPorts = {
@@ -234,6 +235,7 @@ export class SimHost {
       ports,
       log: silent,
     });
+    for (let i = 0; i < requests; i++) void this.link.chosen();
     this.link.start();
     return this;
   }
