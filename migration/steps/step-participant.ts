@@ -113,7 +113,7 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
         await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMs)));
         return { drained: await exported.drained(leftMs(), !isPaused), differing: 0, contested: 0 };
       }
-      let drained = await reverse.drained(prefix, waitMs);
+      let drained = await (isPaused ? reverse.drained(prefix, waitMs) : reverse.caughtUp(prefix, waitMs));
       if (drained && isPaused) await reverse.handOver(prefix, mayLoseLocks, leftMs());
       else if (drained) {
         // Later changes are replicated by conditional writes, which fail if another client has written the key.

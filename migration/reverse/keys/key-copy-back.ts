@@ -38,6 +38,8 @@ export interface KeyCopyBack extends MigrationPart {
   state(prefix: string): KeyCopyBackState | undefined;
   /** Resolves once everything was compared and copied; to false where that takes longer than `waitMs`. */
   drained(prefix: string, waitMs: number): Promise<boolean>;
+  /** As `drained`, for what was written before the call. While clients write, the queue may never be empty. */
+  caughtUp(prefix: string, waitMs: number): Promise<boolean>;
   /** Compares all keys below the prefix. Those that differ are copied, or are contested. */
   sweep(prefix: string): Promise<SweepResult>;
   /** Counts `LockIndex` up at Consul, before the write pause of a rollback. Resolves to false after `waitMs`. */
@@ -216,6 +218,17 @@ export function openKeyCopyBack(
   const drained = (prefix: string, waitMs: number): Promise<boolean> =>
     until(gateway.clock, () => running.get(prefix)?.drained === true, waitMs);
 
+  const caughtUp = (prefix: string, waitMs: number): Promise<boolean> => {
+    let sweptMs: number | undefined;
+    const isCaughtUp = (): boolean => {
+      const one = running.get(prefix);
+      // Until a sweep has ended, it still queues keys that were written long ago.
+      sweptMs = one === undefined || one.lagMs === Infinity ? undefined : (sweptMs ?? gateway.clock.monoMs());
+      return sweptMs !== undefined && one?.hasCopiedUpTo(sweptMs) === true;
+    };
+    return until(gateway.clock, isCaughtUp, waitMs);
+  };
+
   return {
     start: () => {
       stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
@@ -234,11 +247,13 @@ export function openKeyCopyBack(
       return one === undefined ? undefined : { ...one.state, quarantined: store.contestedCount(prefix) };
     },
     drained,
+    caughtUp,
+
     sweep: (prefix) => runningAt(prefix).then((one) => one.sweep()),
     prepareLocks: async (prefix, waitMs) => {
       const { locks } = await runningAt(prefix);
       locks.prepare();
-      return drained(prefix, waitMs).finally(() => locks.keep());
+      return caughtUp(prefix, waitMs).finally(() => locks.keep());
     },
     handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
       const one = await runningAt(prefix);

@@ -170,7 +170,12 @@ export class RuleCopyBack {
 
   /** Whether nothing is left to be copied, and all locks are where they belong, as far as is known. */
   get drained(): boolean {
-    return this.#swept && this.#queue.size === 0 && this.#oversized.size === 0 && this.locks.isSettled;
+    return this.hasCopiedUpTo(Number.MAX_VALUE);
+  }
+
+  /** As `drained`, but keys that have changed after this time may still wait. */
+  hasCopiedUpTo(monoMs: number): boolean {
+    return this.#swept && this.#queue.oldestMs > monoMs && this.#oversized.size === 0 && this.locks.isSettled;
   }
 
   get lagMs(): number {

@@ -128,6 +128,21 @@ describeRealConsul('after a cutover', () => {
     expect(part.contested(prefix, '', 10)).toEqual([]);
   });
 
+  test('a rollback can prepare while clients write so steadily that the queue is never empty', async () => {
+    const { ask } = proxy;
+    let writes = 0;
+    proxy.ask = async (question) => {
+      await put('busy', String((writes += 1)));
+      return ask.call(proxy, question);
+    };
+    await put('new', 'after');
+    part.start();
+    expect(await part.caughtUp(prefix, 30_000)).toBe(true);
+    expect(await there('new')).toBe('after');
+    expect(await part.prepareLocks(prefix, 30_000)).toBe(true);
+    expect(await part.drained(prefix, 200)).toBe(false);
+  });
+
   test('changed, new and removed keys are copied to the source, with their flags', async () => {
     await put('old', 'after');
     await put('new', 'after');
