@@ -57,11 +57,11 @@ export class CatalogRouter {
       if (hasKnownRights(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
       if (catalog === undefined) return this.#parts.source.passUnruled(asked);
       const isHere = (): boolean => this.#isHere(asked);
-      const { source, newerAtConsul } = this.#parts;
+      const { source, peers, newerAtConsul } = this.#parts;
       if (!isHere()) return source.pass(asked, [catalog], isHere);
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(asked, [catalog], source.pass(asked, [catalog]));
+      return source.orOwnCopy(asked, [catalog], source.pass(asked, [catalog]), peers.catalogArrives());
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)

@@ -47,7 +47,8 @@ const contactEveryMs = 200;
  */
 export class GroupPeers {
   readonly #context: PartContext;
-  readonly #awaited = new Set<Written>();
+  /** Each with the end of its wait. */
+  readonly #awaited = new Map<Written, Promise<void>>();
   readonly #contact: Task;
   /** When this server last made a call to which all others replied. */
   #contactMs = -Infinity;
@@ -95,7 +96,7 @@ export class GroupPeers {
 
   /** Whether another server has acknowledged a write of the key that is not here yet. `below`: or of a longer key. */
   isAwaited(key: string, below: boolean): boolean {
-    for (const { paths } of this.#awaited) {
+    for (const { paths } of this.#awaited.keys()) {
       for (const { path, isTree: isOfTree } of paths)
         if ((isOfTree ? key.startsWith(path) : key === path) || (below && path.startsWith(key))) return true;
     }
@@ -128,8 +129,16 @@ export class GroupPeers {
 
   /** Whether a write of the catalog was acknowledged that is not here yet. */
   get awaitsCatalog(): boolean {
-    for (const { isCatalog } of this.#awaited) if (isCatalog) return true;
+    for (const { isCatalog } of this.#awaited.keys()) if (isCatalog) return true;
     return false;
+  }
+
+  /** Resolves with whether all writes of the catalog that were acknowledged until now are here a moment later. */
+  async catalogArrives(): Promise<boolean> {
+    const awaited = [...this.#awaited].filter(([{ isCatalog }]) => isCatalog);
+    if (this.mayLackWrites || awaited.some(([{ head }]) => head === null)) return false;
+    const all = Promise.all(awaited.map(([, arrived]) => arrived));
+    return (await inTime(this.#context.gateway.clock, arrivalMsMax, all)) !== undefined;
   }
 
   #versionsOf(registers: readonly Register[]): Written['rows'] {
@@ -202,8 +211,10 @@ export class GroupPeers {
 
   async #expect(written: Written): Promise<null> {
     const { gateway } = this.#context;
-    this.#awaited.add(written);
+
     const arrived = this.#untilArrived(written).finally(() => this.#awaited.delete(written));
+    this.#awaited.set(written, arrived);
+
     if (written.head !== null) await inTime(gateway.clock, arrivalMsMax, arrived);
     return null;
   }

@@ -54,7 +54,7 @@ export class QueryRouter {
     if (isHere()) {
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(asked, [catalog], source.pass(asked));
+      return source.orOwnCopy(asked, [catalog], source.pass(asked), this.#parts.peers.catalogArrives());
     }
     const isExecution = /\/(execute|explain)$/.test(request.path);
     const passed = source.pass(asked, [], isExecution ? undefined : isHere);

@@ -94,11 +94,13 @@ export class SourcePass {
   /**
    * Prefers Consul's response to a read in `local-reads`. If none comes soon, the copy serves it, as when Consul is down. So it does
    * if `rules` were cut over meanwhile: a server that has stalled may get the request before the step.
+   * `isCaughtUp` resolves with whether the copy has got what it lacked. It is then preferred: Consul has other names for swapped nodes.
    */
   orOwnCopy(
     asked: Asked,
     rules: readonly PhaseRule[],
     atConsul: ProxiedRequest | DeferredReply | Reply,
+    isCaughtUp?: Promise<boolean>,
   ): Routed {
     if (atConsul.kind === 'reply') return undefined;
     const { gateway, phases } = this.#context;
@@ -109,8 +111,8 @@ export class SourcePass {
     const reply = inTime(gateway.clock, preferredMsMax, passed).then(async (response) => {
       // A denial stands: this gateway may not know yet that the token has lost a permission.
       const isUsable = response !== undefined && response.status < 500 && response.status !== 429;
-      if (isUsable && (response.status === 403 || rules.length === 0 || !rules.every(isCutOver)))
-        return response;
+      const prefersCopy = (await isCaughtUp) === true || (rules.length > 0 && rules.every(isCutOver));
+      if (isUsable && (response.status === 403 || !prefersCopy)) return response;
       cancel();
       passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
       return ownReplyOf(asked, gateway);

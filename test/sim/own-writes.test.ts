@@ -191,3 +191,49 @@ test('a deregistration is stored before its response, also on a node that has lo
   };
   await play(script, 0, { migratesCatalog: true });
 });
+
+test.each([
+  ['the copy', 100, '"Node":"db"'],
+  ['Consul', 900, 'as Consul has it'],
+])('%s serves a read of the catalog while a registration is %d ms from arriving', async (_, lateMs, text) => {
+  const script = async (scene: Scene): Promise<void> => {
+    const { fleet, pass } = scene;
+    await pass(2000);
+    const owner = must(fleet.group.leader);
+    const other = must(fleet.gateways.find((each) => each !== owner));
+
+    const path = '/v1/catalog/node/db?pretty=';
+    const { source } = fleet.migration;
+    const serve = source.serve.bind(source);
+    let isAsked = false;
+    source.serve = (method, asked, body, reply) => {
+      if (!asked.includes('pretty')) return serve(method, asked, body, reply);
+      isAsked = true;
+      return serve(method, asked, body, (answer) =>
+        reply({ ...answer, body: Buffer.from('as Consul has it') }),
+      );
+    };
+    const receive = other.receive.bind(other);
+    const held: Parameters<typeof receive>[] = [];
+    other.receive = (from, payload) => {
+      const parcel = payload as { readonly messages: readonly { readonly family: string }[] };
+      const part = (isEntry: boolean) => ({
+        ...parcel,
+        messages: parcel.messages.filter(({ family }) => (family === 'replication') === isEntry),
+      });
+      held.push([from, part(true)]);
+      receive(from, part(false));
+    };
+
+    const body = JSON.stringify({ Node: 'db', Address: '192.0.2.1' });
+    await send(scene, owner, 'PUT', '/v1/catalog/register', body);
+    fleet.queue.after(lateMs, () => {
+      other.receive = receive;
+      for (const parcel of held) receive(...parcel);
+    });
+    expect((await send(scene, other, 'GET', path)).replaceAll(': ', ':')).toContain(text);
+    expect(isAsked).toBe(true);
+    source.serve = serve;
+  };
+  await play(script, 3, { gateways: 3, migratesCatalog: true });
+});

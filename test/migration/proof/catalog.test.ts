@@ -67,8 +67,7 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
     );
     return watchers.map(({ seen }, i) => seen.slice(before[i]));
   };
-  /** Node, node id and service id of each instance of the service. */
-  /** From the side's own copy. In `local-reads`, Consul serves a default read while another client's registration is on its way. */
+  /** Node, node id and service id of each instance of the service. Stale, because Consul serves default reads while a gateway is slow. */
   const instances = (side: FleetClient): Promise<readonly string[]> =>
     side
       .json<{ Node: string; ID: string; ServiceID: string }[]>('/v1/catalog/service/web?stale')
