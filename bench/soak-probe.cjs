@@ -2,7 +2,9 @@
 
 const { renameSync, writeFileSync } = require('node:fs');
 
-require('node:v8').setFlagsFromString('--expose-gc');
+const v8 = require('node:v8');
+
+v8.setFlagsFromString('--expose-gc');
 const gc = require('node:vm').runInNewContext('gc');
 
 process.on('SIGUSR2', () => {
@@ -10,7 +12,10 @@ process.on('SIGUSR2', () => {
   // Buffers are freed in the background.
   setTimeout(() => {
     gc();
-    writeFileSync('memory.new', JSON.stringify(process.memoryUsage()));
+    const young = v8
+      .getHeapSpaceStatistics()
+      .find((space) => space.space_name === 'new_space').physical_space_size;
+    writeFileSync('memory.new', JSON.stringify({ ...process.memoryUsage(), young }));
     renameSync('memory.new', 'memory');
   }, 100);
 });

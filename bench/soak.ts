@@ -30,15 +30,17 @@ const mib = 1024 * 1024;
 const slack = {
   'heap MiB': 1,
   'buffers MiB': 1,
-  'RSS MiB': 5,
+  'other RSS': 5,
   descriptors: 4,
   rows: 50,
   tombstones: 50,
   'database MiB': 0.2,
   'WAL MiB': 1,
 };
-type Figures = Record<keyof typeof slack, number>;
-const names = Object.keys(slack) as (keyof Figures)[];
+const judged = Object.keys(slack) as (keyof typeof slack)[];
+/** V8 doubles its young generation now and then, up to a fixed 128 MiB, whatever is kept. `other RSS` is resident memory without it. */
+const names = ['RSS MiB', 'young MiB', ...judged] as const;
+type Figures = Record<(typeof names)[number], number>;
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-soak-'));
 
@@ -108,7 +110,9 @@ async function measure(machine: Machine): Promise<Figures> {
   rmSync(memoryFile, { force: true });
   machine.signal('SIGUSR2');
   await until(() => existsSync(memoryFile), stepMsMax / 2);
-  const { heapUsed, arrayBuffers, rss } = JSON.parse(readFileSync(memoryFile, 'utf8')) as NodeJS.MemoryUsage;
+  const { heapUsed, arrayBuffers, rss, young } = JSON.parse(
+    readFileSync(memoryFile, 'utf8'),
+  ) as NodeJS.MemoryUsage & { young: number };
   const [file, copy] = [
     join(machine.dataDir, machine.isServer ? 'grapevine.db' : 'agent.db'),
     join(mkdtempSync(join(place, 'copy-')), 'copy.db'),
@@ -130,6 +134,8 @@ async function measure(machine: Machine): Promise<Figures> {
     'heap MiB': heapUsed / mib,
     'buffers MiB': arrayBuffers / mib,
     'RSS MiB': rss / mib,
+    'young MiB': young / mib,
+    'other RSS': (rss - young) / mib,
     descriptors: readdirSync(`/proc/${machine.process.pid}/fd`).length,
     rows,
     tombstones: rows - live,
@@ -148,7 +154,7 @@ type History = (Figures | undefined)[];
 
 function stillGrowing(history: History): readonly string[] {
   const quarter = stages / 4;
-  return names.flatMap((name) => {
+  return judged.flatMap((name) => {
     const median = (from: number): number | undefined => {
       const measured = history.slice(from, from + quarter).flatMap((figures) => figures?.[name] ?? []);
       return measured.toSorted((a, b) => a - b)[measured.length >> 1];
