@@ -60,7 +60,7 @@ ${Object.entries(stepGateTexts)
 
 ## Gates of the report
 
-These judge the evidence of the [report](report.md) before a cutover. The gate \`report\` is unknown if there is no report at all.
+These judge the evidence of the [report](report.md) before a cutover. The gate \`report\` is unknown if there is no report yet, as during the copy after a rollback.
 The step to \`local-reads\` has only ${localReadsGateNames.map((name) => `\`report-${name}\``).join(', ')}, and only a red one stops it.
 None stops a rollback. \`grapevine report gate FILE\` judges a saved report, and takes other limits from a [thresholds file](report.md#gates).
 

@@ -23,7 +23,7 @@ import { missingRights } from '../reverse/rights.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import type { Consul } from '../consul/consul.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
-import { askAll, repliesOf } from '../calls/calls.ts';
+import { ask, askAll, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { OwnGateFacts } from '../calls/schemas.ts';
 
@@ -86,6 +86,7 @@ export async function gatherGateFacts(
     to,
     without,
     evidenceMs,
+    isDryRun = false,
   }: {
     of: MigrationKind;
     prefix: string;
@@ -93,6 +94,7 @@ export async function gatherGateFacts(
     without: readonly string[];
     /** See `FleetReport.gates`. */
     evidenceMs?: number | 'running' | undefined;
+    isDryRun?: boolean | undefined;
   },
   before: RuleBefore,
   /** How old a comparison with Consul's verdicts may be. A step makes a new one. */
@@ -104,7 +106,10 @@ export async function gatherGateFacts(
   const startsServing = isForward && (to === 'local-reads' || to === 'cutover');
   // These requests may take seconds. So they come first, and the facts that change quickly are gathered last.
   const verdicts = startsServing ? await parts.askVerdicts(verdictsAgeMsMax, without) : undefined;
-  const evidence = startsServing ? await parts.evidence(of, prefix, to, evidenceMs) : [];
+  // Probes compare everything, which would only slow the copy that follows a rollback or a failover.
+  const probes = to === 'cutover' && typeof evidenceMs === 'number';
+  const isEarly = isDryRun && probes && (await isCopying(context, of, prefix));
+  const evidence = startsServing && !isEarly ? await parts.evidence(of, prefix, to, evidenceMs) : [];
   await parts.peers.ask();
   const peers = parts.peers.list();
   const asked = peers
@@ -188,6 +193,16 @@ export async function gatherGateFacts(
     dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
     evidence,
   };
+}
+
+async function isCopying(
+  { gateway, copier }: PartContext,
+  of: MigrationKind,
+  prefix: string,
+): Promise<boolean> {
+  if (copier.nodeName === undefined) return false;
+  const facts = await ask(gateway, copier.nodeName, calls.gateFacts, { of, prefix }).catch(() => undefined);
+  return facts?.tail?.backfilled === false;
 }
 
 /** The facts that come from Consul itself. */

@@ -407,7 +407,7 @@ function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
 }
 
 function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
-  return evidence.length > 0 ? evidence : [{ name: 'report', ...unknown('there is no report') }];
+  return evidence.length > 0 ? evidence : [{ name: 'report', ...unknown('there is no report yet') }];
 }
 
 function wayBackGate({ reverse }: GateFacts): GateFinding {

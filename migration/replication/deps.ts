@@ -1,4 +1,3 @@
-import type { Slots } from '../../src/kernel/slots.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
@@ -8,6 +7,7 @@ import type { TailReader } from './reader/tail-reader.ts';
 import type { CatalogSource } from './rules/catalog-decision.ts';
 import type { ForkEvidence } from './rules/leaf-decision.ts';
 import type { Throttles } from './throttles.ts';
+import type { ReadSlots } from './read-slots.ts';
 
 /** Consul as the fleet agreed on it. */
 export interface SourceFacts extends CatalogSource {
@@ -36,8 +36,7 @@ export interface TailDeps {
   readonly paused: () => Promise<void> | undefined;
   /** To be called when Consul does not respond. Replication pauses until Consul is known to be the same cluster. */
   readonly recheckSource: () => void;
-  /** Bounds how many leaves and services are in memory at once. Thousands of watches may wake together. */
-  readonly readSlots: Slots;
+  readonly readSlots: ReadSlots;
   /** To be called with the longest time that a change can have taken from Consul to this replica. */
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */

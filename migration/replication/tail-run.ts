@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { until } from '../../src/kernel/clock.ts';
-import { Slots } from '../../src/kernel/slots.ts';
+
 import { Kind } from '../../src/state/kinds.ts';
 import {
   copyingOf,
@@ -25,6 +25,7 @@ import type { RuleTail } from './rule-tail.ts';
 import { SourceAgreement } from './source-agreement.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { closingMsMax } from '../calls/table.ts';
+import { ReadSlots } from './read-slots.ts';
 
 export interface TailRunOptions extends Pick<
   TailDeps,
@@ -43,8 +44,6 @@ interface Running {
   readonly basis: string;
   comparison?: Comparison;
 }
-
-const readsAtOnce = 16;
 
 /** All replication from Consul, for as long as this gateway is the copier. */
 export class TailRun {
@@ -96,7 +95,7 @@ export class TailRun {
       fork: (timeline, found) => this.agreement.fork(timeline, found),
       paused: () => paused() ?? this.agreement.untilReached(),
       recheckSource: () => this.agreement.recheck(),
-      readSlots: new Slots(readsAtOnce),
+      readSlots: new ReadSlots(),
     };
     this.#follower = new Follower(this.#deps, (table) => this.#tableIndex(table));
   }

@@ -179,7 +179,7 @@ export class StepCoordinator {
     const facts = await gatherGateFacts(
       this.#context,
       this.#parts,
-      { of, prefix, to, without, evidenceMs: order.evidence },
+      { of, prefix, to, without, evidenceMs: order.evidence, isDryRun: order.dryRun },
       before,
     );
     const gates = gatesOf(facts);

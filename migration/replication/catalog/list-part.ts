@@ -90,7 +90,7 @@ export class ListPart<Item = unknown> implements Part {
       await this.#store(list, index ?? provenIndex(list.meta, spec.name), signal);
     };
     await this.#storing.run(
-      () => (this.role === 'data' ? readSlots.run(refresh, signal) : refresh()),
+      () => (this.role === 'data' ? readSlots.run(this.stored === undefined, refresh, signal) : refresh()),
       signal,
     );
     signal.throwIfAborted();

@@ -204,7 +204,7 @@ export class LeafPart implements Part, Leaf {
       this.isPlanned = false;
       return list.bytes;
     };
-    const bytes = await deps.readSlots.run(read, signal);
+    const bytes = await deps.readSlots.run(this.content === noContent, read, signal);
     signal.throwIfAborted();
     if (bytes === undefined) await this.#host.split(this, undefined);
     return bytes ?? 0;
