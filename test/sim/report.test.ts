@@ -241,6 +241,23 @@ test("the report and the UI's gates follow the -evidence of a running command, a
   });
 }, 120_000);
 
+test('after a rollback a dry run of the cutover compares nothing until the copy is complete', async () => {
+  await atSite(async (site) => {
+    const { fleet, pass, cutOver } = site.scene;
+    await site.work(100);
+    await cutOver();
+    await pass(2000);
+
+    fleet.migration.links.proxy = (_, request) => (request.includes('recurse') ? 8000 : undefined);
+    await site.step('local-reads');
+    const more = { evidence: '2s' };
+    expect(await site.gate('report', 'cutover', more)).toMatchObject({ state: 'unknown' });
+    fleet.migration.links.proxy = () => undefined;
+    await pass(20_000);
+    expect(await site.gate('report-sweep', 'cutover', more)).toMatchObject({ state: 'green' });
+  });
+}, 120_000);
+
 test('a short shadow says how little it proves, and after the cutover the report keeps its figures', async () => {
   await atSite(async (site) => {
     await site.work(30);
