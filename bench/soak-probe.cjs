@@ -12,10 +12,8 @@ process.on('SIGUSR2', () => {
   // Buffers are freed in the background.
   setTimeout(() => {
     gc();
-    const young = v8
-      .getHeapSpaceStatistics()
-      .find((space) => space.space_name === 'new_space').physical_space_size;
-    writeFileSync('memory.new', JSON.stringify({ ...process.memoryUsage(), young }));
+
+    writeFileSync('memory.new', JSON.stringify(process.memoryUsage()));
     renameSync('memory.new', 'memory');
   }, 100);
 });

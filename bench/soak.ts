@@ -30,17 +30,18 @@ const mib = 1024 * 1024;
 const slack = {
   'heap MiB': 1,
   'buffers MiB': 1,
-  'other RSS': 5,
+  'RSS MiB': 5,
   descriptors: 4,
   rows: 50,
   tombstones: 50,
   'database MiB': 0.2,
   'WAL MiB': 1,
 };
-const judged = Object.keys(slack) as (keyof typeof slack)[];
-/** V8 doubles its young generation now and then, up to a fixed 128 MiB, whatever is kept. `other RSS` is resident memory without it. */
-const names = ['RSS MiB', 'young MiB', ...judged] as const;
+const names = Object.keys(slack) as (keyof typeof slack)[];
 type Figures = Record<(typeof names)[number], number>;
+
+/** By default V8 takes more than an hour to grow its young generation to its limit of 128 MiB. Those steps would hide a leak, or look like one. */
+const smallYoungGeneration = '--max-semi-space-size=8';
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-soak-'));
 
@@ -110,9 +111,7 @@ async function measure(machine: Machine): Promise<Figures> {
   rmSync(memoryFile, { force: true });
   machine.signal('SIGUSR2');
   await until(() => existsSync(memoryFile), stepMsMax / 2);
-  const { heapUsed, arrayBuffers, rss, young } = JSON.parse(
-    readFileSync(memoryFile, 'utf8'),
-  ) as NodeJS.MemoryUsage & { young: number };
+  const { heapUsed, arrayBuffers, rss } = JSON.parse(readFileSync(memoryFile, 'utf8')) as NodeJS.MemoryUsage;
   const [file, copy] = [
     join(machine.dataDir, machine.isServer ? 'grapevine.db' : 'agent.db'),
     join(mkdtempSync(join(place, 'copy-')), 'copy.db'),
@@ -134,8 +133,7 @@ async function measure(machine: Machine): Promise<Figures> {
     'heap MiB': heapUsed / mib,
     'buffers MiB': arrayBuffers / mib,
     'RSS MiB': rss / mib,
-    'young MiB': young / mib,
-    'other RSS': (rss - young) / mib,
+
     descriptors: readdirSync(`/proc/${machine.process.pid}/fd`).length,
     rows,
     tombstones: rows - live,
@@ -154,7 +152,7 @@ type History = (Figures | undefined)[];
 
 function stillGrowing(history: History): readonly string[] {
   const quarter = stages / 4;
-  return judged.flatMap((name) => {
+  return names.flatMap((name) => {
     const median = (from: number): number | undefined => {
       const measured = history.slice(from, from + quarter).flatMap((figures) => figures?.[name] ?? []);
       return measured.toSorted((a, b) => a - b)[measured.length >> 1];
@@ -221,7 +219,7 @@ async function soak(fleet: ReferenceFleet, time: SkippedTime): Promise<boolean> 
 
 async function main(): Promise<void> {
   const time = new SkippedTime(place);
-  const NODE_OPTIONS = `${time.env.NODE_OPTIONS} --require=${join(projectRoot(), 'bench/soak-probe.cjs')}`;
+  const NODE_OPTIONS = `${time.env.NODE_OPTIONS} ${smallYoungGeneration} --require=${join(projectRoot(), 'bench/soak-probe.cjs')}`;
   console.log('Starting the reference fleet.');
   const fleet = await ReferenceFleet.start({
     hosts: ['eu', 'eu'],
