@@ -144,6 +144,8 @@ export class SourceLocks {
   changed(key: string, here: LockState | undefined): void {
     if ((here?.lockIndex ?? 0) > 0) this.#miscounted.add(key);
     else this.#miscounted.delete(key);
+    // If Consul has refused the write that was to take the lock, this one must not count in its place.
+    this.#last.delete(key);
     if (this.#goal === 'restore') this.#lookAgain(key);
   }
 
