@@ -350,8 +350,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'migration: a new leader overwrites contested keys',
     continuity,
-    'if (this.#ballot > 0)',
-    'if (false)',
+    'await this.#takeContested(',
+    'if (false) await this.#takeContested(',
     migrating('stays contested'),
   ),
 ];

@@ -13,7 +13,7 @@ export const gatewayKey = {
   copied: (prefixHash: string) => `${gatewayKeys}copied/${prefixHash}`,
   checkpoint: (nodeName: string, name: string) => `${gatewayKeys}checkpoint/${nodeName}/${name}`,
   progress: (nodeName: string, prefix: string) => `${gatewayKeys}progress/${nodeName}/${prefix}`,
-  replicated: (nameHash: string) => `${gatewayKeys}replicated/${nameHash}`,
+  replicated: (prefixHash: string, nodeName: string) => `${gatewayKeys}replicated/${prefixHash}/${nodeName}`,
   contested: (keyHash: string) => `${gatewayKeys}contested/${keyHash}`,
   probe: (nodeId: string) => `${gatewayKeys}probe/${nodeId}`,
 } as const;

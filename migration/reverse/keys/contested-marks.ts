@@ -4,7 +4,7 @@ import type { ContestedKey } from './copy-back-store.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { Consul } from '../../consul/consul.ts';
 
-// A gateway keeps its contested keys in local registers. The leader of a group also marks them at Consul. Otherwise the next
+// A gateway keeps its contested keys in local registers, and also marks them at Consul. Otherwise the next owner or
 // leader would mistake Consul's values for its predecessor's writes, and overwrite them.
 
 const marks = gatewayKey.contested('');

@@ -24,7 +24,7 @@ export interface Batch {
   /** What the transaction writes to the progress key. */
   readonly id: string;
   readonly keys: readonly string[];
-  /** Set for several transactions that only check the progress key: the digest of what they write to each key. */
+  /** The digest of what is written to each key. Releases before 0.5 stored none. */
   readonly digests?: readonly string[] | undefined;
 }
 

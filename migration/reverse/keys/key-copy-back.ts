@@ -74,9 +74,7 @@ export function openKeyCopyBack(
 ): KeyCopyBack {
   const { gateway, phases, settings, evidence } = context;
   const store = new CopyBackStore(gateway, async ({ key, contested }) => {
-    const isOfGroup =
-      gateway.serversOf?.(new Zones(readGrants(gateway.view)).ofKey(key)?.value.ownerId ?? '') !== undefined;
-    if (isOfGroup && hasConsul(context)) await writeMark(context.consul, key, contested);
+    if (hasConsul(context)) await writeMark(context.consul, key, contested);
   });
   const running = new Map<string, RuleCopyBack>();
   /** The result of `ownZones` when each reverse replication started. */

@@ -47,7 +47,7 @@ export class KeyDecisions {
     there: KvEntry | null,
     { index: baseline, behind }: Baseline = this.#options.continuity.baseline,
   ): ReverseAction {
-    const { gateway, rule, store, zones, isByLock, mark } = this.#options;
+    const { gateway, rule, store, zones, isByLock, mark, continuity } = this.#options;
     const row = gateway.view.get(Kind.kv, key);
     // A rule has the highest term of its zones. So a lower term alone does not prove that a row is from before the cutover.
     const isCopy = row !== undefined && row.term < rule.term && sourceIndexOf(zones, row) !== undefined;
@@ -60,8 +60,10 @@ export class KeyDecisions {
     return judge(contentOf(row), there, {
       baseline,
       written,
-      unseen: there !== null && !behind && this.#options.continuity.wasMissed(key, there.modifyIndex),
+      unseen: there !== null && !behind && continuity.wasMissed(key, there.modifyIndex),
       untouched: (isCopy || isReplicated) && !behind,
+      // A copy is born with its CreateIndex at Consul, and keeps that until it is deleted.
+      createdThere: row !== undefined && !behind && continuity.isBeforeCutover(row.born),
       unknown,
       uncopied,
     });

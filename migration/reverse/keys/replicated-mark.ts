@@ -4,18 +4,23 @@ import { parseJson } from '../../../compat/wire/go-json.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
-import type { SourceContinuityOptions } from './source-continuity.ts';
+import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';
 
 const saveEveryMs = 1000;
-const shape = z.record(z.string(), z.number());
+const spansShape = z.array(
+  z.object({ prefix: z.string(), except: z.array(z.string()), term: z.number(), stamp: z.number() }),
+);
 
-type Options = Pick<SourceContinuityOptions, 'gateway' | 'rule' | 'consul' | 'store' | 'leaderships'> & {
+/** The writes of one term, up to a stamp, to the keys of one zone. `except`: the zones that were below it at that time. */
+export type Span = z.infer<typeof spansShape>[number];
+
+type Options = Pick<SourceContinuityOptions, 'gateway' | 'rule' | 'consul' | 'store'> & {
   readonly zones: Zones;
 };
 
 /**
- * Tells a group's next leader which writes its predecessors have replicated: all up to a stamp, for each zone and term. It is kept
- * at Consul, so a restore sets it back with the keys.
+ * Tells the next owner of a zone, or the next leader of a group, which writes its predecessors have replicated. Each gateway keeps
+ * its mark at Consul, so a restore sets it back with the keys.
  *
  *     stamp 10   PUT a, replicated     the mark says 10
  *     stamp 20   PUT b, still queued   the leader dies
@@ -24,62 +29,78 @@ type Options = Pick<SourceContinuityOptions, 'gateway' | 'rule' | 'consul' | 'st
  */
 export class ReplicatedMark {
   readonly #options: Options;
-  readonly #key: string;
-  #inherited: Readonly<Record<string, number>> | undefined;
-  readonly #unsaved = new Map<string, number>();
+  readonly #ruleHash: string;
+  /** By term. */
+  #inherited: ReadonlyMap<number, readonly Span[]> | undefined;
+  readonly #unsaved = new Map<string, Span>();
   #savedMs = -Infinity;
 
   constructor(options: Options) {
     this.#options = options;
-    const name = [options.rule.prefix, ...options.leaderships.map(({ groupId }) => groupId)].join('\0');
-    this.#key = gatewayKey.replicated(hash('sha256', name).slice(0, 16));
-    // A single owner remembers each of its writes in its own database.
-    if (options.leaderships.length === 0) this.#inherited = {};
+    this.#ruleHash = hash('sha256', options.rule.prefix).slice(0, 16);
   }
 
   async load(): Promise<void> {
-    this.#inherited ??= decode((await this.#options.consul.readText(this.#key)).value);
+    if (this.#inherited !== undefined) return;
+    const folder = gatewayKey.replicated(this.#ruleHash, '');
+    const answer = await this.#options.consul.reader.list(folder);
+    if (answer.kind !== 'list') throw new Trouble(`${folder} at Consul is too large to be read`);
+    const spans = answer.entries.flatMap(({ value }) => decode(Buffer.from(value).toString()));
+    this.#inherited = Map.groupBy(spans, ({ term }) => term);
   }
 
-  /** Whether Consul had this version from an earlier leader. */
-  covers(row: Row): boolean {
-    return row.stamp <= (this.#inherited?.[this.#writerOf(row)] ?? 0);
+  /** Whether Consul had this version from a predecessor. */
+  covers({ key, term, stamp }: Row): boolean {
+    const isBelow = (prefix: string): boolean => key.startsWith(prefix);
+    return (this.#inherited?.get(term) ?? []).some(
+      (span) => stamp <= span.stamp && isBelow(span.prefix) && !span.except.some(isBelow),
+    );
   }
 
   /** To be called with each row that is taken from the queue. */
-  note(row: Row): void {
-    if (this.#options.leaderships.length === 0) return;
-    const writer = this.#writerOf(row);
-    this.#unsaved.set(writer, Math.max(row.stamp, this.#unsaved.get(writer) ?? 0));
+  note({ key, term, stamp }: Row): void {
+    const { zones } = this.#options;
+    const prefix = zones.ofKey(key)?.value.prefix ?? '';
+    const id = `${term} ${prefix}`;
+    const known = this.#unsaved.get(id);
+    if (known !== undefined && known.stamp >= stamp) return;
+    const except =
+      known?.except ??
+      zones.under(prefix).flatMap(({ value }) => (value.prefix === prefix ? [] : value.prefix));
+    this.#unsaved.set(id, { prefix, except, term, stamp });
+  }
+
+  get unsaved(): readonly Span[] {
+    return [...this.#unsaved.values()];
   }
 
   get dueMs(): number {
     return this.#unsaved.size === 0 ? Infinity : this.#savedMs + saveEveryMs;
   }
 
-  /** To be called only while Consul has every write. */
-  async saveIfDue(): Promise<void> {
+  /** `spans`: what was `unsaved` at a time up to which Consul has every write. */
+  async saveIfDue(spans: readonly Span[]): Promise<void> {
     const { gateway, consul, store, rule } = this.#options;
-    if (gateway.clock.monoMs() < this.dueMs) return;
+    if (spans.length === 0 || gateway.clock.monoMs() < this.dueMs) return;
     this.#savedMs = gateway.clock.monoMs();
-    const stored = await consul.readText(this.#key);
-    const value = JSON.stringify({ ...decode(stored.value), ...Object.fromEntries(this.#unsaved) });
-    // The progress key has another index if Consul was restored, or if another server leads.
+    const stored = await consul.readText(gatewayKey.replicated(this.#ruleHash, gateway.nodeName));
+    const highest = new Map(
+      [...decode(stored.value), ...spans]
+        .toSorted((a, b) => a.stamp - b.stamp)
+        .map((span) => [JSON.stringify([span.term, span.prefix, span.except]), span]),
+    );
+    // The progress key has another index if Consul was restored, or if another gateway has taken over.
     const unchanged = {
       key: gatewayKey.progress(gateway.nodeName, rule.prefix),
       index: store.progress(rule.prefix),
       value: '',
     };
-    await consul.setText({ ...stored, value }, { unchanged });
-    this.#unsaved.clear();
-  }
-
-  #writerOf({ key, term }: Row): string {
-    return `${term} ${this.#options.zones.ofKey(key)?.value.prefix ?? ''}`;
+    await consul.setText({ ...stored, value: JSON.stringify([...highest.values()]) }, { unchanged });
+    for (const [id, span] of this.#unsaved) if (spans.includes(span)) this.#unsaved.delete(id);
   }
 }
 
-function decode(text: string): Readonly<Record<string, number>> {
+function decode(text: string): readonly Span[] {
   const json = parseJson(text);
-  return (json.ok ? shape.safeParse(json.value).data : undefined) ?? {};
+  return (json.ok ? spansShape.safeParse(json.value).data : undefined) ?? [];
 }

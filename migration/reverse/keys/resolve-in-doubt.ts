@@ -3,6 +3,7 @@ import type { Consul } from '../../consul/consul.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { digestKv } from '../../consul/rules/digest.ts';
 import type { Content } from '../rules/reverse-action.ts';
+import type { Write } from './source-writes.ts';
 
 /**
  * Finds out whether Consul applied a transaction whose response was lost, or during which this gateway crashed. Returns the
@@ -21,9 +22,10 @@ export async function resolveInDoubt(
     const changes: Change[] = [keepProgress(prefix, index)];
     for (const [at, reading] of (await consul.readKeys(keys)).entries()) {
       if (reading.kind === 'trouble') throw new Error(reading.why);
-      const now = reading.kind === 'entry' ? reading.entry.modifyIndex : 0;
-      // A higher index comes from another client's write, which is judged later.
-      changes.push(keepWritten(must(keys[at]), Math.min(now, index)));
+      // A higher index comes from another client's write, and so does the absence of a key that was set. Both are judged later.
+      const ifAbsent = digests === undefined || digests[at] === digestOf(null) ? 0 : index;
+      const written = reading.kind === 'entry' ? Math.min(reading.entry.modifyIndex, index) : ifAbsent;
+      changes.push(keepWritten(must(keys[at]), written));
     }
     return changes;
   }
@@ -31,7 +33,8 @@ export async function resolveInDoubt(
   const written = await consul.setText({ key: progress.key, index, value: `not ${id}` });
   if (written === undefined) throw new Error('it was being done while it was asked for');
   const changes = [keepProgress(prefix, written)];
-  // Any of the parallel transactions may have been applied. A key that has what they wrote has lost no other client's value.
+  // Parallel transactions only check the progress key, so any of them may have been applied. A key that has what they wrote has lost
+  // no other client's value.
   for (const [at, reading] of (await consul.readKeys(digests === undefined ? [] : keys)).entries()) {
     if (reading.kind === 'trouble') throw new Error(reading.why);
     const entry = reading.kind === 'entry' ? reading.entry : null;
@@ -40,6 +43,10 @@ export async function resolveInDoubt(
   return changes;
 }
 
-export function digestOf(content: Content | null): string {
+export function batchOf(id: string, writes: readonly Write[]): Batch {
+  return { id, keys: writes.map(({ key }) => key), digests: writes.map(({ content }) => digestOf(content)) };
+}
+
+function digestOf(content: Content | null): string {
   return content === null ? '' : digestKv(content.value, content.flags).slice(0, 24);
 }

@@ -19,7 +19,7 @@ import {
 } from './copy-back-store.ts';
 import { KeyQueue } from './key-queue.ts';
 import { contentOf, KeyDecisions } from './key-decisions.ts';
-import { digestOf, resolveInDoubt } from './resolve-in-doubt.ts';
+import { batchOf, resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
 import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
@@ -36,7 +36,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { Consul } from '../../consul/consul.ts';
-import { ReplicatedMark } from './replicated-mark.ts';
+import { ReplicatedMark, type Span } from './replicated-mark.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -105,6 +105,8 @@ export class RuleCopyBack {
   #uncopied = countUncopied([]);
   /** Consul has everything that was written or deleted here up to this index. */
   replicatedThrough = 0;
+  /** What had been written here at one time. While clients write the queue may never be empty, but it gets past that time. */
+  #written: { readonly atMs: number; readonly index: number; readonly spans: readonly Span[] } | undefined;
   readonly #task: Task;
   #failures = 0;
   #nextBatch = 1;
@@ -231,6 +233,7 @@ export class RuleCopyBack {
       decisions: this.#decisions,
       baseline,
       signal,
+      isInherited: (index) => this.#continuity.isInherited(index),
       isQueued: (key) => this.#queue.has(key),
       onDiffering: (key) => this.touched(key),
       locks: this.locks,
@@ -239,6 +242,8 @@ export class RuleCopyBack {
     this.#uncopied = result.uncopied;
     this.#sweepRestMs = Math.max(sweepEveryMs, (1000 * result.bytes) / sweepBytesPerSecond);
     this.#sweepDueMs = this.#options.gateway.clock.monoMs() + this.#sweepRestMs;
+    // The sweep has queued keys that were written before that time.
+    this.#written = undefined;
     // What did not fit into the queue is found by the next sweep.
     this.#swept = !this.#overflowed;
     this.#lost = this.#overflowed;
@@ -285,16 +290,24 @@ export class RuleCopyBack {
     const isDue = !this.locks.isRollingBack && this.#options.gateway.clock.monoMs() >= this.#sweepDueMs;
     if (this.#queue.isHalfEmpty && this.locks.isSettled && (!this.#swept || isDue))
       this.#sweeping ??= this.#sweepBeside();
+    await this.#noteProgress();
     if (this.#queue.queued === 0) {
-      if (this.drained) {
-        this.replicatedThrough = this.#options.gateway.view.highestIndex();
-        await this.#continuity.caughtUp();
-        if (!this.locks.isRollingBack) await this.#mark.saveIfDue();
-      }
+      if (this.drained) await this.#continuity.caughtUp();
       await this.#idle();
       return;
     }
     await this.#copySome(termCheck);
+  }
+
+  async #noteProgress(): Promise<void> {
+    const { clock, view } = this.#options.gateway;
+    if (this.#written === undefined || this.drained)
+      this.#written = { atMs: clock.monoMs(), index: view.highestIndex(), spans: this.#mark.unsaved };
+    const { atMs, index, spans } = this.#written;
+    if (!this.hasCopiedUpTo(atMs)) return;
+    this.#written = undefined;
+    this.replicatedThrough = index;
+    if (!this.locks.isRollingBack) await this.#mark.saveIfDue(spans);
   }
 
   /** A sweep may take minutes, and neither clients' writes nor the keeper wait for it. */
@@ -351,13 +364,7 @@ export class RuleCopyBack {
     } = this.#options;
     const all = transactions.flat();
     const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
-    await store.write(
-      keepBatch(prefix, {
-        id: this.#batchId(),
-        keys: all.map(({ key }) => key),
-        digests: all.map(({ content }) => digestOf(content)),
-      }),
-    );
+    await store.write(keepBatch(prefix, batchOf(this.#batchId(), all)));
     const indexes = new Map<string, number>();
     const refused: (readonly Write[])[] = [];
     await someAtOnce(transactions, async (writes) => {
@@ -464,6 +471,11 @@ export class RuleCopyBack {
       else if (action.kind !== 'uncopied') {
         const content = contentOf(gateway.view.get(Kind.kv, key));
         writes.push({ key, content, index: action.index });
+        if (this.#continuity.isInherited(action.index))
+          gateway.log.info(
+            { key, index: action.index },
+            "replacing a value at Consul that is presumed to be the previous owner's, and not a direct write",
+          );
       }
     }
     await store.write(...changes);
@@ -507,7 +519,7 @@ export class RuleCopyBack {
       return this.#finish(writes, await writeLarge(consul, termCheck, write));
     }
     const id = this.#batchId();
-    await store.write(keepBatch(prefix, { id, keys: writes.map(({ key }) => key) }));
+    await store.write(keepBatch(prefix, batchOf(id, writes)));
     const progress = {
       key: gatewayKey.progress(gateway.nodeName, prefix),
       index: store.progress(prefix),

@@ -90,6 +90,17 @@ export class SourceContinuity {
     return mark !== undefined && index <= termKeyIndex && !wasCopied(mark, key, index);
   }
 
+  /** Whether Consul had given out this index before the cutover. */
+  isBeforeCutover(index: number): boolean {
+    return index > 0 && index <= (this.#cutover?.termKeyIndex ?? 0);
+  }
+
+  /** Whether an entry with this index was written while a predecessor replicated. Only that gateway knew who wrote it. */
+  isInherited(index: number): boolean {
+    const { baseline } = this;
+    return !baseline.behind && index > (this.#cutover?.termKeyIndex ?? 0) && index <= baseline.index;
+  }
+
   /**
    * What each write has to check at Consul. Begins reverse replication, or begins it anew, where the term key is not the one that
    * was known.
@@ -140,8 +151,7 @@ export class SourceContinuity {
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
-    if (this.#ballot > 0)
-      await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
+    await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
     await store.forget(prefix, isOwn);
     const progress = await this.#progress();
     await this.#assertLeads();
@@ -179,7 +189,7 @@ export class SourceContinuity {
     await store.write(keepProgress(prefix, now));
   }
 
-  /** Takes over the keys that earlier leaders found contested. `isOutdated`: an operator may have decided about those known here. */
+  /** Takes over the keys that earlier owners and leaders found contested. `isOutdated`: an operator may have decided about those known here. */
   async #takeContested(isOutdated: boolean): Promise<void> {
     const { consul, store, rule, isOwn } = this.#options;
     const marked = (await readMarks(consul)).filter(({ key }) => isOwn(key));

@@ -6,7 +6,7 @@ import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
 import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { entryOf, isDenied, txnBody, type IndexCheck } from '../../consul/write/consul-txn.ts';
 import type { LockOp } from '../../locks/rules/lock-ops.ts';
-import type { Content } from '../rules/reverse-action.ts';
+import { sameContent, type Content } from '../rules/reverse-action.ts';
 import type { Consul } from '../../consul/consul.ts';
 
 /** A write that Consul refuses unless the key still has this index there (0: is missing). */
@@ -141,6 +141,8 @@ export async function writeLarge(
   if (answer.body.toString().trim() === 'false') return { kind: 'changed', keys: [key] };
   const written = await consul.readKey(key);
   if (written.kind !== 'entry') return { kind: 'unknown', why: 'it could not be read after it was written' };
+  // Another client has written it since, and that index must not count as ours.
+  if (!sameContent(content, written.entry)) return { kind: 'changed', keys: [key] };
   return { kind: 'done', indexes: new Map([[key, written.entry.modifyIndex]]), progress: 0 };
 }
 

@@ -16,6 +16,8 @@ export interface SweepOptions extends Pick<
 > {
   readonly decisions: KeyDecisions;
   readonly baseline: Baseline;
+  /** See `SourceContinuity.isInherited`. */
+  readonly isInherited: (index: number) => boolean;
   /** Whether the key is to be copied in any case. */
   readonly isQueued: (key: string) => boolean;
   /** Called with each key that is to be copied. */
@@ -58,7 +60,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       const isOvertaken = (): boolean => isQueued(key) || store.written(key) !== written;
       const action = decisions.of(key, there ?? null, baseline);
       if (action.kind === 'same') {
-        if (written !== undefined && written !== action.index)
+        if (written === undefined ? options.isInherited(action.index) : written !== action.index)
           changes.push({ change: keepWritten(key, action.index), isOvertaken });
         continue;
       }

@@ -17,8 +17,10 @@ export interface Known {
   readonly unseen?: boolean;
   /** The index that our last write of the key got, 0 if it removed the key. Undefined: we did not write it since. */
   readonly written: number | undefined;
-  /** No client has written the key at the gateways since Consul had it: at the cutover, or from an earlier leader. */
+  /** No client has written the key at the gateways since Consul had it: at the cutover, or from a predecessor. */
   readonly untouched: boolean;
+  /** The key was copied from Consul, and no client has deleted it at the gateways since. */
+  readonly createdThere?: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
   /** No client has written the key here, and what Consul has cannot be copied. */
@@ -43,7 +45,8 @@ export type ReverseAction =
 export function judge(here: Content | null, there: SourceContent | null, known: Known): ReverseAction {
   if (there === null) {
     if (here === null) return { kind: 'same', index: 0 };
-    const wasThere = known.written === undefined ? known.untouched : known.written > 0;
+    const wasThere =
+      known.written === undefined ? known.untouched || known.createdThere === true : known.written > 0;
     return wasThere ? { kind: 'contested', why: 'deleted' } : { kind: 'write', index: 0 };
   }
   const index = there.modifyIndex;

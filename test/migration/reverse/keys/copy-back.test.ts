@@ -128,7 +128,7 @@ describeRealConsul('after a cutover', () => {
     expect(part.contested(prefix, '', 10)).toEqual([]);
   });
 
-  test('a rollback can prepare while clients write so steadily that the queue is never empty', async () => {
+  test('a rollback can prepare, and tombstones are released, while clients write so steadily that the queue is never empty', async () => {
     const { ask } = proxy;
     let writes = 0;
     proxy.ask = async (question) => {
@@ -141,6 +141,8 @@ describeRealConsul('after a cutover', () => {
     expect(await there('new')).toBe('after');
     expect(await part.prepareLocks(prefix, 30_000)).toBe(true);
     expect(await part.drained(prefix, 200)).toBe(false);
+    const index = gateway.view.highestIndex();
+    await until(() => must(part.tombstonesNeededFrom()) >= index);
   });
 
   test('changed, new and removed keys are copied to the source, with their flags', async () => {
@@ -360,6 +362,69 @@ describeRealConsul('after a cutover', () => {
     expect(part.state(prefix)).toMatchObject({ quarantined: 0 });
   });
 
+  test('direct writes that no sweep has found yet are contested after a change of zones', async () => {
+    await put('eu/a', 'ours');
+    await put('us/a', 'ours');
+    part.start();
+    const { stamp } = must(gateway.view.get(Kind.kv, `${prefix}us/a`));
+    await until(async () => {
+      const marks = await consulOver(proxy).reader.list('_gw/replicated/');
+      return (
+        marks.kind === 'list' && marks.entries.some(({ value }) => Buffer.from(value).includes(String(stamp)))
+      );
+    });
+    await putThere('eu/a', 'direct');
+    await putThere('us/a', 'direct');
+    await gateway.propose({ kind: 'zone-delegate', prefix: `${prefix}eu/`, toNodeId: 'other-gateway' });
+    await gateway.propose({ kind: 'zone-takeover', prefix: `${prefix}eu/`, reason: 'a test' });
+    await until(() => part.state(prefix)?.quarantined === 2);
+    expect([await there('eu/a'), await there('us/a')]).toEqual(['direct', 'direct']);
+  });
+
+  test('a contested key stays contested at the next single owner', async () => {
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('old', 'direct');
+    await part.sweep(prefix);
+    await part.stop();
+    gateway = new LiveGateway();
+    phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: 'other-gateway' }));
+    await put('old', 'later');
+    part = open();
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect([await there('old'), part.state(prefix)?.quarantined]).toEqual(['direct', 1]);
+  });
+
+  test('a copied key that was deleted directly is contested, though a client has written it since', async () => {
+    const records = [{ kind: Kind.kv, key: `${prefix}copied`, stamp: 1, born: 1, value: copied, ix: null }];
+    await gateway.propose({ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {}, records });
+    await put('copied', 'later');
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}copied`, why: 'deleted' }]);
+  });
+
+  test.each([
+    ['write right after a large value', 'x'.repeat(450_000), 'direct'],
+    ['deletion right after a transaction whose response is lost', 'small', undefined],
+  ])('a direct %s is contested', async (_, value, direct) => {
+    const { ask } = proxy;
+    proxy.ask = async (question) => {
+      const answer = await ask.call(proxy, question);
+      if ((await there('a')) !== value) return answer;
+      proxy.ask = ask;
+      const request = direct === undefined ? { method: 'DELETE' } : { method: 'PUT', body: direct };
+      await fetch(`${consul.url}/v1/kv/${prefix}a`, request);
+      return direct === undefined ? { kind: 'unknown', why: 'a test' } : answer;
+    };
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await put('a', value);
+    await until(() => part.state(prefix)?.quarantined === 1);
+    expect(await there('a')).toBe(direct);
+  });
+
   describe('on the way back', () => {
     const session = async (): Promise<string> => {
       const body = JSON.stringify({ Name: 'a test', LockDelay: '0s', TTL: '60s' });
@@ -526,6 +591,25 @@ describeRealConsul('after a cutover', () => {
       expect(unsent).toBe(1);
       // The next comparison would find the lock, too, half a minute later.
     }, 15_000);
+
+    test('the keeper takes a lock after its lock-delay, though the value was written meanwhile', async () => {
+      const made = await fetch(`${consul.url}/v1/session/create`, {
+        method: 'PUT',
+        body: '{"LockDelay":"2s"}',
+      });
+      const { ID } = (await made.json()) as { ID: string };
+      await fetch(`${consul.url}/v1/kv/${prefix}leader?flags=7&acquire=${ID}`, {
+        method: 'PUT',
+        body: 'holder',
+      });
+      await lock('leader', await session(), true);
+      await fetch(`${consul.url}/v1/session/destroy/${ID}`, { method: 'PUT' });
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await put('leader', 'later');
+      expect(await part.untilKept({ key: `${prefix}leader` }, 10_000)).toBe(true);
+      expect(await isKept('leader')).toBe(true);
+    });
 
     test('a lock that a crash left at the source goes to the keeper', async () => {
       const id = await session();
