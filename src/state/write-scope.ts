@@ -79,6 +79,8 @@ export interface WriteRights {
   sourceTermOf?(kind: Kind, key: string): number | undefined;
   /** See `Zones.isLentSince`. Default: no. */
   isLentSince?(row: Row): boolean;
+  /** Whether a row of the catalog is still Consul's copy, in the phase `cutover`. Default: no. */
+  isCopyInCutover?(row: Row): boolean;
   /**
    * Node id of the gateway that logged a row, and id of this gateway's node. Default: this gateway logged every row.
    */
@@ -175,6 +177,14 @@ export class WriteScope {
   /** See `Zones.isLentSince`. */
   isLentSince(row: Row): boolean {
     return this.#context.rights.isLentSince?.(row) === true;
+  }
+
+  /**
+   * To be called with an entry that a client has registered. If that changed nothing and the row is still Consul's copy, it is
+   * stored again. Otherwise an earlier change at Consul, which the cutover finds late, would replace it.
+   */
+  claimCopy(row: Row): void {
+    if (this.#context.rights.isCopyInCutover?.(row) === true) this.rewriteUnderOwnTerm(row.kind, row.key);
   }
 
   /** Node id of the gateway that logged a row. */

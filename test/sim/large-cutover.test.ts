@@ -3,7 +3,7 @@ import type { Method } from '../../compat/wire/http.ts';
 import { Comparison } from '../../migration/replication/cutover/comparison.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
-import { checkValue, getCheck, getService } from '../../src/state/catalog/catalog.ts';
+import { checkValue, getCheck, getNode, getService } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { readReplica } from './lib/clients.ts';
 import type { SimGateway } from './lib/gateway.ts';
@@ -243,6 +243,42 @@ describe('the cutover of a large catalog', () => {
       expect([outputAt(other, 98), outputAt(other, 99)]).toEqual(['direct', 'client']);
       for (let n = 60; n < 80; n++) expect(getService(other.store, node(n).Node, 'new')).toBeDefined();
       for (let n = 80; n < 90; n++) expect(getService(other.store, node(n).Node, `s${n}`)).toBeUndefined();
+    };
+    await play(script, 0, { ...plan, migratesCatalog: true });
+  });
+
+  test('keeps what clients register after the step, also unchanged, though it was deregistered directly before', async () => {
+    const script = async (scene: Scene): Promise<void> => {
+      const { fleet, owner, other, pass } = scene;
+      await fill(scene);
+      watchPauses(() => {
+        for (const n of [95, 96, 97]) direct(scene, 'deregister', { ...node(n), ServiceID: `s${n}` });
+        direct(scene, 'deregister', { ...node(98), CheckID: 'c' });
+        direct(scene, 'deregister', node(99));
+      });
+      cutOver(scene, owner, catalog);
+      for (let tick = 0; tick < 1000 && fleet.migration.catalog.phaseOf(owner) !== 'cutover'; tick++)
+        await pass(10);
+      const statuses: number[] = [];
+      for (const body of [
+        { ...node(96), Service: { Service: 's96' } },
+        { ...node(97), Check: { ...check(97, 'client'), CheckID: 'own', ServiceID: 's97' } },
+        { ...node(98), Check: check(98, 'first'.padEnd(3000)) },
+        node(99),
+      ])
+        send(scene, owner, 'PUT', '/v1/catalog/register', JSON.stringify(body), (status) =>
+          statuses.push(status),
+        );
+      await pass(20_000);
+      expect(statuses).toEqual([200, 200, 200, 200]);
+      const rows = [
+        getService(other.store, node(95).Node, 's95'),
+        getService(other.store, node(96).Node, 's96'),
+        getCheck(other.store, node(97).Node, 'own'),
+        getCheck(other.store, node(98).Node, 'c'),
+        getNode(other.store, node(99).Node),
+      ];
+      expect(rows.map(Boolean)).toEqual([false, true, true, true, true]);
     };
     await play(script, 0, { ...plan, migratesCatalog: true });
   });

@@ -1,8 +1,10 @@
-import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { checksOfNode, checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { ownEntryOf, type MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import { sourceIndexOf } from '../../../src/state/migration/source-index.ts';
 import type { TxnOp } from '../../../src/state/kv/txn.ts';
+import type { RowView } from '../../../src/state/store.ts';
+import type { ServiceValue } from '../../../src/state/values.ts';
 import { nodeOfRow } from '../catalog/catalog-entries.ts';
 import { CatalogTail, type CatalogTailOptions } from '../catalog/catalog-tail.ts';
 import type { TailDeps } from '../deps.ts';
@@ -40,6 +42,11 @@ export async function closingPass(
     if (outcome.errors.length === 0) adopted += ops.length;
     // A client has changed one of the entries meanwhile, or has removed its node.
     else if (records.length > 1) for (const record of records) await adopt([record]);
+    else
+      gateway.log.warn(
+        { node: records.map(nodeOfRow)[0], why: outcome.errors[0]?.what },
+        'a direct change of the catalog during its cutover was not copied',
+      );
   };
   const store = async (records: readonly MirrorRecord[]): Promise<void> => {
     if (records.length === 0) return;
@@ -71,9 +78,22 @@ function operationOf({ gateway, zones }: TailDeps, record: MirrorRecord, term: n
     verb: value === null ? 'delete-cas' : 'cas',
     index: BigInt(row?.value ? row.modifyIndex : 0),
   } as const;
-  if (kind === Kind.service) return { ...op, kind: 'service', service: serviceValue(entry) };
+  if (kind === Kind.service) {
+    const service = serviceValue(entry);
+    return value === null && hasClientCheck(gateway.view, service, term)
+      ? undefined
+      : { ...op, kind: 'service', service };
+  }
   if (kind === Kind.check) return { ...op, kind: 'check', check: checkValue(entry) };
   if (kind !== Kind.node || (value === null && ownEntryOf(gateway.view, key, term) !== undefined))
     return undefined;
   return { ...op, kind: 'node', node: nodeValue(entry) };
+}
+
+/** Deleting such an instance would delete what a client has written since the cutover. */
+function hasClientCheck(view: RowView, { node, id }: ServiceValue, term: number): boolean {
+  return [...checksOfNode(view, node)].some(
+    (row) =>
+      row.value !== null && row.term > term && checkValue(row).serviceId.toLowerCase() === id.toLowerCase(),
+  );
 }

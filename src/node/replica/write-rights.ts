@@ -2,6 +2,7 @@ import { nextOwnNodeTimeline } from '../../state/catalog/own-node-version.ts';
 import { creatorTerm, deletionsWin, isCatalog, Kind, ownNodeTerm } from '../../state/kinds.ts';
 import { defaultSourceTerm } from '../../state/migration/mirror.ts';
 import { authorityOf } from '../../state/migration/phases.ts';
+import { sourceIndexOf } from '../../state/migration/source-index.ts';
 import type { WriteRights } from '../../state/write-scope.ts';
 import { lends } from '../../state/zones/zones.ts';
 import type { Writer } from './writer.ts';
@@ -37,5 +38,7 @@ export function rightsOf(writer: Writer): WriteRights {
       return authorityOf(rule.phase) === 'source' ? term : undefined;
     },
     isLentSince: ({ kind, key, term }) => writer.zones.isLentSince(kind, key, term),
+    isCopyInCutover: (row) =>
+      writer.phases.catalog?.phase === 'cutover' && sourceIndexOf(writer.zones, row) !== undefined,
   };
 }

@@ -82,7 +82,11 @@ function coordinateKey(coordinate: CoordinateValue): string {
 function register(scope: WriteScope, command: CatalogRegister): Refusal | undefined {
   const known = getNode(scope.view, command.node.node) !== undefined;
   if (!(command.skipNodeUpdate && known)) {
-    const problem = ensureNode(scope, command.node);
+    const problem = ensureNode(
+      scope,
+      command.node,
+      command.service === undefined && command.checks.length === 0,
+    );
     if (problem !== undefined) return prefixed('failed inserting node: ', problem);
   }
   if (command.service !== undefined) {
@@ -170,7 +174,7 @@ function childrenOf(view: RowView, kind: Kind, node: string): Iterable<Row> {
  * CreateIndex kept. A name that belongs to another live node (its serfHealth exists and is not critical) is refused,
  * with Consul's text. A registration with an id may take over a node that had none, but not as a renaming.
  */
-export function ensureNode(scope: WriteScope, node: NodeValue): Refusal | undefined {
+export function ensureNode(scope: WriteScope, node: NodeValue, isAlone = true): Refusal | undefined {
   if (node.node === '') return refused('Must provide node');
   const key = catalogKey(node.node);
   if (node.id !== '') {
@@ -187,7 +191,9 @@ export function ensureNode(scope: WriteScope, node: NodeValue): Refusal | undefi
       return undefined;
     }
   }
-  scope.put(Kind.node, key, encodeValue(node), node.id === '' ? null : node.id.toLowerCase());
+  const row = scope.put(Kind.node, key, encodeValue(node), node.id === '' ? null : node.id.toLowerCase());
+  // A service or check that is registered with the node keeps it from being deleted.
+  if (isAlone) scope.claimCopy(row);
   return undefined;
 }
 
@@ -211,7 +217,7 @@ export function ensureService(scope: WriteScope, service: ServiceValue): Refusal
   const key = catalogKey(service.node, service.id);
   const held = scope.view.get(Kind.service, key);
   const ix = service.service.toLowerCase();
-  scope.put(Kind.service, key, encodeValue(service), ix);
+  scope.claimCopy(scope.put(Kind.service, key, encodeValue(service), ix));
   if (held === undefined || held.ix === null || held.ix === ix) return undefined;
   raiseIndexFloor(scope, held.ix);
   // Checks are found by the name of their service. Left under the old name, a critical one would no longer count.
@@ -253,7 +259,7 @@ export function ensureCheck(scope: WriteScope, check: CheckValue): Refusal | und
   const held = scope.view.get(Kind.check, key);
   // A check belongs to a service only if it has the service's id, whatever service name it carries.
   const ix = filled.serviceId === '' ? null : filled.serviceName.toLowerCase();
-  scope.put(Kind.check, key, encodeValue(filled), ix);
+  scope.claimCopy(scope.put(Kind.check, key, encodeValue(filled), ix));
   if (held !== undefined && held.ix !== ix) raiseIndexFloor(scope, held.ix ?? nodeFloorKey(check.node));
   if (filled.status === 'critical') invalidateSessionsOfCheck(scope, check.node, check.checkId);
   return undefined;
