@@ -40,6 +40,7 @@ export class NameAudit implements Part {
   isFiltered = false;
   readonly #host: AuditHost;
   #index = 0;
+  #looksBegun = 0;
   /** The next look also lists the names of this replica, which may have changed while another gateway was the copier. */
   #isThorough = true;
 
@@ -69,6 +70,7 @@ export class NameAudit implements Part {
       [this.bytes, this.nameless, this.isFiltered] = [0, [], false];
       return { isChanged: false, isCertain: true, bytes: 0, restMs: limits.restMs };
     }
+    const look = ++this.#looksBegun;
     const before = new Map(table.all.map((leaf) => [leaf, leaf.fingerprint]));
     const list = await reader.keys(rule.prefix, undefined, options);
     this.#index = list.kind === 'keys' ? provenIndex(list.meta, `${rule.prefix}*`) : 0;
@@ -84,7 +86,8 @@ export class NameAudit implements Part {
     for await (const [leaf, fingerprint] of scheduler.paced(before)) {
       // A leaf that was read meanwhile may be ahead of the list.
       if (fingerprint === undefined || fingerprint !== leaf.fingerprint) continue;
-      if (!digests.has(leaf) && leaf.content.items === 0) this.#drop(leaf);
+      // A later look may have seen a new key there, and relies on the leaf to read it.
+      if (!digests.has(leaf) && leaf.content.items === 0 && look === this.#looksBegun) this.#drop(leaf);
       else if (digests.get(leaf) !== fingerprint.names) {
         if (isThorough) leaf.forget();
         this.#host.parts.of(leaf)?.distrust();
