@@ -310,7 +310,9 @@ export class CatalogTail implements RuleTail {
           part.forget();
           this.parts.of(part)?.distrust();
         }
-        for (const name of [...items, ...here]) this.#follow(name);
+        // A new service may be as old as the list before this one.
+        const currentMs = this.parts.of(this.#lists.names)?.currentMs;
+        for (const name of [...items, ...here]) this.#follow(name, currentMs);
         this.#beginAudit();
         const odd = items.filter((name) => !isPathSafe(name));
         return {
@@ -336,7 +338,7 @@ export class CatalogTail implements RuleTail {
     return names;
   }
 
-  #follow(spelled: string): void {
+  #follow(spelled: string, currentMs?: number): void {
     const name = spelled.toLowerCase();
     if (this.#services.has(name) || !isCopiedService(spelled)) return;
     const { reader, gateway } = this.#deps;
@@ -372,7 +374,7 @@ export class CatalogTail implements RuleTail {
     part.storedIndex = this.#listed?.has(name) === true ? this.#options.serviceIndexes?.get(name) : undefined;
     if (part.storedIndex === undefined) this.#unread.add(name);
     this.#services.set(name, part);
-    this.parts.add(part);
+    this.parts.add(part, currentMs === undefined ? undefined : { currentMs });
   }
 
   #audit(): ListPart<CatalogItem> {
