@@ -28,6 +28,8 @@ export interface Attachment {
   readonly digest: string | undefined;
   /** Why the token lacked `node:write` when it was last checked. */
   tokenProblem: string | undefined;
+  /** The host has attached with its secret, and no token has been accepted since. */
+  isBySecret: boolean;
   isCheckingToken: boolean;
 }
 
@@ -35,7 +37,7 @@ export function publishing(
   op: 'attach' | 'update',
   generation: number,
   entries: HostEntries,
-  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'reconnect'>,
+  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect'>,
 ) {
   const health = {
     ...aliveHealth(entries.node.node),
@@ -43,7 +45,8 @@ export function publishing(
     ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
     ...(standing.reconnect !== undefined && { reconnect: standing.reconnect }),
   };
-  return { kind: 'attached-node', op, generation, entries, health, retagged: [] } as const;
+  const onlyExisting = standing.isBySecret || standing.tokenProblem !== undefined;
+  return { kind: 'attached-node', op, generation, entries, health, retagged: [], onlyExisting } as const;
 }
 
 /** The index of the last write to a row of the node. */

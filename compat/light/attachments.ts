@@ -35,7 +35,7 @@ import { RecentEvents } from './recent-events.ts';
 import { failedHealth } from './stranded-hosts.ts';
 import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
 import type { Fitness } from './fitness.ts';
-import { isSecretOf, publishedEntries, secretDigest, stillPublished } from './host-secret.ts';
+import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
 import { generationOf } from '../../src/state/catalog/own-node-version.ts';
 import {
   isSameHost,
@@ -184,9 +184,11 @@ export class Attachments {
       region: request.reconnect.region ?? this.#peers.region,
     };
     const standing = {
-      reconnect,
+      // The secret cannot lengthen its own life.
+      reconnect: kept === undefined ? reconnect : checkValue(must(attachedHealth(view, node))).reconnect,
       digest: secret && secretDigest(secret),
       tokenProblem: isPending ? undefined : why,
+      isBySecret: kept !== undefined,
     };
     const sameId = getNodeById(view, state.node.id);
     const borrowed = coordinate();
@@ -384,6 +386,7 @@ export class Attachments {
       const why = tokenProblem(writeProblem(resolution, [['node', node]]));
       if (why === undefined) {
         attachment.token = token;
+        attachment.isBySecret = false;
         return undefined;
       }
       refusal ??= {
@@ -424,12 +427,12 @@ export class Attachments {
 
   /** Gives the attachment up if a later one has written to the node, or if the node of a host without a token was removed. */
   async #publish(attachment: Attachment, retagged: readonly string[]): Promise<void> {
-    const { generation, entries: all, key, id } = attachment;
-    const entries = attachment.tokenProblem === undefined ? all : stillPublished(this.#options.view, all);
-    const outcome =
-      entries &&
-      (await this.#propose({ ...publishing('update', generation, entries, attachment), retagged }));
-    if (outcome?.kind === 'catalog' || !this.#byId.has(id)) return;
+    const { generation, entries, key, id } = attachment;
+    const outcome = await this.#propose({
+      ...publishing('update', generation, entries, attachment),
+      retagged,
+    });
+    if (outcome.kind === 'catalog' || !this.#byId.has(id)) return;
     this.#drop(attachment);
     this.nodeChanged(key);
   }

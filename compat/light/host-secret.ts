@@ -1,13 +1,6 @@
 import { createHash } from 'node:crypto';
 import { attachedHealth, rowsOfNode, type HostEntries } from '../../src/state/catalog/attached-nodes.ts';
-import {
-  checkValue,
-  getCheck,
-  getNode,
-  getService,
-  nodeValue,
-  serviceValue,
-} from '../../src/state/catalog/catalog.ts';
+import { checkValue, nodeValue, serviceValue } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { RowView } from '../../src/state/store.ts';
 
@@ -20,20 +13,6 @@ export const secretDigest = (secret: string): string =>
 export function isSecretOf(view: RowView, node: string, secret: string | undefined): boolean {
   const health = attachedHealth(view, node);
   return !!secret && health !== undefined && checkValue(health).secretDigest === secretDigest(secret);
-}
-
-/** Leaves out what has been deregistered, which only a token may register again. Undefined: the node has been. */
-export function stillPublished(
-  view: RowView,
-  { node, services, checks }: HostEntries,
-): HostEntries | undefined {
-  return (
-    getNode(view, node.node) && {
-      node,
-      services: services.filter(({ id }) => getService(view, node.node, id) !== undefined),
-      checks: checks.filter(({ checkId }) => getCheck(view, node.node, checkId) !== undefined),
-    }
-  );
 }
 
 /** What the catalog has of a host. Undefined: it has no such node. */

@@ -14,7 +14,9 @@ export function withKeptOutputs<T extends HostState>(view: RowView, state: T): T
     const { value, token, isOutputDeferred } = check;
     const row = isOutputDeferred && getCheck(view, value.node, value.checkId);
     const held = row && checkValue(row);
-    return held?.status === value.status ? { value: { ...value, output: held.output }, token } : check;
+    return held?.status === value.status && held.serviceId === value.serviceId
+      ? { value: { ...value, output: held.output }, token }
+      : check;
   });
   return { ...state, checks };
 }

@@ -7,6 +7,7 @@ import type { WriteScope } from '../write-scope.ts';
 import {
   checksOfNode,
   checkValue,
+  getCheck,
   getNode,
   getNodeById,
   getService,
@@ -44,6 +45,8 @@ interface Publish {
   readonly coordinate?: Coordinate;
   /** Ids of the services whose tags the host has just changed. Others with EnableTagOverride keep the catalog's tags. */
   readonly retagged: readonly string[];
+  /** The host has no token, so what has been deregistered is left out. */
+  readonly onlyExisting?: boolean;
 }
 
 /** Replaces a serfHealth that this gateway wrote. Nothing happens if another gateway has the node by now. */
@@ -111,7 +114,7 @@ export function applyAttachedNode(scope: WriteScope, command: AttachedNodeComman
   switch (command.op) {
     case 'attach':
     case 'update':
-      return publish(scope, command);
+      return command.onlyExisting === true ? publishExisting(scope, command) : publish(scope, command);
     case 'fail': {
       const held = attachedHealth(scope.view, command.health.node);
       const { generation } = command;
@@ -165,6 +168,19 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
   // The node was shown as critical because its previous gateway had failed.
   scope.delete(Kind.memberHealth, healthKey(node.node));
   return done;
+}
+
+function publishExisting(scope: WriteScope, command: Publish): CatalogOutcome {
+  const { view } = scope;
+  const { node, services, checks } = command.entries;
+  if (getNode(view, node.node) === undefined)
+    return refused('the node was deregistered, and only a token can register it again');
+  const entries = {
+    node,
+    services: services.filter(({ id }) => getService(view, node.node, id) !== undefined),
+    checks: checks.filter(({ checkId }) => getCheck(view, node.node, checkId) !== undefined),
+  };
+  return publish(scope, { ...command, entries });
 }
 
 /** The live rows of a node, and the tombstones that an update replaces. A host may have thousands of others. */

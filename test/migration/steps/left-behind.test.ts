@@ -69,7 +69,12 @@ describeRealConsul('what stays at Consul', () => {
       judgeClientAgents(await readAt(server.url, (context) => readLeftBehind(context, gateway.view))).state;
     const attach = (name: string): Promise<unknown> => {
       const node = { node: name, id: name, address: '127.0.0.1', taggedAddresses: null, meta: null };
-      const standing = { digest: undefined, tokenProblem: undefined, reconnect: undefined };
+      const standing = {
+        digest: undefined,
+        tokenProblem: undefined,
+        isBySecret: false,
+        reconnect: undefined,
+      };
       return gateway.propose(publishing('attach', 1, { node, services: [], checks: [] }, standing));
     };
     try {

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import { rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
-import { getService, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { attachedHealth, rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { checkValue, getService, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { Command } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { register, serviceOf } from '../../node/machine.ts';
@@ -263,6 +263,26 @@ test('a secret that is ended while its host attaches does not come back', async 
   void attachments.revoke(host.name);
   await world.pass(1000);
   expect(await second).toMatchObject({ kind: 'refused' });
+});
+
+test('while its token is being resolved, a secret neither registers a service again nor changes when its node is removed', async () => {
+  const world = await worldWith(1, 0);
+  const [host, gateway] = [world.addHost(0), world.gateway(0)];
+  const { attachments } = world.agentsOf(gateway);
+  host.set('web', 'passing');
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const first = attachments.attach({ ...request, generation: 1, secret: '' });
+  await world.pass(1000);
+  const { secret } = (await first) as { secret: string };
+  world.resolve = () => new Promise(() => {});
+  const second = attachments.attach({ ...request, generation: 2, secret, reconnect: { ms: 1e12 } });
+  await world.pass(1000);
+  expect(await second).toMatchObject({ kind: 'attached' });
+  expect(getService(gateway.store, host.name, 'web')).toBeDefined();
+  propose(gateway, { kind: 'catalog-deregister', node: host.name, serviceId: 'web', checkId: '' });
+  await world.pass(1000);
+  expect(getService(gateway.store, host.name, 'web')).toBeUndefined();
+  expect(checkValue(must(attachedHealth(gateway.store, host.name))).reconnect).toBeUndefined();
 });
 
 test('hosts return to a restarted gateway over time', async () => {
