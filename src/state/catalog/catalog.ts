@@ -82,11 +82,7 @@ function coordinateKey(coordinate: CoordinateValue): string {
 function register(scope: WriteScope, command: CatalogRegister): Refusal | undefined {
   const known = getNode(scope.view, command.node.node) !== undefined;
   if (!(command.skipNodeUpdate && known)) {
-    const problem = ensureNode(
-      scope,
-      command.node,
-      command.service === undefined && command.checks.length === 0,
-    );
+    const problem = ensureNode(scope, command.node);
     if (problem !== undefined) return prefixed('failed inserting node: ', problem);
   }
   if (command.service !== undefined) {
@@ -174,7 +170,7 @@ function childrenOf(view: RowView, kind: Kind, node: string): Iterable<Row> {
  * CreateIndex kept. A name that belongs to another live node (its serfHealth exists and is not critical) is refused,
  * with Consul's text. A registration with an id may take over a node that had none, but not as a renaming.
  */
-export function ensureNode(scope: WriteScope, node: NodeValue, isAlone = true): Refusal | undefined {
+export function ensureNode(scope: WriteScope, node: NodeValue): Refusal | undefined {
   if (node.node === '') return refused('Must provide node');
   const key = catalogKey(node.node);
   if (node.id !== '') {
@@ -191,9 +187,9 @@ export function ensureNode(scope: WriteScope, node: NodeValue, isAlone = true): 
       return undefined;
     }
   }
-  const row = scope.put(Kind.node, key, encodeValue(node), node.id === '' ? null : node.id.toLowerCase());
-  // A service or check that is registered with the node keeps it from being deleted.
-  if (isAlone) scope.claimCopy(row);
+  scope.claimCopy(
+    scope.put(Kind.node, key, encodeValue(node), node.id === '' ? null : node.id.toLowerCase()),
+  );
   return undefined;
 }
 
