@@ -121,6 +121,11 @@ export class CopyBackStore {
     return (this.#gateway.view.get(kind, `q/${key}`)?.value ?? null) !== null;
   }
 
+  /** Whether a contested key was also marked at Consul. Single owners before 0.5 marked none. */
+  wasMarked(key: string): boolean {
+    return this.#read<readonly unknown[]>(`q/${key}`)?.[3] === true;
+  }
+
   /** The contested keys below a prefix that come after `after`, in bytewise order. */
   *contested(prefix: string, after = ''): Iterable<ContestedKey> {
     const from = after === '' ? `q/${prefix}` : `q/${after}\0`;
@@ -204,7 +209,7 @@ export function dropBatch(prefix: string): Change {
 
 export function keepContested(contested: ContestedKey): Change {
   const { key, why, index, atMs } = contested;
-  return { ...put(`q/${key}`, [why, index, atMs]), mark: { key, contested } };
+  return { ...put(`q/${key}`, [why, index, atMs, true]), mark: { key, contested } };
 }
 
 export function dropContested(key: string): Change {

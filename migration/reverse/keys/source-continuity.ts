@@ -151,7 +151,7 @@ export class SourceContinuity {
     const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
-    await this.#takeContested(why === undefined && (store.baseline(prefix)?.ballot ?? 0) > 0);
+    await this.#takeContested(why !== undefined);
     await store.forget(prefix, isOwn);
     const progress = await this.#progress();
     await this.#assertLeads();
@@ -189,17 +189,19 @@ export class SourceContinuity {
     await store.write(keepProgress(prefix, now));
   }
 
-  /** Takes over the keys that earlier owners and leaders found contested. `isOutdated`: an operator may have decided about those known here. */
-  async #takeContested(isOutdated: boolean): Promise<void> {
+  /** Takes over the keys that earlier owners and leaders found contested. A mark is gone after an operator's decision, or a restore. */
+  async #takeContested(isRestored: boolean): Promise<void> {
     const { consul, store, rule, isOwn } = this.#options;
     const marked = (await readMarks(consul)).filter(({ key }) => isOwn(key));
     const markedKeys = new Set(marked.map(({ key }) => key));
     const unmarked = [...store.contested(rule.prefix)].filter(
       ({ key }) => isOwn(key) && !markedKeys.has(key),
     );
+    const wasLeader = (store.baseline(rule.prefix)?.ballot ?? 0) > 0;
+    const isDecided = (key: string): boolean => !isRestored && (wasLeader || store.wasMarked(key));
     await store.write(
       ...marked.filter(({ key }) => !store.isContested(key)).map(keepContested),
-      ...unmarked.map((each) => (isOutdated ? dropContested(each.key) : keepContested(each))),
+      ...unmarked.map((each) => (isDecided(each.key) ? dropContested(each.key) : keepContested(each))),
     );
   }
 

@@ -1,3 +1,4 @@
+import { Kind } from '../../../src/state/kinds.ts';
 import {
   countUncopied,
   uncopiedKey,
@@ -57,7 +58,11 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       const written = store.written(key);
       // The second condition means that this gateway wrote the key after Consul's response.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
-      const isOvertaken = (): boolean => isQueued(key) || store.written(key) !== written;
+      // A replicated deletion leaves no record in the store, so only the row shows it.
+      const indexHere = (): number | undefined => gateway.view.get(Kind.kv, key)?.modifyIndex;
+      const before = indexHere();
+      const isOvertaken = (): boolean =>
+        isQueued(key) || store.written(key) !== written || indexHere() !== before;
       const action = decisions.of(key, there ?? null, baseline);
       if (action.kind === 'same') {
         if (written === undefined ? options.isInherited(action.index) : written !== action.index)

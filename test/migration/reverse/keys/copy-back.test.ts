@@ -381,12 +381,14 @@ describeRealConsul('after a cutover', () => {
     expect([await there('eu/a'), await there('us/a')]).toEqual(['direct', 'direct']);
   });
 
-  test('a contested key stays contested at the next single owner', async () => {
+  test('a contested key stays contested at the next single owner, and the decision there also holds for the first', async () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
     await putThere('old', 'direct');
     await part.sweep(prefix);
+    await gateway.propose({ kind: 'zone-delegate', prefix, toNodeId: 'other-gateway' });
     await part.stop();
+    const first = gateway;
     gateway = new LiveGateway();
     phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: 'other-gateway' }));
     await put('old', 'later');
@@ -394,6 +396,17 @@ describeRealConsul('after a cutover', () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect([await there('old'), part.state(prefix)?.quarantined]).toEqual(['direct', 1]);
+
+    await part.keepHere([`${prefix}old`]);
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await part.stop();
+    gateway = first;
+    await gateway.propose({ kind: 'zone-takeover', prefix, reason: 'a test' });
+    await put('old', 'last');
+    part = open();
+    part.start();
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect([await there('old'), part.state(prefix)?.quarantined]).toEqual(['last', 0]);
   });
 
   test('a copied key that was deleted directly is contested, though a client has written it since', async () => {
