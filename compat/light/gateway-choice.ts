@@ -19,6 +19,8 @@ export type Choice =
 const equallyNearMs = 10;
 /** The gateway that has just failed is asked this much later than the others. */
 const penaltyMs = 500;
+/** Once a hindered gateway would take it, an agent without a gateway waits this long for a sound one. Its host is about to turn critical. */
+const soundMsMax = 1000;
 /** An agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
 const nearerMs = 50;
 /** An agent moves to a gateway that has less than this share of the hosts of its own. */
@@ -40,7 +42,7 @@ export class GatewayChoice {
   async nearest(present: string | undefined, failed: string | undefined): Promise<Choice> {
     const { all } = this.#list;
     const answers = new Map<string, Ready | Trouble>();
-    const sound = await this.#firstSound(all, answers, failed);
+    const sound = await this.#firstSound(all, answers, failed, soundMsMax);
     const taking = [...answers].find(([, { kind }]) => kind === 'ready')?.[0];
     const gateway = sound ?? taking;
     if (gateway !== undefined) return { gateway };
@@ -88,11 +90,12 @@ export class GatewayChoice {
     return { gateway: (nearer[0] ?? emptier[0])?.url, isComplete: all.length === asked.length };
   }
 
-  /** Collects the other answers in `answers`, in the order of their arrival. */
+  /** Collects the other answers in `answers`, in the order of their arrival. Gives up `waitMs` after a hindered gateway's answer. */
   #firstSound(
     gateways: readonly string[],
     answers: Map<string, Ready | Trouble>,
     failed: string | undefined,
+    waitMs?: number,
   ): Promise<string | undefined> {
     return new Promise((resolve) => {
       if (gateways.length === 0) resolve(undefined);
@@ -100,6 +103,8 @@ export class GatewayChoice {
         const answer = await this.#ready(gateway);
         answers.set(gateway, answer);
         const isSound = answer.kind === 'ready' && answer.isSound !== false;
+        if (answer.kind === 'ready' && !isSound && waitMs !== undefined)
+          cancels.push(this.#ports.setTimer(waitMs, () => resolve(undefined)));
         if (!isSound && answers.size < gateways.length) return;
         for (const cancel of cancels) cancel();
         resolve(isSound ? gateway : undefined);
