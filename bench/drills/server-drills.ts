@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../src/kernel/assert.ts';
+import { eventually } from '../../test/support/reference/fleet.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { type Drill, faultMs, type Scene } from './drill.ts';
 import {
@@ -143,12 +144,19 @@ const ofAllServers: readonly Drill[] = [
     isOfOneMachine: false,
     run: (scene) =>
       inTurn(scene, serversOfEu(scene), async (old) => {
-        await scene.fleet.addServer(`${old.name}b`, 'eu');
+        const { api } = await scene.fleet.addServer(`${old.name}b`, 'eu');
         await sleep(12_000);
         scene.network.unplug(old);
         await old.kill();
         scene.fleet.forget(old);
         await sleep(5000);
+        // One at a time: the next server starts once this one's seat is taken.
+        await eventually(async () => {
+          const { Servers } = await api.json<{ Servers: { Node: string }[] }>(
+            '/v1/operator/raft/configuration',
+          );
+          return Servers.every(({ Node }) => Node !== old.name);
+        }, 90_000);
       }),
   },
   atAllServers('all-disks-slow', (server) => delayFlushes(server, 1200)),
