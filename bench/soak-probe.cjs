@@ -12,7 +12,6 @@ process.on('SIGUSR2', () => {
   // Buffers are freed in the background.
   setTimeout(() => {
     gc();
-
     writeFileSync('memory.new', JSON.stringify(process.memoryUsage()));
     renameSync('memory.new', 'memory');
   }, 100);
