@@ -58,6 +58,13 @@ export class WritePauses {
     return true;
   }
 
+  /** The ids of the pauses of exactly this rule. */
+  idsOf(of: MigrationKind, prefix: string): readonly string[] {
+    return [...this.#pauses]
+      .filter(([, pause]) => pause.of === of && pause.prefix === prefix)
+      .map(([id]) => id);
+  }
+
   get size(): number {
     return this.#pauses.size;
   }

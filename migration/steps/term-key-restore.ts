@@ -1,6 +1,8 @@
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
+import { askAll } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 import { actsFor, leadershipOf } from '../ports/leadership.ts';
 import type { MigrationPart, ConsulContext } from '../ports/parts.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
@@ -78,7 +80,7 @@ const leaderLooksMs = 10_000;
 /** Restores the term keys of cutovers that were cut short by a crash of this gateway, or by a failover of its group. */
 export function openTermKeyRestore(
   { gateway, phases, consul }: ConsulContext,
-  pauses: Pick<WritePauses, 'size'>,
+  pauses: Pick<WritePauses, 'size' | 'idsOf'>,
   zones: () => Zones,
   /** Whether this gateway coordinates a cutover or a rollback now. */
   isMoving: () => boolean,
@@ -103,6 +105,8 @@ export function openTermKeyRestore(
       // A new leader resets the key while its predecessor's pause still holds writes, so that none of them fails.
       const mustWait = leadership === undefined ? pauses.size > 0 : isMoving();
       if (looked.get(rule.prefix) === name || mustWait) continue;
+      // Taken before the leadership is confirmed, so that no pause of a later cutover is among them.
+      const abandoned = pauses.idsOf('kv', rule.prefix);
       // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
       const isCalledOff = async (): Promise<boolean> =>
         (await leadership?.settle()) !== false &&
@@ -111,6 +115,9 @@ export function openTermKeyRestore(
       try {
         if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
           restored.push(rule.prefix);
+          // At a gateway that misses this call, the pause expires (rule S1 of authority-move.ts).
+          for (const id of abandoned) void askAll(gateway, gateway.gateways(), calls.resumeWrites, { id });
+
           gateway.log.warn(
             { prefix: rule.prefix },
             'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',

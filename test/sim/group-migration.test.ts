@@ -11,15 +11,20 @@ const key = `${prefix}reg/0`;
 
 const leaderOf = ({ fleet }: Scene): SimGateway => must(fleet.group.leader);
 
-/** Writes as a client does. Returns the status, or 0 without an answer. */
-async function put({ fleet, pass }: Scene, at: SimGateway, value: string): Promise<number> {
-  let status = 0;
+/** Writes as a client does. */
+function send({ fleet }: Scene, at: SimGateway, value: string, onStatus: (status: number) => void): void {
   const id = fleet.clients.registers.invoke(at.name, key, { kind: 'write', value }, fleet.nowMs);
-  fleet.migration.process(at)?.request('PUT', `/v1/kv/${key}`, value, (answer) => {
-    status = answer.status;
+  fleet.migration.process(at)?.request('PUT', `/v1/kv/${key}`, value, ({ status }) => {
     if (status === 200) fleet.clients.registers.complete(id, { applied: true }, fleet.nowMs);
+    onStatus(status);
   });
-  await pass(1000);
+}
+
+/** Returns the status of a write, or 0 without an answer. */
+async function put(scene: Scene, at: SimGateway, value: string): Promise<number> {
+  let status = 0;
+  send(scene, at, value, (answered) => (status = answered));
+  await scene.pass(1000);
   return status;
 }
 
@@ -59,6 +64,26 @@ test('the next leader sets back the term key of a cutover that died with its pre
     ]);
     await restart(scene, dead);
     await scene.cutOver();
+  }, 3);
+});
+
+test('paused writes continue at every gateway once the next leader has reset the term key', async () => {
+  await play(async (scene) => {
+    const { fleet } = scene;
+    const { migration } = fleet;
+    await put(scene, leaderOf(scene), 'before');
+    const responses: number[] = [];
+    let soonAfterReset: number[] = [];
+    const dead = await stepWith(scene, 'step', (leader) => {
+      leader.crash('killed');
+      for (const at of fleet.up) send(scene, at, at.name, (status) => responses.push(status));
+      migration.source.onChange = (changed) => {
+        if (changed === gatewayKey.term(prefix))
+          fleet.queue.after(2500, () => (soonAfterReset = [...responses]));
+      };
+    });
+    expect(soonAfterReset).toEqual(fleet.up.map(() => 200));
+    await restart(scene, dead);
   }, 3);
 });
 
