@@ -103,17 +103,17 @@ export function openTermKeyRestore(
       const period = leadership && Math.floor(gateway.clock.monoMs() / leaderLooksMs);
       const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
       // A new leader resets the key while its predecessor's pause still holds writes, so that none of them fails.
-      const mustWait = leadership === undefined ? pauses.size > 0 : isMoving();
-      if (looked.get(rule.prefix) === name || mustWait) continue;
+      const mustWait = (): boolean => (leadership === undefined ? pauses.size > 0 : isMoving());
+      if (looked.get(rule.prefix) === name || mustWait()) continue;
       // Taken before the leadership is confirmed, so that no pause of a later cutover is among them.
       const abandoned = pauses.idsOf('kv', rule.prefix);
       // A step in the open batch may still be chosen, and another cutover may have begun meanwhile.
       const isCalledOff = async (): Promise<boolean> =>
         (await leadership?.settle()) !== false &&
-        !isMoving() &&
+        !mustWait() &&
         ruleAt(phases, 'kv', rule.prefix)?.step === rule.step;
       try {
-        if ((await restoreTermKey(consul, rule, ownership, leadership && isCalledOff)) === 'restored') {
+        if ((await restoreTermKey(consul, rule, ownership, isCalledOff)) === 'restored') {
           restored.push(rule.prefix);
           // At a gateway that misses this call, the pause expires (rule S1 of authority-move.ts).
           for (const id of abandoned) void askAll(gateway, gateway.gateways(), calls.resumeWrites, { id });
@@ -123,7 +123,7 @@ export function openTermKeyRestore(
             'a cutover was interrupted: its term key at Consul was reset, and writes continue as before',
           );
         }
-        looked.set(rule.prefix, name);
+        if (!mustWait()) looked.set(rule.prefix, name);
         problem = undefined;
       } catch (error) {
         problem = errorText(error);

@@ -182,6 +182,30 @@ test('a cutover that is aborted after its term key has risen fails no write', as
   });
 });
 
+test('a restarted owner whose check of the term key is slow does not reset the key of the next cutover', async () => {
+  await play(async (scene) => {
+    const { fleet, owner, pass } = scene;
+    const { links, source } = fleet.migration;
+    send(scene, owner, 'PUT', `/v1/kv/${keyOf(0)}`, 'before', () => {});
+    await pass(1000);
+    owner.crash('killed');
+    fleet.restart(owner);
+    await pass(10_000);
+    const before = Number(source.get(`_gw/term/${prefix}`));
+    const terms: number[] = [];
+    source.onChange = (key) => key === `_gw/term/${prefix}` && terms.push(Number(source.get(key)));
+    let result = '';
+    links.proxy = (name, request) => {
+      if (name !== owner.name || !request.startsWith(`GET /v1/kv/_gw/term/${prefix}`)) return undefined;
+      links.proxy = () => undefined;
+      fleet.queue.after(1, () => cutOver(scene, owner, { prefix }, (report) => ({ result } = report)));
+      return 3000;
+    };
+    await pass(15_000);
+    expect([result, Math.min(...terms) > before]).toEqual(['done', true]);
+  });
+});
+
 describe('the cutover of a large catalog', () => {
   const catalog = { kind: 'catalog', prefix: '' };
   const node = (n: number) => ({ Node: `large-${n}`, Address: '192.0.2.9' });
