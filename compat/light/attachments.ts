@@ -184,8 +184,7 @@ export class Attachments {
       region: request.reconnect.region ?? this.#peers.region,
     };
     const standing = {
-      // The secret cannot lengthen its own life.
-      reconnect: kept === undefined ? reconnect : checkValue(must(attachedHealth(view, node))).reconnect,
+      reconnect,
       digest: secret && secretDigest(secret),
       tokenProblem: isPending ? undefined : why,
       isBySecret: kept !== undefined,

@@ -45,7 +45,7 @@ interface Publish {
   readonly coordinate?: Coordinate;
   /** Ids of the services whose tags the host has just changed. Others with EnableTagOverride keep the catalog's tags. */
   readonly retagged: readonly string[];
-  /** The host has no token, so what has been deregistered is left out. */
+  /** The host has no token, so what has been deregistered is left out, and the node keeps its reconnect timeout. */
   readonly onlyExisting?: boolean;
 }
 
@@ -180,7 +180,11 @@ function publishExisting(scope: WriteScope, command: Publish): CatalogOutcome {
     services: services.filter(({ id }) => getService(view, node.node, id) !== undefined),
     checks: checks.filter(({ checkId }) => getCheck(view, node.node, checkId) !== undefined),
   };
-  return publish(scope, { ...command, entries });
+  // A host's secret cannot lengthen its own life.
+  const held = attachedHealth(view, node.node);
+  const reconnect = held && checkValue(held).reconnect;
+  const { reconnect: _requested, ...health } = command.health;
+  return publish(scope, { ...command, entries, health: { ...health, ...(reconnect && { reconnect }) } });
 }
 
 /** The live rows of a node, and the tombstones that an update replaces. A host may have thousands of others. */

@@ -285,6 +285,27 @@ test('while its token is being resolved, a secret neither registers a service ag
   expect(checkValue(must(attachedHealth(gateway.store, host.name))).reconnect).toBeUndefined();
 });
 
+test('a new reconnect timeout applies once the token of a host that attached with its secret is accepted', async () => {
+  const world = await worldWith(1, 0);
+  const [host, gateway] = [world.addHost(0), world.gateway(0)];
+  const { attachments } = world.agentsOf(gateway);
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const timeoutMs = () => checkValue(must(attachedHealth(gateway.store, host.name))).reconnect?.ms;
+  const first = attachments.attach({ ...request, generation: 1, secret: '', reconnect: { ms: 60_000 } });
+  await world.pass(1000);
+  const { secret } = (await first) as { secret: string };
+  const { resolve } = world;
+  world.resolve = () => new Promise(() => {});
+  const second = attachments.attach({ ...request, generation: 2, secret, reconnect: { ms: 900_000 } });
+  await world.pass(1000);
+  expect(timeoutMs()).toBe(60_000);
+  world.resolve = resolve;
+  const { id } = (await second) as { id: string };
+  void attachments.heartbeat({ id, state: host.state() });
+  await world.pass(1000);
+  expect(timeoutMs()).toBe(900_000);
+});
+
 test('hosts return to a restarted gateway over time', async () => {
   const world = await worldWith(2, 20);
   world.gateway(1).crash('simulated');
