@@ -46,9 +46,12 @@ export class DayLeaders {
 
   /** How the programs have been harmed so far. */
   async noticed(client: FleetClient): Promise<readonly string[]> {
-    for (const { name, lockKey, held } of this.#pairs) {
+    for (const { name, lockKey, held, leader } of this.#pairs) {
       const now = await holding(client, lockKey);
-      if (now !== held) this.#wrong.add(`the lock of ${name} had ${held}, and has ${now}`);
+      if (now !== held)
+        this.#wrong.add(
+          `the lock of ${name} had ${held}, and has ${now}. Its leader printed:\n${leader.output().slice(-2000)}`,
+        );
     }
     return [...this.#wrong];
   }

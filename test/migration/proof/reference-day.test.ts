@@ -56,7 +56,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
   }
 
   test('needs no -force and one switchover, and no client loses a request, a write or its lock', async () => {
-    consul = await ReferenceFleet.start({ system: 'consul', layout: 'one region', hosts: ['eu', 'eu'] });
+    consul = await ReferenceFleet.start({
+      system: 'consul',
+      layout: 'one region',
+      hosts: ['eu', 'eu'],
+      // Shortens the runbook's wait for blocking queries from before the balancer's switch.
+      serverConfig: { default_query_time: '20s' },
+    });
     fleet = await ReferenceFleet.start({ source: consul });
     if (!isPatient) await programs.start(consul);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
@@ -112,6 +118,7 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await clients.during(leader, () => fleet.swap(leader));
     await after('the swaps');
 
+    await until(() => consul.balancer.isDrained, 60_000);
     commands.push('snapshot save');
     await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
     const { responses = [], coverage } = JSON.parse(
