@@ -134,7 +134,6 @@ async function measure(machine: Machine): Promise<Figures> {
     'buffers MiB': arrayBuffers / mib,
     'RSS MiB': rss / mib,
 
-
     descriptors: readdirSync(`/proc/${machine.process.pid}/fd`).length,
     rows,
     tombstones: rows - live,
