@@ -45,8 +45,8 @@ export async function claimCutover(
   for (;;) {
     const found = await consul.readText(key);
     if (isLater(found.value, ownership)) throw new Error('another gateway has taken the zone over');
-    if (found.value === value) return;
-    if ((await consul.setText({ ...found, value })) !== undefined) return;
+    // The flags give the key a new index also for the same owner, so that a reset which is still on its way fails.
+    if ((await consul.setText({ ...found, value }, { flags: BigInt(found.index) })) !== undefined) return;
   }
 }
 

@@ -74,6 +74,24 @@ describeRealConsul('a term key that was raised for a cutover that never came', (
     expect([await restore(11, true), await termAtSource()]).toEqual(['restored', '5']);
   });
 
+  test('is not set back by a reset that arrives after the same owner has repeated the cutover', async () => {
+    await begin(earlier);
+    let isRepeated = false;
+    const isCalledOff = async (): Promise<boolean> => {
+      if (isRepeated) return false;
+      isRepeated = true;
+      await begin(earlier);
+      return true;
+    };
+    await restoreTermKey(
+      consulOver(proxy),
+      { prefix, ...rule },
+      { zoneTerm: earlier, ballot: 0 },
+      isCalledOff,
+    );
+    expect(await termAtSource()).toBe('6');
+  });
+
   test('is as it was where no cutover had begun', async () => {
     expect(
       await restoreTermKey(consulOver(proxy), { prefix, ...rule }, { zoneTerm: earlier, ballot: 0 }),
