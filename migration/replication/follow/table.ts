@@ -16,6 +16,12 @@ export interface TableMember {
 /** Parts of a table that are polled or copied at once. More would only wait for the request budget, ahead of urgent requests. */
 export const looksAtOnce = 6;
 
+/**
+ * A read counts for at most this multiple of the latency limit. Parts rest for as long as the latency, and a read may have taken
+ * an hour because this gateway was frozen.
+ */
+const latencyFactorMax = 10;
+
 /** Reads one of Consul's table indexes regularly, and shares the polling of that table among its parts. */
 export class Table {
   /** Undefined: the last read has failed. */
@@ -52,7 +58,7 @@ export class Table {
 
   /** Reads the index now. */
   async refresh(): Promise<number> {
-    const { gateway, throttles, recheckSource } = this.#deps;
+    const { gateway, limits, throttles, recheckSource } = this.#deps;
     const askedMs = gateway.clock.monoMs();
     const before = this.index ?? 0;
     const index = await this.#read().catch((error: unknown) => {
@@ -61,7 +67,8 @@ export class Table {
       this.problem = describe(error);
       throw error;
     });
-    this.#latencyMs = 0.7 * this.#latencyMs + 0.3 * (gateway.clock.monoMs() - askedMs);
+    const tookMs = Math.min(gateway.clock.monoMs() - askedMs, latencyFactorMax * limits.sourceLatencyMsMax);
+    this.#latencyMs = 0.7 * this.#latencyMs + 0.3 * tookMs;
     if (this.slowMs > 0) throttles.note('Consul responds slowly', 5000);
     // Only a restored snapshot lowers a table index. Watches do not notice that.
     if (index < before) for (const member of this.members) member.distrust();

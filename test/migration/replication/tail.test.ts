@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ConnectionError } from '../../../migration/consul/http/connection.ts';
+import { gatewayKey } from '../../../migration/consul/rules/gateway-keys.ts';
 import type { FakeTailReader } from '../fake-consul/tail-reader.ts';
 import { Disk, until } from './fixture.ts';
 import { Mirrored } from './mirrored.ts';
@@ -62,6 +63,27 @@ describe('the tail', () => {
     source.set('a', '3');
     // A gateway that never keeps up does not stop the copying.
     await caughtUp(fixture);
+  });
+
+  test.each([
+    ['watches', 47],
+    ['polls', 0],
+  ])('goes on within seconds if it %s and was frozen for an hour during a request', async (_, watchesMax) => {
+    source.watchesMax = watchesMax;
+    const fixture = await mirrored({ a: '1' }, { limits: { sourceLatencyMsMax: 100 } });
+    const { get } = source;
+    jest.spyOn(source, 'get').mockImplementation((key, ask) => {
+      // The table index is read with this key.
+      if (key.includes(gatewayKey.absent) && fixture.skippedMs === 0) {
+        fixture.skippedMs = hourMs;
+        source.set('a', '2');
+      }
+      return get(key, ask);
+    });
+    await until(() => fixture.keys()['a'] === '2');
+    expect(fixture.tail.progress('kv', '')?.throttledBy).toContain('Consul responds slowly');
+    source.set('a', '3');
+    await until(() => fixture.keys()['a'] === '3' && (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs);
   });
 
   test('stops where a gateway is no longer the copier, and starts at the new one', async () => {
