@@ -32,6 +32,8 @@ const regionSlackMsMin = 25;
 /** The same where the round trip is an estimate of membership. */
 const estimateSlackMs = 30;
 const rtoMsMax = 4000;
+/** Timeouts of a sync follow the round trip. A longer one shows that one of the two gateways was frozen. */
+const rttMsMax = 10_000;
 
 /**
  * After two losses in a row, other relays are preferred for so long. By then membership knows whether the peer lives.
@@ -108,7 +110,8 @@ function waitMs({ srttMs, varMs }: Estimate, slackMs: number): number {
   return Math.min(rtoMsMax, srttMs + Math.max(4 * varMs, slackMs));
 }
 
-function smoothed(held: Estimate | undefined, rttMs: number): Estimate {
+function smoothed(held: Estimate | undefined, measuredMs: number): Estimate {
+  const rttMs = Math.min(measuredMs, rttMsMax);
   // TCP begins with half of the round trip. A needless copy costs less than a region that waits that long.
   if (held === undefined) return { srttMs: rttMs, varMs: rttMs / 20 };
   held.varMs += (Math.abs(rttMs - held.srttMs) - held.varMs) / 4;

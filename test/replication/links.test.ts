@@ -21,6 +21,18 @@ describe('the time to wait for an acknowledgement', () => {
     expect(links.rtoMs({ ...peer, region: 'south' })).toBeGreaterThan(100);
   });
 
+  test.each([0, 50])(
+    'stays within seconds if a gateway is frozen for an hour after %i round trips',
+    (trips) => {
+      const links = new Links();
+      const link = links.open('peer');
+      for (let i = 0; i < trips; i++) links.measured(link, 'north', 80);
+      links.measured(link, 'north', 3_600_000);
+      expect(links.roundTripMs(peer)).toBeLessThanOrEqual(10_000);
+      expect(links.roundTripMs({ ...peer, id: 'neighbour' })).toBeLessThanOrEqual(10_000);
+    },
+  );
+
   test('a peer that lost two messages in a row is avoided for a while, until it answers', () => {
     const links = new Links();
     const link = links.open('peer');
