@@ -20,8 +20,10 @@ export interface ChangedContext {
   readonly monoMs: () => number;
 }
 
-/** A count is cached for this many times as long as it took, so counting uses at most a fiftieth of a core. */
+/** A count is cached for this many times as long as it took, so counting uses a fiftieth of a core. */
 const keptFactor = 50;
+/** A gate relies on the count, which may have taken an hour because this gateway was frozen. */
+const keptMsMax = 120_000;
 const kindsOf: Readonly<Record<MigrationKind, readonly Kind[]>> = {
   kv: [Kind.kv],
   catalog: [Kind.node, Kind.service, Kind.check],
@@ -79,7 +81,8 @@ export class ChangedSinceSweep {
     for (const kind of kindsOf[rule.of])
       count += await scheduler.run('counting changes for a report', this.#ofKind(kind, rule, sweep));
     const endMs = monoMs();
-    this.#kept.set(name, { sweep, count, untilMs: endMs + (endMs - startMs) * keptFactor });
+    const keptMs = Math.min(keptMsMax, (endMs - startMs) * keptFactor);
+    this.#kept.set(name, { sweep, count, untilMs: endMs + keptMs });
     return count;
   }
 

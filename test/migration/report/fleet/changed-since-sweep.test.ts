@@ -65,13 +65,13 @@ describe('the count of entries that changed since a sweep', () => {
     fixture.step({ kind: 'mirror-apply', source: 's', timeline: 0, records, cursors: {} });
   };
   let nowMs = 0;
-  const counter = (rules: readonly PhaseRule[]): ChangedSinceSweep => {
+  const counter = (rules: readonly PhaseRule[], countTakesMs = 1): ChangedSinceSweep => {
     const table = new PhaseTable(rules);
     return new ChangedSinceSweep({
       view: fixture.store,
       zones: () => new Zones(readGrants(fixture.store)),
       ruleOf: (key) => table.ofKey(key),
-      monoMs: () => (nowMs += 1),
+      monoMs: () => (nowMs += countTakesMs),
     });
   };
   const counted = (rules: readonly PhaseRule[], ...sweeps: SweepEvidence[]): Promise<number | null> =>
@@ -117,6 +117,15 @@ describe('the count of entries that changed since a sweep', () => {
     expect(await counted([rule('app/')], sweep('other/'))).toBeNull();
     expect(await counted([rule('app/')], sweep('app/', { throughIndex: 0 }))).toBeNull();
     expect(await counted([rule('app/', 'passthrough')], sweep('app/'))).toBeNull();
+  });
+
+  test('is not cached for days if the gateway was frozen for an hour while it counted', async () => {
+    const rules = [rule('frozen/')];
+    const counts = counter(rules, 3_600_000);
+    const swept = evidence(sweep('frozen/'));
+    expect(await counts.count(swept, rules)).toBe(0);
+    apply(mirrored('frozen/key', 200));
+    expect(await counts.count(swept, rules)).toBe(1);
   });
 
   test('is made anew at once for a new sweep, and for the same one after a while', async () => {
