@@ -9,7 +9,7 @@ export interface Watcher {
 }
 
 /** Consul waits for ten minutes at most, including the sixteenth that it adds. */
-const waitMsMax = 560_000;
+const [waitMsMax, answerMsMax] = [560_000, 600_000];
 /** A watch that times out sends its whole response. Waits are long enough to keep timeouts at about these rates. */
 const [timeoutBytesPerSecond, timeoutsPerSecond] = [30_000, 20];
 /** Thousands of watches that start at once must not queue for the request budget ahead of everything else. */
@@ -76,6 +76,8 @@ export class Watches {
    * an outage ends them at the same moment.
    */
   failedAfter(afterMs: number): void {
+    // Consul would have responded by then, so no time limit has cut this watch. This gateway may have been frozen.
+    if (afterMs > answerMsMax) return;
     const { gateway, limits } = this.#deps;
     const atMs = gateway.clock.monoMs();
     if (afterMs < limits.waitMs || atMs - this.#cut.atMs < 2 * limits.tickMs) return;

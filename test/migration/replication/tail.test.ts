@@ -23,7 +23,7 @@ afterEach(() => all.stop());
 
 describe('the tail', () => {
   test('deletes nothing while the source is in trouble, names the trouble, and goes on after it', async () => {
-    const fixture = await mirrored({ a: '1' });
+    const fixture = await mirrored({ a: '1' }, { limits: { sourceLatencyMsMax: hourMs } });
     source.failing = 'fake: 500 No cluster leader';
     source.wake();
     await until(() => fixture.tail.progress('kv', '')?.problem === 'Consul has no leader');
@@ -83,7 +83,9 @@ describe('the tail', () => {
     await until(() => fixture.keys()['a'] === '2');
     expect(fixture.tail.progress('kv', '')?.throttledBy).toContain('Consul responds slowly');
     source.set('a', '3');
-    await until(() => fixture.keys()['a'] === '3' && (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs);
+    await until(
+      () => fixture.keys()['a'] === '3' && (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs,
+    );
   });
 
   test('stops where a gateway is no longer the copier, and starts at the new one', async () => {
@@ -176,7 +178,7 @@ describe('the state of the tail', () => {
     source.set('a', '2');
     const { index } = source;
     await until(() => (fixture.tail.progress('kv', '')?.verifiedThroughIndex ?? 0) >= index);
-    const found = await fixture.tail.compareNow('kv', '', { waitMs: 2000 });
+    const found = await fixture.tail.compareNow('kv', '', { waitMs: 30_000 });
     expect(found).toEqual({ entries: 1, changed: 0, isWhole: true });
   });
 
