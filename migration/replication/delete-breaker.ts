@@ -4,7 +4,6 @@ import type { TailDeps } from './deps.ts';
 import { breakerFloor, tripsBreaker } from './rules/breaker.ts';
 
 export interface BreakerOptions {
-  readonly of: 'kv' | 'catalog';
   /** How many entries the rule has. */
   readonly total: () => number;
   /** Whether this replica still has an entry. A client may have deleted it through a gateway meanwhile. */
@@ -20,14 +19,14 @@ export interface Loss {
   readonly live?: number;
 }
 
-/** Losses within this time count as one deletion. Deployments remove instances all day, so the catalog's time is short. */
-const windowsMs = { kv: 60_000, catalog: 5000 };
+/** Losses within this time count as one deletion. */
+const windowMs = 60_000;
 const piecesMax = 60;
 /** A leaf with fewer keys is often emptied by ordinary deletions. */
 const emptiedMin = 8;
 
 /**
- * Rule R4: holds back an unusually large number of deletions until an operator allows or forbids them. It counts across parts.
+ * Rule R4: holds back an unusually large number of deletions of keys until an operator allows or forbids them. It counts across parts.
  * Otherwise a Consul that has lost everything would pass one small part at a time.
  */
 export class DeleteBreaker {
@@ -72,10 +71,7 @@ export class DeleteBreaker {
     const trips = (): boolean =>
       tripsBreaker(asked.length, live) ||
       (emptied > 0 && sum.emptied + emptied + this.#held.size > breakerFloor) ||
-      tripsBreaker(
-        sum.all + net + (this.#options.of === 'catalog' ? this.#held.size : 0),
-        this.#options.total(),
-      );
+      tripsBreaker(sum.all + net, this.#options.total());
     if (asked.length > 0 && trips()) this.#hold(asked);
     else if (net !== 0) this.#addLoss(net, emptied);
     for (const name of deletes) {
@@ -128,9 +124,7 @@ export class DeleteBreaker {
     for (const name of names) this.#held.add(name);
     if (!isNew) return;
     this.heldSinceMs = gateway.clock.monoMs();
-    const what =
-      this.#options.of === 'kv' ? `keys under ${this.#where(this.#held)}` : 'entries of the catalog';
-    const text = `${names.length} ${what} are gone at Consul`;
+    const text = `${names.length} keys under ${this.#where(this.#held)} are gone at Consul`;
     gateway.log.warn({ deletes: names.length }, `mass delete held back: ${text}`);
     evidence.mark('mass-delete', text);
   }
@@ -145,7 +139,6 @@ export class DeleteBreaker {
   }
 
   #where(names: ReadonlySet<string>): string {
-    if (this.#options.of === 'catalog') return 'the catalog';
     let [prefix = ''] = names;
     for (const name of names)
       if (!name.startsWith(prefix)) prefix = commonPrefix(sortedUnique([prefix, name]));
@@ -155,7 +148,7 @@ export class DeleteBreaker {
   #addLoss(all: number, emptied: number): void {
     const nowMs = this.#deps.gateway.clock.monoMs();
     const last = this.#losses.at(-1);
-    if (last === undefined || nowMs - last.fromMs >= windowsMs[this.#options.of] / piecesMax) {
+    if (last === undefined || nowMs - last.fromMs >= windowMs / piecesMax) {
       this.#losses.push({ fromMs: nowMs, all, emptied });
       return;
     }
@@ -165,7 +158,7 @@ export class DeleteBreaker {
 
   /** Entries that were created before others were deleted do not make up for those. */
   #recentLoss(): { readonly all: number; readonly emptied: number } {
-    const sinceMs = this.#deps.gateway.clock.monoMs() - windowsMs[this.#options.of];
+    const sinceMs = this.#deps.gateway.clock.monoMs() - windowMs;
     this.#losses = this.#losses.filter(({ fromMs }) => fromMs > sinceMs);
     for (const [name, atMs] of this.#passed) {
       if (atMs > sinceMs) break;

@@ -36,6 +36,8 @@ export interface TailDeps {
   readonly paused: () => Promise<void> | undefined;
   /** To be called when Consul does not respond. Replication pauses until Consul is known to be the same cluster. */
   readonly recheckSource: () => void;
+  /** Rejects unless the agreed cluster responds to requests that are sent after this call. */
+  readonly confirmSource: () => Promise<void>;
   readonly readSlots: ReadSlots;
   /** To be called with the longest time that a change can have taken from Consul to this replica. */
   readonly noteLag: (ms: number) => void;

@@ -10,7 +10,8 @@ export interface RuleTail {
   readonly rule: PhaseRule;
   readonly timeline: number;
   readonly parts: PartSet;
-  readonly breaker: DeleteBreaker;
+  /** Only keys have one. */
+  readonly breaker?: DeleteBreaker;
   readonly counts: TailCounts;
   /** `total`: undefined while Consul's entries are not counted. `bytes`: of the values of keys. */
   readonly size: { readonly items: number; readonly total: number | undefined; readonly bytes: number };
@@ -23,8 +24,6 @@ export interface RuleTail {
   stop(): Promise<void>;
   /** To be called with the topics of every commit. */
   committed(touched: ReadonlySet<string>): void;
-  /** An operator allows or forbids the deletions that are held back below a prefix. False: there are none. */
-  answerBreaker(prefix: string, allow: boolean): boolean;
   /** Reads these targets at Consul, and the entries that were relayed to this replica and not compared since. */
   recheck(targets: readonly WriteTarget[], signal: AbortSignal): Promise<void>;
   /** Reads what Consul changes without a write of it, such as the locks of a session that has ended. */

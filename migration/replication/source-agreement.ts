@@ -103,6 +103,16 @@ export class SourceAgreement {
     this.#task.wake();
   }
 
+  /** As `TailDeps.confirmSource`. */
+  async confirm(): Promise<void> {
+    const { reader, identity } = this.#options;
+    if ((await identity.identify(reader)).isAgreed) return;
+    this.recheck();
+    throw new Error(
+      'the cluster at the address of Consul is not known to be the same, so nothing is deleted',
+    );
+  }
+
   /** From now on checks regularly which cluster responds. */
   start(): void {
     this.#task.start();

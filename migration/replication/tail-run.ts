@@ -95,6 +95,7 @@ export class TailRun {
       fork: (timeline, found) => this.agreement.fork(timeline, found),
       paused: () => paused() ?? this.agreement.untilReached(),
       recheckSource: () => this.agreement.recheck(),
+      confirmSource: () => this.agreement.confirm(),
       readSlots: new ReadSlots(),
     };
     this.#follower = new Follower(this.#deps, (table) => this.#tableIndex(table));

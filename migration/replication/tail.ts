@@ -9,7 +9,8 @@
 // R1. An entry is stored under Consul's index, and the greatest version wins. So copying twice, or by two copiers, is harmless.
 // R2. An entry is deleted only if a response proves that Consul lacks it. A shorter list alone is no proof.
 // R3. If Consul contradicts an earlier response, its history was replaced: a new timeline begins, and everything is compared.
-// R4. An unusually large deletion waits for an operator.
+// R4. An unusually large deletion of keys waits for an operator. One in the catalog does not: clients must stop calling dead
+//     instances, as Consul's own clients do.
 
 import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
@@ -122,7 +123,9 @@ class LiveTail implements Tail {
   }
 
   answerBreaker(prefix: string, allow: boolean): boolean {
-    return (this.#run?.tails ?? []).map((tail) => tail.answerBreaker(prefix, allow)).includes(true);
+    return this.#kvTails()
+      .map((tail) => tail.answerBreaker(prefix, allow))
+      .includes(true);
   }
 
   acceptOtherCluster(): boolean {
@@ -175,10 +178,10 @@ class LiveTail implements Tail {
       parts: counts,
       throttledBy: [
         ...this.#throttledBy(),
-        ...(breaker.isTripped ? ['mass delete held back'] : []),
+        ...(breaker?.isTripped === true ? ['mass delete held back'] : []),
         ...(isLate && counts.polled > 0 ? [pollingAdvice(counts.polled, counts.all)] : []),
       ],
-      breaker: breaker.question,
+      breaker: breaker?.question,
       verifiedThroughIndex: parts.verifiedThroughIndex,
       problem: trouble ?? parts.problem ?? tail.uncertainty,
     };
@@ -186,7 +189,8 @@ class LiveTail implements Tail {
 
   /** The age of the oldest part, or of deletions that are held back. The audit is shown apart, because it only checks the others. */
   #lagMs({ parts, breaker }: RuleTail): number {
-    const heldMs = breaker.isTripped ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
+    const heldMs =
+      breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
     return Math.max(heldMs, parts.ageMs('health', 'list', 'data'));
   }
 

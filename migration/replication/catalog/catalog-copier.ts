@@ -3,7 +3,6 @@ import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { Row } from '../../../src/state/store.ts';
-import type { DeleteBreaker } from '../delete-breaker.ts';
 import type { TailDeps } from '../deps.ts';
 import type { CatalogItem, TailReader } from '../reader/tail-reader.ts';
 import {
@@ -27,7 +26,6 @@ export interface CatalogCopierOptions {
   readonly timeline: number;
   /** The term under which the catalog is lent to Consul. */
   readonly term: number;
-  readonly breaker: DeleteBreaker;
   readonly store: (records: readonly MirrorRecord[]) => Promise<void>;
 }
 
@@ -87,13 +85,11 @@ export class CatalogCopier {
     isThorough: boolean,
     signal: AbortSignal,
   ): Promise<ListResult> {
-    const { records, unfollowed, creates, ...result } = await scheduler.run(
+    const { records, unfollowed, ...result } = await scheduler.run(
       task,
       this.#compare(items, scope, isThorough),
       signal,
     );
-    // The entries of an initial copy are not new at Consul, so they do not offset deletions.
-    if (!isThorough) this.#options.breaker.weigh({ deletes: [], creates });
     const nodes = new Set(records.map(nodeOfRow));
     this.#storing.add(nodes);
     try {
@@ -109,14 +105,13 @@ export class CatalogCopier {
     items: readonly CatalogItem[],
     scope: ListScope,
     isThorough: boolean,
-  ): Steps<ListResult & { records: MirrorRecord[]; unfollowed: string[]; creates: number }> {
+  ): Steps<ListResult & { records: MirrorRecord[]; unfollowed: string[] }> {
     const { view } = this.#deps.gateway;
-    const { timeline, term, breaker } = this.#options;
+    const { timeline, term } = this.#options;
     const copied = copiedEntries(this.#deps.gateway);
     const [doubts, uncopied, unfollowed]: [EntryName[], string[], string[]] = [[], [], []];
     const records: MirrorRecord[] = [];
     const counts = { node: 0, service: 0, check: 0 };
-    let creates = 0;
     const listed = new Map<EntryName, CatalogItem>();
     yield* forEach(items, (item) => copied.has(item) && listed.set(nameOfItem(item), item));
     /** Above 0: Consul's entry is newer. */
@@ -133,11 +128,11 @@ export class CatalogCopier {
       const item = listed.get(name);
       if (item !== undefined && order(item, row) === 0 && isEqual(item, row)) equal.add(name);
       if (item !== undefined || row.value === null || isOfClient(row)) return;
-      if (copied.hasNode(nodeOfRow(row)) && !breaker.keeps(name)) doubts.push(name);
+      if (copied.hasNode(nodeOfRow(row))) doubts.push(name);
     });
     yield* forEach(listed, ([name, item]) => {
       counts[item.kind] += 1;
-      this.#saw(name);
+      this.withheld.delete(name);
       if (equal.has(name) || scope.isRepeated?.(item) === true) return;
       const row = rowNamed(view, name);
       if (row !== undefined && order(item, row) <= 0) {
@@ -151,35 +146,33 @@ export class CatalogCopier {
       else if (isOrphan) doubts.push(name);
       else {
         records.push(record.value);
-        if (!row?.value) creates += 1;
         if (!scope.follows(item, !row?.value)) unfollowed.push(nodeOfName(name));
       }
     });
-    return { records, unfollowed, creates, doubts, counts, uncopied };
+    return { records, unfollowed, doubts, counts, uncopied };
   }
 
   /** Reads whole nodes, and stores what differs, including deletions. */
   async settle(names: Iterable<string>, reader: TailReader, signal: AbortSignal): Promise<void> {
     const { gateway } = this.#deps;
-    const { timeline, term, breaker, store } = this.#options;
+    const { timeline, term, store } = this.#options;
     const askedMs = gateway.clock.monoMs();
     const nodes = [...new Set(names)];
     if (nodes.length === 0) return;
-    const isKept = (name: EntryName): boolean => breaker.keeps(name);
-    const options = { deps: this.#deps, reader, timeline, term, isKept, signal };
+    const options = { deps: this.#deps, reader, timeline, term, signal };
     const found = await readNodes(nodes.filter(copiedEntries(gateway).hasNode), options);
 
-    const gone = found.flatMap(({ deletes }) => deletes.map(({ row }) => nameOfRow(row)));
-    breaker.weigh({ deletes: gone, creates: 0 });
+    // Another cluster lacks everything, and a balancer may have switched to it without any failed request.
+    if (found.some(({ deletes }) => deletes.length > 0)) await this.#deps.confirmSource();
     const records: MirrorRecord[] = [];
     await scheduler.run(
       task,
       forEach(found, ({ items, upserts, deletes, withheld }) => {
-        for (const item of items) this.#saw(nameOfItem(item));
+        for (const item of items) this.withheld.delete(nameOfItem(item));
         for (const name of withheld) this.withheld.add(name);
         for (const { row, index } of deletes) {
           this.withheld.delete(nameOfRow(row));
-          if (!isKept(nameOfRow(row))) records.push(absenceOf(row, index));
+          records.push(absenceOf(row, index));
         }
         // What cannot be copied is named by its list.
         for (const record of upserts.map(recordOf)) if (record.ok) records.push(record.value);
@@ -188,10 +181,5 @@ export class CatalogCopier {
     await store(records);
     for (const node of nodes)
       if ((this.unchecked.get(node) ?? Infinity) < askedMs) this.unchecked.delete(node);
-  }
-
-  #saw(name: EntryName): void {
-    this.#options.breaker.saw(name);
-    this.withheld.delete(name);
   }
 }

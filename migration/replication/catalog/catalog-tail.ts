@@ -1,4 +1,4 @@
-// Replication of the catalog from Consul, under the rules R1 to R4 of ../tail.ts.
+// Replication of the catalog from Consul, under the rules R1 to R3 of ../tail.ts.
 //
 // Promise: the gateways converge on Consul's nodes, services, checks and prepared queries. The gateways' own nodes are left
 // alone.
@@ -14,7 +14,8 @@
 //     all checks (the audit)        passing checks that are new, removed, or have another output
 //     prepared queries              prepared queries
 //
-// Invariant: an entry is deleted only if two readings of its node lack it, and the token may read it (read-nodes.ts).
+// Invariant: an entry is deleted only if two readings of its node lack it, the token may read it (read-nodes.ts), and the
+// agreed cluster still responds afterwards.
 
 import { setMaxListeners } from 'node:events';
 import { plural } from '../../../compat/cli/terminal/format.ts';
@@ -29,7 +30,6 @@ import { topic } from '../../../src/state/topics.ts';
 import { isNodeNameMirrored, isPathSafe } from '../../consul/rules/key-rules.ts';
 import { pathOf, type WriteTarget } from '../../consul/rules/write-target.ts';
 import { Committer, noCounts, type TailCounts } from '../committer.ts';
-import { DeleteBreaker } from '../delete-breaker.ts';
 import type { TailDeps } from '../deps.ts';
 import { orAborted } from '../errors.ts';
 import type { Follower } from '../follow/follower.ts';
@@ -75,7 +75,6 @@ export class CatalogTail implements RuleTail {
   readonly timeline: number;
   readonly term: number;
   readonly parts: PartSet;
-  readonly breaker: DeleteBreaker;
   readonly #deps: TailDeps;
   readonly #options: CatalogTailOptions;
   readonly #stop = new AbortController();
@@ -104,11 +103,6 @@ export class CatalogTail implements RuleTail {
     this.#deps = deps;
     this.#options = options;
     this.parts = new PartSet(deps, follower, ['instances', 'checks']);
-    this.breaker = new DeleteBreaker(deps, {
-      of: 'catalog',
-      total: () => this.size.items,
-      isLive: (name) => this.#isLive(name),
-    });
     this.#commits = new Committer(deps, {
       timeline,
       signal,
@@ -116,7 +110,7 @@ export class CatalogTail implements RuleTail {
       cursors: () => ({}),
     });
     const store = options.store ?? ((records) => this.#commits.store(records));
-    this.#copier = new CatalogCopier(deps, { timeline, term, breaker: this.breaker, store });
+    this.#copier = new CatalogCopier(deps, { timeline, term, store });
     this.#queryCopy = new PreparedQueryCopy(deps, { timeline, term, store });
 
     this.#lists = {
@@ -159,12 +153,6 @@ export class CatalogTail implements RuleTail {
         this.#follow(name.slice(serviceTopic.length));
       }
     }
-  }
-
-  answerBreaker(prefix: string, allow: boolean): boolean {
-    const names = prefix === '' ? this.breaker.answer('', allow) : [];
-    if (allow) for (const name of names) this.#copier.unchecked.set(nodeOfName(name), -Infinity);
-    return names.length > 0;
   }
 
   async recheck(targets: readonly WriteTarget[], signal: AbortSignal): Promise<void> {
@@ -219,7 +207,7 @@ export class CatalogTail implements RuleTail {
     const { gateway, limits, reader, paused } = this.#deps;
     const { signal } = this.#stop;
     await orAborted(paused(), signal);
-    if (!this.breaker.isTripped) this.parts.tick();
+    this.parts.tick();
     const beforeMs = gateway.clock.monoMs() - limits.tickMs;
     const { unchecked } = this.#copier;
     const copied = copiedEntries(gateway);

@@ -16,8 +16,6 @@ export interface NodeReadOptions {
   readonly reader: TailReader;
   readonly timeline: number;
   readonly term: number;
-  /** Whether an entry is already known to be gone, and is kept by the breaker. */
-  readonly isKept: (name: EntryName) => boolean;
   readonly signal: AbortSignal;
 }
 
@@ -68,7 +66,7 @@ interface NodeVerdict {
 /** `earlier`: by node, what its previous reading has found. */
 async function readOnce(
   earlier: ReadonlyMap<string, CatalogDifference>,
-  { deps, reader, timeline, term, isKept, signal }: NodeReadOptions,
+  { deps, reader, timeline, term, signal }: NodeReadOptions,
 ): Promise<readonly NodeVerdict[]> {
   const { view } = deps.gateway;
   const rowsNamed = (names: readonly EntryName[]): Row[] =>
@@ -109,7 +107,7 @@ async function readOnce(
       const rows = new Map<EntryName, Row>();
       for (const row of [...liveRowsOf(view, node), ...rowsNamed([...items.keys()])]) {
         const name = nameOfRow(row);
-        if (items.has(name) || !isKept(name)) rows.set(name, before.get(name) ?? row);
+        rows.set(name, before.get(name) ?? row);
       }
       const stored = [...rows.values()].map((row) => storedOf(row, term));
       const second = { items: [...items.values()].map(listedOf), index: isFiltered ? null : index, hidden };

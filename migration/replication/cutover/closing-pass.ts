@@ -60,7 +60,6 @@ export async function closingPass(
   tail.start();
   try {
     await tail.parts.pass(AbortSignal.any([signal, failed.signal]));
-    if (tail.breaker.isTripped) throw new Error(tail.breaker.question);
     return adopted;
   } finally {
     await tail.stop();

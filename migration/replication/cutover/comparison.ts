@@ -130,7 +130,7 @@ export class Comparison {
 
   #assertEqual(): void {
     const { breaker, doubt } = this.tail;
-    if (breaker.isTripped) throw new Error(`mass delete held back: ${breaker.question ?? ''}`);
+    if (breaker?.isTripped === true) throw new Error(`mass delete held back: ${breaker.question ?? ''}`);
     if (doubt !== undefined) throw new Error(doubt);
   }
 

@@ -82,7 +82,6 @@ export class KeyTail implements RuleTail, AuditHost {
     this.cursor = new KvCursor(deps, rule, basis);
     this.#audit = new NameAudit(this);
     this.breaker = new DeleteBreaker(deps, {
-      of: 'kv',
       total: () => Math.max(this.#items, this.#isCopied ? 0 : (this.#planned ?? 0)),
       isLive: (key) => this.owns(key) && isLiveHere(deps.gateway.view, key),
     });
@@ -206,6 +205,7 @@ export class KeyTail implements RuleTail, AuditHost {
     this.parts.of(this.#audit)?.distrust();
   }
 
+  /** An operator allows or forbids the deletions that are held back below a prefix. False: there are none. */
   answerBreaker(prefix: string, allow: boolean): boolean {
     const keys = this.breaker.answer(prefix, allow);
     if (allow) for (const key of keys) this.copier.unchecked.set(key, -Infinity);

@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import type { TailLimits } from '../../../../migration/replication/limits.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { FakeTailReader } from '../../fake-consul/tail-reader.ts';
@@ -57,8 +58,8 @@ function names(kind: typeof Kind.node | typeof Kind.service | typeof Kind.check)
     .map(mirrorName);
 }
 
-async function mirrored(): Promise<void> {
-  fixture = new TailFixture(source.current);
+async function mirrored(limits: Partial<TailLimits> = {}): Promise<void> {
+  fixture = new TailFixture(source.current, { limits });
   fixture.members = [
     { nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true },
     { nodeId: 'other', nodeName: 'Gateway-2', region: '', alive: false },
@@ -181,17 +182,30 @@ describe('the tail of the catalog', () => {
     expect(names(Kind.service)).toContain('web-2/web');
   });
 
-  test('holds very many deletes back until an operator allows them', async () => {
+  test('deletes most of the catalog without an operator', async () => {
     for (let at = 0; at < 60; at += 1) register(`web-${String(at)}`, 'web', 80);
     await mirrored();
     for (let at = 0; at < 50; at += 1) drop(`web-${String(at)}`);
     source.current.touchCatalog();
-    await until(() => fixture.tail.progress('catalog', '')?.breaker !== undefined);
-    expect(names(Kind.node)).toHaveLength(60);
-    expect(fixture.tail.answerBreaker('', true)).toBe(true);
     await until(
       () => names(Kind.node).length === 10,
       () => fixture.tail.status(),
     );
+    expect(names(Kind.service)).toHaveLength(10);
+    expect(fixture.tail.answerBreaker('', true)).toBe(false);
+  });
+
+  test('deletes nothing when another cluster with higher indexes takes over between two checks of its identity', async () => {
+    for (const name of ['web-1', 'web-2']) register(name, 'web', 80);
+    await mirrored({ identityMs: 3_600_000 });
+    source.current.serverIds = ['another-server'];
+    for (const name of ['web-1', 'web-2']) drop(name);
+    source.current.touchCatalog();
+    await until(
+      () => fixture.tail.progress('catalog', '')?.problem === 'other-cluster' || names(Kind.node).length < 2,
+    );
+    expect(names(Kind.service)).toEqual(['web-1/web', 'web-2/web']);
+    fixture.tail.acceptOtherCluster();
+    await until(() => names(Kind.node).length === 0);
   });
 });
