@@ -31,8 +31,9 @@ x-gateway: &gateway
     seed:
       condition: service_completed_successfully
 
+# Docker creates a missing working_dir for root. Without nocopy it gives that owner to the empty volume, and `secrets` cannot write.
 x-mounts:
-  - &secrets secrets:/etc/grapevine.d:ro
+  - &secrets secrets:/etc/grapevine.d:ro,nocopy
   - &fleet ./deploy/fleet:/fleet:ro
   - &demo ./scripts/demo:/grapevine/demo:ro
 
