@@ -230,8 +230,10 @@ export class LargeDay {
   }
 
   async #run(phase: string): Promise<void> {
-    const output = await this.#type('migrate', 'run', `-to=${phase}`, '-evidence=2s', '-yes');
-    this.#options.say(output);
+    const { say } = this.#options;
+    const args = ['migrate', 'run', `-to=${phase}`, '-evidence=2s', '-yes'];
+    say(`grapevine ${args.join(' ')}`);
+    const output = await this.fleet.run(args, undefined, say);
     this.figures.pauses.push(...(output.match(/^.*(writes paused for|Trying again).*$/gm) ?? []));
   }
 

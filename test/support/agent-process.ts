@@ -4,6 +4,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { type PortBlock, takePortBlock } from './port-block.ts';
 
 /** What a test asks of an agent, be it a real Consul or a gateway. */
@@ -26,6 +27,8 @@ export interface CommandResult {
 }
 
 export interface CommandOptions {
+  /** Is called with each line of the standard output as it comes. */
+  readonly onLine?: ((line: string) => void) | undefined;
   readonly stdin?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
@@ -274,6 +277,7 @@ export function runCommand(
     let stderr = '';
     child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text));
     child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text));
+    if (options.onLine !== undefined) createInterface(child.stdout).on('line', options.onLine);
     child.once('error', reject);
     child.once('close', (code) => {
       options.signal?.removeEventListener('abort', abort);

@@ -123,16 +123,20 @@ export class ReferenceFleet {
   }
 
   /** Runs a command of `grapevine` or `consul` against a machine, with the management token. */
-  command(args: readonly string[], at: Machine = must(this.servers[0])): Promise<CommandResult> {
+  command(
+    args: readonly string[],
+    at: Machine = must(this.servers[0]),
+    onLine?: (line: string) => void,
+  ): Promise<CommandResult> {
     const [program, ...first] = this.#system.program();
     const env = { CONSUL_HTTP_ADDR: at.url, CONSUL_HTTP_TOKEN: this.tokens.root, CONSUL_CACERT: this.caFile };
     const flags = args[0] === 'migrate' && args[1] === 'run' ? patientFlags : [];
-    return runCommand(must(program), [...first, ...args, ...flags], { env });
+    return runCommand(must(program), [...first, ...args, ...flags], { env, onLine });
   }
 
   /** As `command`, for one that must succeed. Returns its standard output. */
-  async run(args: readonly string[], at?: Machine): Promise<string> {
-    const { code, stdout, stderr } = await this.command(args, at);
+  async run(args: readonly string[], at?: Machine, onLine?: (line: string) => void): Promise<string> {
+    const { code, stdout, stderr } = await this.command(args, at, onLine);
     if (code !== 0) throw new Error(`"${args.join(' ')}" exited with ${code}:\n${stdout}${stderr}`);
     return stdout;
   }
