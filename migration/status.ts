@@ -27,6 +27,26 @@ export interface StatusBody {
   } | null;
   readonly rules: readonly StoredRule[];
   readonly gateways: readonly GatewayAnswer[];
+  /** Only with `?datacenters`. Empty without a federation. */
+  readonly datacenters?: readonly DatacenterRow[];
+}
+
+export interface DatacenterRow {
+  readonly name: string;
+  readonly state: DatacenterState | null;
+  /** Why `state` is null; '' otherwise. */
+  readonly problem: string;
+}
+
+export interface DatacenterState {
+  /** The earliest phase of its rules. Null: it migrates nothing. */
+  readonly phase: Phase | null;
+  /** The greatest lag of replication in either direction. */
+  readonly lagMs: number | null;
+  readonly hostsLeft: number | null;
+  /** Whose ACLs its gateways enforce. */
+  readonly acls: 'own' | 'consul' | 'off';
+  readonly isFinished: boolean;
 }
 
 export interface StoredRule {

@@ -2,6 +2,7 @@ import { CommandFailure } from '../../compat/cli/shared/failure.ts';
 import { plural } from '../../compat/cli/terminal/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { GatewayAnswer, StatusBody } from '../status.ts';
+import { finishAdvice } from './finish-advice.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
@@ -59,12 +60,8 @@ export async function finish(
         'Consul stops: "grapevine migrate plan" lists it',
     );
   }
-  if (before.source?.acl === 'allow' || before.source?.acl === 'deny') {
-    runner.say(
-      'Delete the migration token now: it was imported with all other tokens, and may still write everything. ' +
-        '"grapevine acl token list" shows its accessor, and "grapevine acl token delete -accessor-id ID" deletes it.',
-    );
-  }
+  const hadAcls = before.source?.acl === 'allow' || before.source?.acl === 'deny';
+  for (const advice of await finishAdvice(runner, hadAcls)) runner.say(advice);
   // A secondary's Consul asks its primary about tokens.
   const isFederated =
     hasAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;

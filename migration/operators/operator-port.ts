@@ -31,6 +31,7 @@ import type { ReplicaPhases } from '../fleet/replica-phases.ts';
 import { ownGateFacts } from '../gates/gate-facts.ts';
 import { stepOrder } from '../steps/step-order.ts';
 import type { FleetReport } from '../report/fleet/fleet-report.ts';
+import { withDatacenters } from './datacenter-rows.ts';
 import { hostOrder, readHostFacts } from './host-facts.ts';
 import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
 import { GateOverview } from '../gates/gate-overview.ts';
@@ -285,7 +286,13 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   serve(gateway, calls.gateFacts, ({ of, prefix }) => ownGateFacts(context, parts, of, prefix));
 
   return {
-    ask: async (what, query, caller) => shownTo(caller, what, await questions[what](query, false, caller)),
+    ask: async (what, query, caller, abroad) => {
+      const answer =
+        what === 'status' && abroad !== undefined
+          ? done(await withDatacenters(context, fleetStatus(), abroad))
+          : await questions[what](query, false, caller);
+      return shownTo(caller, what, answer);
+    },
     order: async (what, body, caller) => {
       const named = what === 'quarantine-drop' ? keepHereOrder.safeParse(body).data : undefined;
       const refusal = lacksForKeys(caller, named?.keys ?? []);

@@ -13,6 +13,7 @@ import { renderPlan, renderStatus, renderStep } from './live-text.ts';
 import { registerZones } from './live-zones.ts';
 import { registerRun } from './run.ts';
 import { bypassLines } from './bypass-text.ts';
+import { datacenterLines } from './datacenters-text.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
 
@@ -184,8 +185,11 @@ function registerStatus(migrate: Command): void {
       .addOption(jsonFlag()),
   ).action(async (flags: StatusFlags) => {
     for (;;) {
-      process.exitCode = await showAnswer<StatusBody>(flags, 'Error reading the status', 'status', (body) =>
-        [renderStatus(body, Date.now()), ...bypassLines(body)].join('\n'),
+      process.exitCode = await showAnswer<StatusBody>(
+        flags,
+        'Error reading the status',
+        'status?datacenters',
+        (body) => [renderStatus(body, Date.now()), ...bypassLines(body), ...datacenterLines(body)].join('\n'),
       );
       if (flags.watch !== true) return;
       await new Promise((resolve) => setTimeout(resolve, watchMs));

@@ -1,4 +1,5 @@
 import type { Caller } from '../../acl/access-control.ts';
+import type { Reply } from '../../wire/http.ts';
 
 /** What operators can read about a migration over HTTP. */
 export type MigrationQuestion =
@@ -33,12 +34,17 @@ export interface MigrationAnswer {
   readonly body: unknown;
 }
 
+/** Reads a path in another datacenter, with the caller's token. Rejects if no gateway there responds. */
+export type AskAbroad = (datacenter: string, path: string) => Promise<Reply>;
+
 /** The migration as routes use it. It validates parameters and bodies itself, and names to the caller what that one may see. */
 export interface MigrationPort {
+  /** With `abroad`, a status has a row for each datacenter. */
   ask(
     what: MigrationQuestion,
     query: Readonly<Record<string, string>>,
     caller: Caller,
+    abroad?: AskAbroad,
   ): Promise<MigrationAnswer>;
   order(what: MigrationOrder, body: unknown, caller: Caller): Promise<MigrationAnswer>;
 }

@@ -1,13 +1,14 @@
 import {
   failure,
   json,
+  withQuery,
   type ApiRequest,
   type DeferredReply,
   type Reply,
   type RouteResult,
 } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
-import type { MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
+import type { AskAbroad, MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
 import { lacks, needsAclWrite, needsOperator, type Guard } from '../rights.ts';
 import type { Handler, Route } from '../route.ts';
 
@@ -17,8 +18,15 @@ const none = failure(404, 'no migration runs in this gateway');
 
 /** A handler for GET. Passes the parameters of the query on. */
 function question(what: MigrationQuestion): Handler {
-  return (request, { migration }) =>
-    migration === undefined ? none : later(request, migration.ask(what, parameters(request), request.caller));
+  return (request, { migration, sharing }) => {
+    if (migration === undefined) return none;
+    const abroad: AskAbroad | undefined =
+      sharing && request.query.has('datacenters')
+        ? (datacenter, path) =>
+            sharing.ask(datacenter, { ...withQuery(request, 'datacenters', undefined), path })
+        : undefined;
+    return later(request, migration.ask(what, parameters(request), request.caller, abroad));
+  };
 }
 
 /** A handler for PUT with a JSON object. It answers when the order was carried out or has failed. */

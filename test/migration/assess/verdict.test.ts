@@ -46,6 +46,15 @@ describe('the verdict', () => {
     expect([answer(spread), answer(cluster({ s1: 0, s2: 1, s3: 2, a: 3 }))]).toEqual(['yes', 'little-gain']);
   });
 
+  test('is yes for a compact datacenter of a federation, and names what would still cross the WAN', () => {
+    const of = (roundTripMs: number) => {
+      const distances = { ...cluster({ s1: 0, a: 3 }), datacenters: [{ name: 'dc2', roundTripMs }] };
+      return verdictOf({ blockers: [], unseen: [], distances });
+    };
+    expect([of(120).answer, of(2).answer]).toEqual(['yes', 'little-gain']);
+    expect(of(120).reasons.join(' ')).toMatch(/Reads of dc2 .*locally.*default reads of keys.*get no faster/);
+  });
+
   test('is never yes without coordinates, or for a token that sees a part', () => {
     expect(answer(cluster({ s1: 0, a: 100 }, 'hidden:8300'))).toBe('unknown');
     expect(answer(spread, { unseen: ['services'] })).toBe('unknown');

@@ -8,6 +8,7 @@ import { useRights } from '../rights.ts';
 import type { DialogProps } from './confirm.tsx';
 import { ContestedDialog } from './contested-dialog.tsx';
 import { AllowDeletesDialog, PanicDialog, PauseDialog, RehearseDialog } from './copying-dialogs.tsx';
+import { Datacenters } from './datacenters.tsx';
 import { Gateways } from './gateways.tsx';
 import { Hosts } from './hosts.tsx';
 import { Headline } from './headline.tsx';
@@ -122,6 +123,7 @@ export function MigrationPage() {
               <h2>Gateways</h2>
               <Gateways view={now} />
               <Hosts view={now} />
+              <Datacenters />
             </>
           );
         }}
@@ -153,6 +155,7 @@ function Finished() {
         You can remove the block <code>migration</code> from the configuration. The{' '}
         <Link to={{ page: 'overview', name: '' }}>overview</Link> shows the fleet.
       </p>
+      <Datacenters />
     </>
   );
 }

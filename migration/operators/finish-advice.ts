@@ -1,0 +1,39 @@
+import type { StatusBody } from '../status.ts';
+import type { StepRunner } from './step-runner.ts';
+
+const howToDelete =
+  '"grapevine acl token list" shows its accessor, and "grapevine acl token delete -accessor-id ID" deletes it.';
+
+/** What the operator has to do after `migrate finish`. `hadAcls`: Consul had ACLs, and so a migration token. */
+export async function finishAdvice(
+  runner: Pick<StepRunner, 'ask'>,
+  hadAcls: boolean,
+): Promise<readonly string[]> {
+  const { datacenters = [] } = await runner.ask<StatusBody>('GET', 'status?datacenters');
+  const open = datacenters.filter(({ state }) => state?.isFinished !== true).map(({ name }) => name);
+  const isFederated = datacenters.length > 0;
+  return [...(hadAcls ? [tokenAdvice(open, isFederated)] : []), ...(isFederated ? [sharingAdvice] : [])];
+}
+
+/** The gates of one datacenter ask the others with the migration token. */
+function tokenAdvice(open: readonly string[], isFederated: boolean): string {
+  if (open.length > 0) {
+    return (
+      `Keep the migration token: "grapevine migrate finish" needs it in ${open.join(', ')}. Delete it when ` +
+      '"grapevine migrate status" shows every datacenter as finished.'
+    );
+  }
+  return (
+    `Delete the migration token now: it was imported with all other tokens, and may still write everything. ${howToDelete}` +
+    (isFederated ? ' If datacenters have migration tokens of their own, delete each.' : '')
+  );
+}
+
+const sharingAdvice = [
+  'Reads of other datacenters still cross the WAN. To serve their services locally, also while the WAN is down, wait until',
+  'all datacenters have finished. Then run the first command in every datacenter, and after that the second:',
+  '  grapevine share -services',
+  '  grapevine follow -all -services',
+  'Clients that ask for neither ?stale nor ?cached need this setting on every gateway, and a restart of one gateway at a time:',
+  '  discovery_max_stale = "87600h"',
+].join('\n');
