@@ -139,6 +139,45 @@ describe('a datacenter that follows another one', () => {
     ]);
   });
 
+  test('overwrites a value or flags of its own only when told to, and never takes a held lock', async () => {
+    const own = (path: string, value?: string) => b1.put(`/v1/kv/both/${path}${asMaster}`, value);
+    const follow = (...flags: string[]) => cli(b2, 'follow', 'dc1', '-keys=both/', ...flags);
+    // One fetch does not bring that many rows.
+    for (let batch = 0; batch < 10; batch++) {
+      const keys = Array.from({ length: 60 }, (_, at) => `both/home/${batch}/${at}`);
+      await a1.json(
+        '/v1/txn',
+        keys.map((Key) => ({ KV: { Verb: 'set', Key, Value: '' } })),
+      );
+    }
+    for (const name of ['db', 'flags', 'leader']) await a1.putKey(`both/${name}`, 'same');
+    await a1.cli('share', '-keys=both/');
+    const { ID } = await b1.json<{ ID: string }>(`/v1/session/create?${asMaster}`, {});
+    await own('db?', 'dc2');
+    await own('flags?flags=7&', 'same');
+    expect((await own(`leader?acquire=${ID}&`, 'same')).text).toBe('true');
+    for (const { code, stderr } of [await follow(), await follow('-prune')])
+      expect([code, stderr]).toEqual([1, expect.stringContaining('hold locks on 1 of them')]);
+    expect((await own(`leader?release=${ID}&`, 'same')).text).toBe('true');
+    const stopped = await follow();
+    expect([stopped.code, stopped.stderr]).toEqual([
+      1,
+      expect.stringMatching(/other values for both\/db, both\/flags, which .*-prune/),
+    ]);
+    expect((await follow('-dry-run')).stdout).toContain('\n  differs: both/db\n  differs: both/flags\n');
+    expect((await b1.key('both/db'))?.value).toBe('dc2');
+    expect((await follow('-prune')).code).toBe(0);
+    expect((await b2.key('both/db'))?.value).toBe('same');
+    await a1.putKey('both/db', 'newer');
+    expect((await follow()).code).toBe(0);
+    await b2.untilKey('both/db', 'newer');
+    // Equal keys, as consul-replicate leaves them, need no flag.
+    expect([(await follow('-stop')).code, (await follow()).code, (await follow('-stop')).code]).toEqual([
+      0, 0, 0,
+    ]);
+    await b2.ask('DELETE', `/v1/kv/both/?recurse&${asMaster}`);
+  }, 120_000);
+
   test('deletes keys that the home lacks only when told to', async () => {
     expect((await b1.put(`/v1/kv/global/mine?${asMaster}`)).text).toBe('true');
     const dry = await cli(b1, 'follow', 'dc1', '-keys=global/', '-dry-run');
@@ -252,5 +291,17 @@ describe('a datacenter that follows another one', () => {
     const self = `/v1/acl/token/self?token=${own.SecretID}`;
     expect(await b2.json(self)).toMatchObject({ Local: true, Policies: [{ Name: 'reader' }] });
     expect((await a1.get(self)).status).toBe(403);
+  });
+
+  test('overwrites a policy that it has changed only when told to', async () => {
+    expect((await cli(b2, 'follow', 'dc1', '-stop', '-acl')).code).toBe(0);
+    const { ID } = await b2.json<{ ID: string }>(`/v1/acl/policy/name/reader?${asMaster}`);
+    await b2.json(`/v1/acl/policy/${ID}?${asMaster}`, { Name: 'reader', Rules: '' });
+    const stopped = await cli(b2, 'follow', 'dc1', '-acl');
+    expect([stopped.code, stopped.stderr]).toEqual([
+      1,
+      expect.stringContaining(`other values for policy/${ID}, which`),
+    ]);
+    expect((await cli(b2, 'follow', 'dc1', '-acl', '-prune')).code).toBe(0);
   });
 });

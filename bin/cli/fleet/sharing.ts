@@ -84,7 +84,7 @@ export function registerFollow(program: Command): void {
       .summary('Keep a read-only copy of what another datacenter shares')
       .description(
         'Starts copies from another datacenter, their home, and waits until they are complete. Local entries that the home\n' +
-          'lacks stop the command. Without arguments, lists the copies with their age.',
+          'lacks or has with another value stop the command, and so do held locks. Without arguments, lists the copies with their age.',
       )
       .argument('[datacenter]', 'The home.')
       .addOption(
@@ -97,7 +97,9 @@ export function registerFollow(program: Command): void {
       .addOption(boolFlag('services', 'Copy the services that the home shares.'))
       .addOption(boolFlag('acl', "Replace policies, roles and global tokens with the home's."))
       .addOption(boolFlag('dry-run', 'Show what would change, and change nothing.'))
-      .addOption(boolFlag('prune', 'Delete the entries that the home lacks.'))
+      .addOption(
+        boolFlag('prune', 'Delete the entries that the home lacks, and overwrite those that differ.'),
+      )
       .addOption(boolFlag('make-local', 'Keep the tokens that the home lacks, as local tokens.'))
       .addOption(boolFlag('detach', 'Do not wait until the copies are complete.'))
       .addOption(
@@ -139,12 +141,17 @@ async function follow(api: Api, home: string | undefined, flags: FollowFlags): P
   return [copiesTable(Copies), ...copyProblems(Copies).map((line) => `! ${line}`)].join('\n');
 }
 
-function changeText({ Written, Extra, ExtraNames, MadeLocal, ...copy }: CopyChange, verb: string): string {
+function changeText(change: CopyChange, verb: string): string {
+  const { Written, Extra, ExtraNames, MadeLocal, Differing = 0, DifferingNames = [] } = change;
   const made = MadeLocal === 0 ? '' : `, make ${count(MadeLocal, 'token')} local`;
+  const listed = (label: string, names: readonly string[], all: number): readonly string[] => [
+    ...names.map((name) => `${label}: ${printable(name)}`),
+    ...(all > names.length ? [`and ${all - names.length} more`] : []),
+  ];
   return [
-    `${copyName(copy)}: ${verb} write ${count(Written, 'row')}${made} and delete ${Extra - MadeLocal}`,
-    ...ExtraNames.map((name) => `only here: ${printable(name)}`),
-    ...(Extra > ExtraNames.length ? [`and ${Extra - ExtraNames.length} more`] : []),
+    `${copyName(change)}: ${verb} write ${count(Written, 'row')}${made} and delete ${Extra - MadeLocal}`,
+    ...listed('only here', ExtraNames, Extra),
+    ...listed('differs', DifferingNames, Differing),
   ].join('\n  ');
 }
 

@@ -50,6 +50,9 @@ export interface CopyChange {
   readonly ExtraNames: readonly string[];
   /** Those of them that are tokens and become local ones. The others are deleted. */
   readonly MadeLocal: number;
+  /** Local entries that have another value at home, and the first of their names. Gateways of 0.5 leave these out. */
+  readonly Differing?: number;
+  readonly DifferingNames?: readonly string[];
 }
 
 const namesMax = 20;
@@ -151,8 +154,8 @@ const followRoute: Work = async (fields, request, context, sharing) => {
   const plans = previews.map((each) => planOf(context, home, each, options.makesLocal));
   const changes = plans.map(({ change }) => change);
   if (isDryRun) return json(changes);
-  const blocked = plans.find(({ isNew, change }) => isNew && change.Extra > change.MadeLocal);
-  if (blocked !== undefined && !options.prunes) return failure(409, extraText(home, blocked.change));
+  const loss = options.prunes ? undefined : plans.map((plan) => lossText(home, plan)).find(Boolean);
+  if (loss !== undefined) return failure(409, loss);
   const command: Command = {
     kind: 'follow',
     home,
@@ -164,13 +167,20 @@ const followRoute: Work = async (fields, request, context, sharing) => {
   return (await refusedCommand(sharing, command)) ?? json(changes);
 };
 
-/** `isNew`: the command starts the copy, or gives it another cluster as its home. */
+interface Plan {
+  /** The command starts the copy, or gives it another cluster as its home. */
+  readonly isNew: boolean;
+  readonly isOutdated: boolean;
+  readonly change: CopyChange;
+  readonly makeLocal: readonly string[];
+}
+
 function planOf(
   { view }: RouteContext,
   home: string,
-  { feed, cluster, written, extra }: Preview & { readonly feed: Feed },
+  { feed, cluster, written, extra, differing, isOutdated }: Preview & { readonly feed: Feed },
   makesLocal: boolean,
-): { readonly isNew: boolean; readonly change: CopyChange; readonly makeLocal: readonly string[] } {
+): Plan {
   const held = followsOf(view).find(({ id }) => id === copyId({ home, feed }));
   // Instances that an earlier copy has left are nobody's data.
   const lacking = feed.of === 'services' && held === undefined ? [] : extra;
@@ -178,28 +188,45 @@ function planOf(
   const isNew = held?.cluster !== cluster;
   const tokens =
     feed.of === 'acl' && makesLocal && isNew ? lacking.filter((key) => tableOfKey(key) === 'token') : [];
-  const ExtraNames = lacking.slice(0, namesMax).map((key) => key.replaceAll('\u0001', '/'));
+  const named = (keys: readonly string[]): readonly string[] =>
+    keys.slice(0, namesMax).map((key) => key.replaceAll('\u0001', '/'));
   return {
     isNew,
+    isOutdated,
     makeLocal: tokens.map((key) => key.slice('token/'.length)),
     change: {
       Of: feed.of,
       Prefix: feed.prefix,
       Written: written,
       Extra: lacking.length,
-      ExtraNames,
+      ExtraNames: named(lacking),
       MadeLocal: tokens.length,
+      Differing: differing.length,
+      DifferingNames: named(differing),
     },
   };
 }
 
-function extraText(home: string, { Of, Prefix, Extra, ExtraNames }: CopyChange): string {
-  const names = `${ExtraNames.slice(0, 5).join(', ')}${Extra > 5 ? `, and ${Extra - 5} more` : ''}`;
-  const keep = Of === 'acl' ? ', and -make-local to keep the tokens as local ones' : '';
-  return (
-    `cannot follow ${feedText({ of: Of, prefix: Prefix })} of ${home}: it lacks ${names}, which the copy would delete here. ` +
-    `Pass -prune to delete them${keep}`
-  );
+/** Why a copy needs `-prune`; undefined if it destroys nothing of this datacenter. */
+function lossText(home: string, { isNew, isOutdated, change }: Plan): string | undefined {
+  const { Of, Prefix, Extra, ExtraNames, MadeLocal, Differing = 0, DifferingNames = [] } = change;
+  const cannot = `cannot follow ${feedText({ of: Of, prefix: Prefix })} of ${home}`;
+  const listed = (names: readonly string[], all: number): string =>
+    `${names.slice(0, 5).join(', ')}${all > 5 ? `, and ${all - 5} more` : ''}`;
+  const deletes = isNew && Extra > MadeLocal;
+  const losses = [
+    ...(deletes ? [`it lacks ${listed(ExtraNames, Extra)}, which the copy would delete here`] : []),
+    ...(Differing > 0
+      ? [`it has other values for ${listed(DifferingNames, Differing)}, which the copy would overwrite here`]
+      : []),
+  ];
+  if (losses.length === 0) {
+    return isOutdated
+      ? `${cannot}: they were written in this datacenter during the comparison. Stop their writers, and try again`
+      : undefined;
+  }
+  const keep = Of === 'acl' && deletes ? ', and -make-local to keep the tokens as local ones' : '';
+  return `${cannot}: ${losses.join('; ')}. Pass -prune to give up these local entries${keep}`;
 }
 
 function bodyRefusal(fields: GoFields, names: readonly string[], hasMore: boolean): Reply | undefined {

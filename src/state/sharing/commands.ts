@@ -170,10 +170,8 @@ export function followProblem(
   zones: Zones,
   { home, feeds }: Pick<FollowCommand, 'home' | 'feeds'>,
 ): string | undefined {
-  const all: Pick<Follow, 'home' | 'feed'>[] = [
-    ...readFollows(view),
-    ...feeds.map((feed) => ({ home, feed })),
-  ];
+  const held = readFollows(view);
+  const all: Pick<Follow, 'home' | 'feed'>[] = [...held, ...feeds.map((feed) => ({ home, feed }))];
   if (new Set(all.map(copyId)).size > sharedMax) return `a datacenter follows at most ${sharedMax} copies`;
   for (const feed of feeds) {
     if (feed.of === 'services') continue;
@@ -190,8 +188,20 @@ export function followProblem(
     }
     const problem = feed.of === 'keys' ? prefixProblem(view, zones, feed.prefix) : undefined;
     if (problem !== undefined) return `${cannot}: ${problem}`;
+    const isNew = !held.some((each) => each.id === id);
+    const locked = feed.of === 'keys' && isNew ? lockedKeys(view, feed.prefix) : 0;
+    if (locked > 0) {
+      return (
+        `${cannot}: sessions of this datacenter hold locks on ${locked} of them, and a copy has no locks. ` +
+        `Follow a prefix without locks, or stop their holders first: "grapevine kv get -recurse -detailed" shows the sessions`
+      );
+    }
   }
   return undefined;
+}
+
+function lockedKeys(view: ReadView, prefix: string): number {
+  return [...view.indexed(Kind.kv)].filter(({ key }) => key.startsWith(prefix)).length;
 }
 
 /** Why the owner of the root zone cannot write all keys with this prefix. */
