@@ -243,6 +243,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'http_config.response_headers': ['Headers of every answer.', ''],
   'http_config.max_header_bytes': ['Largest headers of a request, in bytes.', '`1048576`'],
   default_query_time: ['How long a blocking query without `wait` waits.', '`5m`'],
+  discovery_max_stale: [
+    'Default reads of services in another datacenter may use a [copy](datacenters.md#reads-from-a-copy) up to this age. Other reads are not affected.',
+    '`0s`: never',
+  ],
   max_query_time: ['How long a blocking query may wait.', '`10m`'],
   ui: ['Serve the web UI. With `migration.source` it is always served.', '`false`; `true` in dev mode'],
   ui_content_path: ['Path of the web UI.', '`/ui/`'],

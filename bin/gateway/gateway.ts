@@ -284,6 +284,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     budgets: config.sharing,
     valueBytesMax: config.limits.kvValueBytesMax,
     translateWanAddrs: config.translateWanAddrs,
+    discoveryStaleMsMax: config.http.discoveryStaleMsMax,
     log,
     onDefect: (error) => logDefect(log, 'in a copy from another datacenter', error),
   });

@@ -80,12 +80,17 @@ export function openHttp(parts: HttpParts): HttpServer {
       );
     };
   const hostOptions = (host: HostSettings, isAttached: boolean): Partial<DispatcherOptions> => {
-    const { translateWanAddrs } = host;
+    const { translateWanAddrs, discoveryStaleMsMax } = host;
     const limit = (name: 'kvValueBytesMax' | 'txnBytesMax'): number =>
       Math.min(host[name], Math.max(context.limits[name], isAttached ? hostBytesMax : 0));
     const sizes = { kvValueBytesMax: limit('kvValueBytesMax'), txnBytesMax: limit('txnBytesMax') };
     return {
-      context: { ...context, limits: { ...context.limits, ...sizes }, translateWanAddrs },
+      context: {
+        ...context,
+        limits: { ...context.limits, ...sizes },
+        translateWanAddrs,
+        discoveryStaleMsMax,
+      },
       datacenterForwarder: forwarder(translateWanAddrs),
       responseHeaders: translateWanAddrs ? { [translationHeader]: 'true' } : {},
       ...(isAttached && { blockEndpoints: [], mayWrite: () => true }),
@@ -95,12 +100,12 @@ export function openHttp(parts: HttpParts): HttpServer {
   const ofHost: DispatcherOptions['ofHost'] = ({ headers }) => {
     const given = headers[settingsHeader];
     if (typeof given !== 'string' || given.length > 200) return undefined;
-    const [text = '', attachment = ''] = given.split(';');
+    const [text = '', attachment = '', stale = ''] = given.split(';');
     const isAttached = context.lightAgents?.attachments.has(attachment) === true;
-    const key = `${isAttached} ${text}`;
+    const key = `${isAttached} ${text};${stale}`;
     if (!knownSettings.has(key)) {
       if (knownSettings.size >= knownSettingsMax) knownSettings.clear();
-      const host = parseSettings(text);
+      const host = parseSettings(text, stale);
       knownSettings.set(key, host && hostOptions(host, isAttached));
     }
     return knownSettings.get(key);
@@ -118,6 +123,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     hasPeers: () => hasPeers,
     isCommonIndex: (scope, index, waitedMs) => fleet.isCommonIndex(scope, index, waitedMs),
     fromCopy: (asked) => reads.answer(asked),
+    hasShared: () => reads.hasShared,
     datacenterForwarder: forwarder(config.translateWanAddrs),
     ofHost,
     access,

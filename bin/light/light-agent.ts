@@ -108,7 +108,11 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     client,
     link,
     nodeName: config.nodeName,
-    settings: { ...config.limits, translateWanAddrs: config.translateWanAddrs },
+    settings: {
+      ...config.limits,
+      translateWanAddrs: config.translateWanAddrs,
+      discoveryStaleMsMax: config.http.discoveryStaleMsMax,
+    },
     usesCache: config.http.useCache,
     responseHeaders: config.http.responseHeaders,
   });

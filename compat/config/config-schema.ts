@@ -159,7 +159,7 @@ export const fragmentSchema = block({
   }),
   default_query_time: duration(),
   max_query_time: duration(),
-  discovery_max_stale: ignored(duration()),
+  discovery_max_stale: duration(),
   enable_debug: ignored(flag()),
   ui: flag(),
   ui_dir: ignored(text()),

@@ -8,7 +8,7 @@ import { pushHeaders, type FlatHeaders } from './reply-writer.ts';
 export const unansweredRead: FlatHeaders = Object.entries(unansweredHeaders).flat();
 
 export function readScopes(read: Read): readonly ReadScope[] {
-  if (read.agentLocal === true || read.copyFreshness) return [];
+  if (read.agentLocal === true || read.copy) return [];
   return read.scope === undefined ? wholeCatalog : [read.scope];
 }
 
@@ -24,7 +24,7 @@ export function pushConsistency(
   fresh: Fresh,
   cache?: 'HIT' | 'MISS',
 ): void {
-  const age = read.copyFreshness?.() ?? fresh;
+  const age = read.copy?.freshness() ?? fresh;
   if (read.agentLocal !== true) {
     pushHeaders(headers, freshnessHeaders(age));
     pushHeaders(headers, backendHeader);

@@ -15,6 +15,8 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly datacenterForwarder?: (datacenter: string) => ForwardRequest | undefined;
   /** Answers a read from a copy of another datacenter; undefined where no copy can. */
   readonly fromCopy?: (asked: Asked) => Read | Reply | undefined;
+  /** Whether this datacenter has ever shared or followed anything. Left out: it has not. */
+  readonly hasShared?: () => boolean;
   /** Decides who answers each request during a migration. */
   readonly interceptor?: Interceptor | undefined;
   /** http_config.block_endpoints: prefixes answered with 403. */

@@ -247,6 +247,8 @@ export class Dispatcher {
       if (!parsed.ok) return this.#sender.reply(exchange, parsed.error);
       const { cached } = parsed.value;
       options = cached && route.cached !== true ? { ...parsed.value, cached: false } : parsed.value;
+      if (options.index > 0 && request.query.has('dc') && this.#options.hasShared?.() === true)
+        options = { ...options, mayBeForeign: true };
     }
     const { context, interceptor, overLimit } = this.#options;
     const limited = overLimit?.(request);
@@ -270,7 +272,11 @@ export class Dispatcher {
       const there = answerHere({ request: asked, route, context });
       const isLocal = there.kind === 'reply' || (there.kind === 'read' && there.agentLocal === true);
       if (!isLocal) {
-        if (forward !== undefined) return this.#forward(exchange, request, forward);
+        if (forward !== undefined) {
+          const onFailure =
+            options && ((refusal: Reply) => this.#copiedOr(exchange, route, request, options, refusal));
+          return this.#forward(exchange, request, forward, onFailure);
+        }
         // Keys and snapshots are read without them.
         const isPlain = route.path === '/v1/kv/' || route.streamsBody === true;
         const isRead = request.method === 'GET' && route.common === 'read' && !isPlain;
@@ -316,15 +322,32 @@ export class Dispatcher {
     copied: Read | Reply,
     options: ReadOptions,
   ): void {
-    if (copied.kind === 'reply' || options.index <= 0) return this.#sender.send(exchange, copied, options);
+    const stale: ReadOptions = { ...options, consistency: 'stale' };
+    if (copied.kind === 'reply' || options.index <= 0) return this.#sender.send(exchange, copied, stale);
     const { fromCopy, context } = this.#options;
-    return this.#sendBlocking(exchange, copied, options, (answer) =>
+    return this.#sendBlocking(exchange, copied, stale, (answer) =>
       this.#with(exchange, renewed(request), (now) => {
         const again = fromCopy?.({ request: now, route, context, options });
         if (again?.kind === 'read' && again.key === copied.key) return answer();
         return this.#answer(exchange, route, withQuery(now, 'index', undefined));
       }),
     );
+  }
+
+  /** After a forwarded read has failed. A copy that is too old while its home responds may serve now. */
+  #copiedOr(
+    exchange: Exchange,
+    route: Route,
+    request: ApiRequest,
+    options: ReadOptions,
+    refusal: Reply,
+  ): void {
+    const { fromCopy, context } = this.#options;
+    this.#with(exchange, renewed(request), (now) => {
+      const copied = fromCopy?.({ request: now, route, context, options });
+      if (copied === undefined) this.#sender.reply(exchange, refusal);
+      else this.#sendCopied(exchange, route, now, copied, { ...options, index: 0 });
+    });
   }
 
   #sendBlocking(
@@ -365,7 +388,12 @@ export class Dispatcher {
     return isOtherDatacenter(request, context) ? datacenterForwarder?.(request.query.get('dc')) : undefined;
   }
 
-  #forward(exchange: Exchange, request: ApiRequest, forward: ForwardRequest): void {
+  #forward(
+    exchange: Exchange,
+    request: ApiRequest,
+    forward: ForwardRequest,
+    onFailure = (refusal: Reply): void => this.#sender.reply(exchange, refusal),
+  ): void {
     limitWaitOnHalfClose(exchange, request);
     const left = new AbortController();
     exchange.res.once('close', () => exchange.res.writableFinished || left.abort('the client has left'));
@@ -373,8 +401,7 @@ export class Dispatcher {
       (reply) => this.#sender.reply(exchange, reply),
       (error: unknown) => {
         const why = error instanceof Error ? error.message : String(error);
-        const refusal = failure(500, `rpc error: no answer from the other datacenter: ${why}`);
-        this.#sender.reply(exchange, refusal);
+        onFailure(failure(500, `rpc error: no answer from the other datacenter: ${why}`));
       },
     );
   }

@@ -48,6 +48,9 @@ export interface ResultSenderOptions {
 /** A client of `agent/monitor` that is this many bytes behind loses log lines. Guess. */
 const streamBacklogBytesMax = 1024 * 1024;
 
+/** How often a query that waits at a copy checks that the copy still serves it. The home may have changes that the copy lacks. */
+const copyCheckMs = 2000;
+
 const withoutLeader: Demand = { ...defaultReadOptions, cached: true };
 
 /** Sends what routes return: replies, writes once they are durable, reads that may block, downloads and streams. */
@@ -208,12 +211,13 @@ export class ResultSender {
     /** Set once the query blocks. */
     let blocked: { readonly index: number | bigint; timer: NodeJS.Timeout } | undefined;
     let presentIndex: number | bigint = 0;
+    let copyCheck: NodeJS.Timeout | undefined;
     const accepts = (shared: SharedAnswer): boolean => {
       presentIndex = shared.answer.index;
       if (blocked !== undefined) return endsWait(read, shared, blocked.index);
       if (options === undefined) return true;
       const index = indexOf(options, shared);
-      const waitMsLimit = this.#waitMsLimit(read, index, shared, options.isRounded);
+      const waitMsLimit = this.#waitMsLimit(read, index, shared, options);
       if (waitMsLimit === 0) return true;
       const firstMs = Math.min(options.waitMs, waitMsLimit);
       const expire = (): void => waiter.expire();
@@ -225,13 +229,18 @@ export class ResultSender {
       };
       const onDue = firstMs < options.waitMs ? expireUnlessCommon : expire;
       blocked = { index, timer: setTimeout(onDue, this.#jittered(firstMs)) };
+      const { copy } = read;
+      if (copy !== undefined) copyCheck = setInterval(() => copy.serves() || expire(), copyCheckMs);
       return false;
     };
     const use = (shared: SharedAnswer): void => {
       if (blocked === undefined) this.#writeAnswer(exchange, read, shared, options, fresh, cached);
       else this.#afterBlocking(exchange, read, shared, options, afterWait);
     };
-    const waiter = this.#request(exchange, read, use, accepts, () => clearTimeout(blocked?.timer));
+    const waiter = this.#request(exchange, read, use, accepts, () => {
+      clearTimeout(blocked?.timer);
+      clearInterval(copyCheck);
+    });
   }
 
   #isCommonIndex(read: Read, index: number, waitedMs: number): boolean {
@@ -292,7 +301,12 @@ export class ResultSender {
   }
 
   /** How long the read may wait for a result above `index`. 0: it is answered now. */
-  #waitMsLimit(read: Read, index: number | bigint, shared: SharedAnswer, isRounded: boolean): number {
+  #waitMsLimit(
+    read: Read,
+    index: number | bigint,
+    shared: SharedAnswer,
+    { isRounded, mayBeForeign }: ReadOptions,
+  ): number {
     if (index <= 0 || endsWait(read, shared, index)) return 0;
     if (read.wakesOn === 'difference') return Infinity;
     const { highestIndex, hasPeers } = this.#options;
@@ -301,6 +315,7 @@ export class ResultSender {
       highest: highestIndex(),
       // The client may also have seen another index that rounds to the same.
       hasPeers: hasPeers() || isRounded,
+      mayBeForeign,
       nowMs: this.#options.context.nowMs(),
     };
     return waitMsMax(index, facts);
@@ -317,7 +332,7 @@ export class ResultSender {
     const headers = this.#baseHeaders.slice();
     const { status, index, body } = shared.answer;
     headers.push('X-Consul-Index', index > 0 ? String(index) : '1');
-    const cache = wasKept ? 'HIT' : 'MISS';
+    const cache = wasKept || read.copy !== undefined ? 'HIT' : 'MISS';
     pushConsistency(headers, read, fresh, options?.cached === true ? cache : undefined);
     this.observers.answered(res, status, index, body, shared.stored);
     writeShared(req, res, shared, headers);

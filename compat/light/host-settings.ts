@@ -6,6 +6,8 @@ export interface HostSettings {
   readonly translateWanAddrs: boolean;
   readonly kvValueBytesMax: number;
   readonly txnBytesMax: number;
+  /** 0: not set. */
+  readonly discoveryStaleMsMax: number;
 }
 
 /** A host can raise a gateway's limits up to this size. */
@@ -13,15 +15,22 @@ export const hostBytesMax = 8 * 1024 * 1024;
 
 /** `attachment`: the id of the host's attachment, or ''. Only with it do the gateway's own restrictions give way. */
 export function settingsText(
-  { translateWanAddrs, kvValueBytesMax, txnBytesMax }: HostSettings,
+  { translateWanAddrs, kvValueBytesMax, txnBytesMax, discoveryStaleMsMax }: HostSettings,
   attachment: string,
 ): string {
-  return `${Number(translateWanAddrs)} ${kvValueBytesMax} ${txnBytesMax};${attachment}`;
+  // Gateways of 0.5 ignore the third part.
+  const stale = discoveryStaleMsMax > 0 ? `;${Math.ceil(discoveryStaleMsMax)}` : '';
+  return `${Number(translateWanAddrs)} ${kvValueBytesMax} ${txnBytesMax};${attachment}${stale}`;
 }
 
-/** Reads the part before the semicolon. */
-export function parseSettings(text: string): HostSettings | undefined {
+/** Reads the first and the third of the parts between semicolons. */
+export function parseSettings(text: string, stale: string): HostSettings | undefined {
   const [, translates, value, txn] = /^([01]) (\d{1,15}) (\d{1,15})$/.exec(text) ?? [];
   if (translates === undefined) return undefined;
-  return { translateWanAddrs: translates === '1', kvValueBytesMax: Number(value), txnBytesMax: Number(txn) };
+  return {
+    translateWanAddrs: translates === '1',
+    kvValueBytesMax: Number(value),
+    txnBytesMax: Number(txn),
+    discoveryStaleMsMax: /^\d{1,15}$/.test(stale) ? Number(stale) : 0,
+  };
 }

@@ -200,24 +200,29 @@ export class PreparedQueries {
         translateWanAddrs ? instancesOf(`[${all.map((each) => each.json()).join(',')}]`, true) : all,
       );
     };
-    /** The older copies of datacenters that have not responded. */
-    const lastResorts = new Map<string, CopiedService>();
+    const { service } = query.service;
+    const copyIn = (datacenter: string): CopiedService | undefined =>
+      consistency === 'consistent'
+        ? undefined
+        : this.#ports.copyOf?.(datacenter, service, query.token || token);
+    /** The datacenters that have not responded. Their copies come last. */
+    const silent = new Set<string>();
     const ask = async (datacenter: string): Promise<typeof nothing | undefined> => {
-      const { service } = query.service;
-      const copy =
-        consistency === 'consistent'
-          ? undefined
-          : this.#ports.copyOf?.(datacenter, service, query.token || token);
-      if (copy !== undefined && copy.ageMs < copyAgeMsMax) return fromCopy(datacenter, copy);
-      if (copy !== undefined) lastResorts.set(datacenter, copy);
+      const copy = copyIn(datacenter);
+      if (copy?.isHomeSilent === false && copy.ageMs < copyAgeMsMax) return fromCopy(datacenter, copy);
+      silent.add(datacenter);
+      if (copy?.isHomeSilent === true) return undefined;
       const path = `/v1/health/service/${encodeURIComponent(service)}${mode}`;
       const { status, body } = await askOther(datacenter, path, query.token || token);
-      if (status < 500) lastResorts.delete(datacenter);
+      if (status < 500) silent.delete(datacenter);
       return status === 200 ? choose(datacenter, instancesOf(body, translateWanAddrs)) : undefined;
     };
     const result = await askInOrder(order, ask, after);
     let { found } = result;
-    for (const [datacenter, copy] of lastResorts) found ??= await fromCopy(datacenter, copy);
+    for (const datacenter of silent) {
+      const copy = found === undefined ? copyIn(datacenter) : undefined;
+      if (copy !== undefined) found = await fromCopy(datacenter, copy);
+    }
     return { ...(found ?? empty), failovers: result.asked };
   }
 }

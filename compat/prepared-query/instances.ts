@@ -31,6 +31,8 @@ export function* instancesHere(
 /** A service of another datacenter in the local copy, as one token sees it. */
 export interface CopiedService {
   readonly ageMs: number;
+  /** Its home is known not to respond. */
+  readonly isHomeSilent: boolean;
   instances(): readonly CheckedInstance[] | Promise<readonly CheckedInstance[]>;
 }
 

@@ -86,7 +86,9 @@ export interface RouteContext {
   readonly sharing?: SharingPort;
   /** Set for a request of a light agent: its `translate_wan_addrs`, which counts in place of the gateway's. */
   readonly translateWanAddrs?: boolean;
-  /** Set while a read of a service is answered from the copy of this other datacenter. */
+  /** Set for a request of a light agent: its `discovery_max_stale`. Above 0 it counts in place of the gateway's. */
+  readonly discoveryStaleMsMax?: number;
+  /** Set while a read of services is answered from the copy of this other datacenter. */
   readonly servicesOf?: string;
   /** Undefined: ACLs are off. */
   readonly acl?: AclPort;

@@ -1,9 +1,12 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import { IndexMax } from '../../src/state/catalog/reads.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import { copiedInstances } from '../../src/state/sharing/copied-services.ts';
 import {
+  allServices,
   covers,
   feedText,
+  followOfAcls,
   followOfKey,
   followOfServices,
   followsOf,
@@ -11,6 +14,7 @@ import {
 } from '../../src/state/sharing/settings.ts';
 import type { StoredFollow } from '../../src/state/sharing/settings.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import type { Caller } from '../acl/access-control.ts';
 import type { Confirmation, FleetPort, Freshness } from '../fleet/fleet-port.ts';
 import { forOwnClients } from '../fleet/wan-answers.ts';
 import { checkedInstances, type CheckedInstance, type CopiedService } from '../prepared-query/instances.ts';
@@ -21,6 +25,7 @@ import { TopicMemo } from '../watch/topic-memo.ts';
 import { failure, type Read, type Reply } from '../wire/http.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { wholeAnswer } from '../wire/take-answer.ts';
+import { copyDemand } from './copy-demand.ts';
 import type { CopyStates } from './copy-states.ts';
 import type { HomeRights } from './home-rights.ts';
 import { silentText } from '../fleet/watched-calls.ts';
@@ -34,14 +39,24 @@ export interface CopyReadsOptions {
   /** Resolves once this gateway has all that the copy's home had before the call, or with the reason why it has not. */
   readonly catchUp: (follow: StoredFollow) => Promise<string | undefined>;
   readonly translateWanAddrs: boolean;
+  readonly discoveryStaleMsMax: number;
   /** Whether a gateway of this datacenter is taken to respond. */
   readonly reaches: (datacenter: string) => boolean;
+}
+
+interface Serving {
+  readonly follow: StoredFollow;
+  readonly freshness: Freshness;
+  /** With the permissions that the token has at home. */
+  readonly caller: Caller;
+  readonly isHomeSilent: boolean;
 }
 
 /** Instances that are kept decoded for DNS and prepared queries. Guess. */
 const memoRowsMax = 100_000;
 
-const servicePaths: ReadonlySet<string> = new Set(['/v1/health/service/', '/v1/catalog/service/']);
+const listPath = '/v1/catalog/services';
+const servicePaths: ReadonlySet<string> = new Set(['/v1/health/service/', '/v1/catalog/service/', listPath]);
 
 /** Answers clients from copies of other datacenters, where a copy can: see the table in docs/datacenters.md. */
 export class CopyReads {
@@ -51,6 +66,11 @@ export class CopyReads {
   constructor(options: CopyReadsOptions) {
     this.#options = options;
     this.#memo = new TopicMemo(options.view, memoRowsMax, options.scheduler);
+  }
+
+  /** Whether this datacenter has ever shared or followed anything. */
+  get hasShared(): boolean {
+    return this.#options.view.tableIndex(Kind.sharing) > 0;
   }
 
   /** Call it with the topics of every commit. */
@@ -74,7 +94,7 @@ export class CopyReads {
 
   /** Undefined: the request is answered or forwarded as if there were no copy. */
   answer({ request, route, context, options }: Asked): Read | Reply | undefined {
-    const { view, states, rights } = this.#options;
+    const { view, states } = this.#options;
     const { translateWanAddrs = this.#options.translateWanAddrs } = context;
     if (followsOf(view).length === 0 || request.method !== 'GET') return undefined;
     const ofKey = route.path === '/v1/kv/' ? followOfKey(view, request.rest) : undefined;
@@ -86,17 +106,31 @@ export class CopyReads {
     const home = request.query.get('dc');
     // Distances are known only at home.
     const isService = servicePaths.has(route.path) && !request.query.has('near');
-    const follow = isService ? this.#followOfService(home, request.rest) : ofKey;
-    if (follow?.home !== home || options.consistency !== 'stale' || request.caller.refusal) return undefined;
-    const before = states.freshness(follow);
-    if (before === undefined || before.lastContactMs > (options.maxStaleMs || Infinity)) return undefined;
-    if (!this.#mayServe(follow, before)) return undefined;
-    const caller = rights.callerAt(follow, request.token);
-    if (caller === undefined) return undefined;
+    const discoveryMs = isService ? context.discoveryStaleMsMax || this.#options.discoveryStaleMsMax : 0;
+    const demand = copyDemand(request, options, discoveryMs);
+    if (demand === undefined || request.caller.refusal) return undefined;
+    const servingNow = (): Serving | undefined => {
+      const follow = isService
+        ? this.#followOfService(home, route.path === listPath ? allServices : request.rest)
+        : ofKey && followOfKey(view, request.rest);
+      const found = follow?.home === home ? this.#serving(follow, request.token) : undefined;
+      if (found === undefined) return undefined;
+      const ageMsMax = found.isHomeSilent
+        ? demand.ageMsMax
+        : Math.min(demand.ageMsMax, demand.preferredMsMax);
+      return found.freshness.lastContactMs > ageMsMax ? undefined : found;
+    };
+    const serving = servingNow();
+    if (serving === undefined) return undefined;
+    const { follow, caller, freshness } = serving;
     const asHome = { ...context, gateway: { ...context.gateway, datacenter: home }, servicesOf: home };
     const result = answerHere({ request: withCaller(request, caller), route, context: asHome });
     if (result.kind !== 'read') return result.kind === 'reply' ? result : undefined;
-    const read = { ...result, copyFreshness: () => states.freshness(follow) ?? before };
+    const copy = {
+      freshness: () => states.freshness(follow) ?? freshness,
+      serves: () => servingNow() !== undefined,
+    };
+    const read = { ...result, copy };
     if (!isService) return read;
     const evaluate: Read['evaluate'] = (...given) => {
       if (!translateWanAddrs) return result.evaluate(...given);
@@ -109,12 +143,9 @@ export class CopyReads {
   /** For DNS and prepared queries. Undefined: no copy can answer this token. */
   service(home: string, service: string, token: string): CopiedService | undefined {
     const follow = this.#followOfService(home, service);
-    const freshness = follow && this.#options.states.freshness(follow);
-    const caller =
-      follow && freshness && this.#mayServe(follow, freshness)
-        ? this.#options.rights.callerAt(follow, token)
-        : undefined;
-    if (freshness === undefined || caller === undefined) return undefined;
+    const serving = follow && this.#serving(follow, token);
+    if (serving === undefined) return undefined;
+    const { freshness, caller, isHomeSilent } = serving;
     const visible = (all: readonly CheckedInstance[]): readonly CheckedInstance[] =>
       all.filter(
         (each) =>
@@ -123,6 +154,7 @@ export class CopyReads {
       );
     return {
       ageMs: freshness.lastContactMs,
+      isHomeSilent,
       instances: () => {
         const all = this.#memo.get(`${home} ${service.toLowerCase()}`, function* (view, dependencies) {
           return checkedInstances(
@@ -135,12 +167,24 @@ export class CopyReads {
     };
   }
 
-  /** A copy that is incomplete or no longer updated serves only while its home is unreachable. */
-  #mayServe({ id, home }: StoredFollow, { knownLeader }: Freshness): boolean {
+  /** Undefined: the copy cannot answer this token now. */
+  #serving(follow: StoredFollow, token: string): Serving | undefined {
+    const { view, states, rights } = this.#options;
+    const freshness = states.freshness(follow);
+    const isHomeSilent = this.#isSilent(follow);
+    if (freshness === undefined) return undefined;
+    // A copy that is no longer updated serves only while its home is unreachable. So does one whose ACLs are no longer updated,
+    // because the home may know of a revocation.
+    const acls = follow.facts?.acls === 'off' ? undefined : followOfAcls(view);
+    const hasAcls = acls === undefined || states.freshness(acls)?.knownLeader === true;
+    if (!isHomeSilent && !(freshness.knownLeader && hasAcls)) return undefined;
+    const caller = rights.callerAt(follow, token);
+    return caller && { follow, freshness, caller, isHomeSilent };
+  }
+
+  #isSilent({ id, home }: StoredFollow): boolean {
     const { view, reaches } = this.#options;
-    return (
-      knownLeader || !reaches(home) || progressOf(view).copies[id]?.problem.endsWith(silentText) === true
-    );
+    return progressOf(view).copies[id]?.problem.endsWith(silentText) === true || !reaches(home);
   }
 
   #followOfService(home: string, service: string): StoredFollow | undefined {

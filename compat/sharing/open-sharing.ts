@@ -31,6 +31,7 @@ export interface SharingParts {
   readonly budgets: BudgetSettings;
   readonly valueBytesMax: number;
   readonly translateWanAddrs: boolean;
+  readonly discoveryStaleMsMax: number;
   readonly log: Pick<Log, 'info' | 'warn'>;
   readonly onDefect: (error: unknown) => void;
 }
@@ -125,7 +126,7 @@ export function openSharing(parts: SharingParts): Sharing {
   };
   const states = new CopyStates({ view, fleet, nowMs, seenOf: (origin) => replica.writer(origin)?.seen });
   const rights = new HomeRights({ view, acls, nowMs });
-  const { translateWanAddrs } = parts;
+  const { translateWanAddrs, discoveryStaleMsMax } = parts;
   const reaches = (datacenter: string): boolean =>
     gatewaysIn(fleet, datacenter).some((each) => !calls.isDown(each));
   const reads = new CopyReads({
@@ -136,6 +137,7 @@ export function openSharing(parts: SharingParts): Sharing {
     rights,
     catchUp,
     translateWanAddrs,
+    discoveryStaleMsMax,
     reaches,
   });
   const stopHearing = loop.onCommit((touched) => {

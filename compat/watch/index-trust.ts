@@ -6,6 +6,8 @@ export interface IndexFacts {
   readonly highest: number;
   /** Whether there are other gateways, which clients may have asked before. */
   readonly hasPeers: boolean;
+  /** Whether the client may have its index from a copy in another datacenter, or from the home of a copy here. */
+  readonly mayBeForeign?: boolean | undefined;
   readonly nowMs: number;
 }
 
@@ -14,6 +16,9 @@ export interface IndexFacts {
  * lost packet that is sent again over a WAN.
  */
 export const settledAfterMs = 5000;
+
+/** The wait of an index that may come from another datacenter. It only keeps a client from asking in a loop. */
+const foreignMs = 1000;
 
 /**
  * How long a blocking query may wait with the index that its client brought, in milliseconds: 0 means not at all.
@@ -26,11 +31,12 @@ export const settledAfterMs = 5000;
  */
 export function waitMsMax(
   index: number | bigint,
-  { answered, highest, hasPeers, nowMs }: IndexFacts,
+  { answered, highest, hasPeers, mayBeForeign, nowMs }: IndexFacts,
 ): number {
-  if (!hasPeers) return index > highest ? 0 : Infinity;
   // oxlint-disable-next-line eqeqeq -- number and bigint indexes compare by value
-  if (index != answered) return settledAfterMs;
+  const differs = index != answered;
+  if (!hasPeers) return index > highest ? 0 : differs && mayBeForeign === true ? foreignMs : Infinity;
+  if (differs) return settledAfterMs;
   const ageMs = nowMs - Number(index) / 1000;
   return ageMs >= settledAfterMs ? Infinity : settledAfterMs - Math.max(0, ageMs);
 }

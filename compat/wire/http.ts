@@ -84,8 +84,12 @@ export interface Read {
    * show. Default: the catalog.
    */
   readonly scope?: ReadScope;
-  /** Set if a copy from another datacenter answers. It replaces the freshness of `scope`, and no owner is asked. */
-  readonly copyFreshness?: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
+  /** Set if a copy from another datacenter answers. Its freshness replaces that of `scope`, and no owner is asked. */
+  readonly copy?: {
+    readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
+    /** False once the request would be forwarded. */
+    readonly serves: () => boolean;
+  };
   /** Whether Consul sends X-Consul-Effective-Consistency here (catalog, health and query endpoints). */
   readonly effectiveConsistency?: boolean;
   /**

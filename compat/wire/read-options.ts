@@ -10,6 +10,8 @@ export interface ReadOptions extends Demand {
   readonly index: number | bigint;
   /** Whether `index` has 14 digits only, and stands for the one that rounds to it. */
   readonly isRounded: boolean;
+  /** See `IndexFacts.mayBeForeign`. */
+  readonly mayBeForeign?: boolean;
   /** Longest time to block, with defaults and limits applied, without jitter. */
   readonly waitMs: number;
 }

@@ -195,7 +195,10 @@ function shareProblem(view: ReadView, feed: Feed): string | undefined {
     keys: keys.some((prefix) => feed.prefix.startsWith(prefix)),
     services: services.length > 0,
   }[feed.of];
-  if (!isShared) return `its datacenter does not share ${feedText(feed)}. Run "grapevine share" there`;
+  if (!isShared) {
+    const flag = feed.of === 'keys' ? `-keys=${feed.prefix}` : `-${feed.of}`;
+    return `its datacenter does not share ${feedText(feed)}. Run "grapevine share ${flag}" there`;
+  }
   if (feed.of === 'acl') {
     return getAcl(view, 'bootstrap', '') === undefined
       ? 'its datacenter has no ACLs of its own yet'

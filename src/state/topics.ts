@@ -47,6 +47,8 @@ export const topic = {
   /** The copy of a service in another datacenter, and of one instance. Both names begin with that datacenter's. */
   copiedService: (name: string) => `copied-service/${name}`,
   copiedInstance: (key: string) => `copied-instance/${key}`,
+  /** Any copied instance of this datacenter. */
+  copiedServices: (home: string) => `copied-services/${home}`,
   zones: 'zones',
   /** The register of a group, who leads it, or whether this server does. */
   groups: 'groups',
@@ -129,6 +131,7 @@ export function touchedTopics(before: Row | undefined, after: Row, into: Set<str
       return;
     case Kind.copiedService:
       into.add(topic.copiedInstance(after.key));
+      into.add(topic.copiedServices(after.key.slice(0, after.key.indexOf(keySeparator))));
       into.add(topic.copiedService(after.key.split(keySeparator, 2).join(keySeparator)));
       return;
     case Kind.copyAges:

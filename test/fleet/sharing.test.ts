@@ -63,7 +63,11 @@ describe('a datacenter that follows another one', () => {
     b2 = await two.add({
       name: 'b2',
       region: 'b',
-      config: { retry_join_wan: [one.endpoint('a1', 'wan')], retry_interval_wan: '1s' },
+      config: {
+        retry_join_wan: [one.endpoint('a1', 'wan')],
+        retry_interval_wan: '1s',
+        discovery_max_stale: '1h',
+      },
     });
     await two.untilTogether();
     await two.until(
@@ -220,14 +224,79 @@ describe('a datacenter that follows another one', () => {
         expect(shown(await b2.get(url))).toBe(shown(await a1.get(url)));
       }
     }
-    const isFromCopy = async (query: string) =>
-      !(await b2.get(`/v1/health/service/${query}&dc=dc1&${asMaster}`)).text.includes('only at home');
-    const asked = ['web?stale', 'web?', 'web?max_stale=1ns', 'mail?stale'];
-    expect(await Promise.all(asked.map(isFromCopy))).toEqual([true, false, false, false]);
+    const isFromCopy = async (query: string, gateway = b2) =>
+      !(await gateway.get(`/v1/health/service/${query}&dc=dc1&${asMaster}`)).text.includes('only at home');
+    // Only b2 has discovery_max_stale.
+    const copied = ['web?stale', 'web?cached', 'web?'];
+    const forwarded = ['web?leader', 'web?consistent', 'web?max_stale=1ns', 'mail?stale', 'mail?'];
+    for (const query of [...copied, ...forwarded])
+      expect([query, await isFromCopy(query)]).toEqual([query, copied.includes(query)]);
+    expect([await isFromCopy('web?', b1), await isFromCopy('web?cached', b1)]).toEqual([false, true]);
+    const fresh = await fetch(`${b2.agent.url}/v1/health/service/web?cached&dc=dc1&${asMaster}`, {
+      headers: { 'Cache-Control': 'max-age=0' },
+    });
+    expect(await fresh.text()).toContain('only at home');
+    expect((await b2.get('/v1/kv/global/colour?dc=dc1&cached')).headers['x-consul-lastcontact']).toBe('0');
+    // Not all services are shared, so only the home can list them.
+    expect(await b2.json(`/v1/catalog/services?dc=dc1&stale&${asMaster}`)).toHaveProperty('mail');
     await a1.json('/v1/catalog/register', instance('web', 'n2', '192.0.2.2', 'critical'));
     await b1.untilAnswer('/v1/health/service/web?dc=dc1&stale', ({ text }) => text.includes('192.0.2.2'));
     await a1.cli('share', '-stop', '-service=db');
     await two.until('db is asked at home', async () => !(await isFromCopy('db?stale')));
+  });
+
+  test('lists the services as their home would, once all of them are shared', async () => {
+    await a1.cli('share', '-services');
+    const list = (gateway: FleetGateway, query: string) =>
+      gateway.get(`/v1/catalog/services?dc=dc1&stale&${query}`);
+    await two.until('the copy has the list', async () => ageOf(await list(b2, asMaster)) > 0);
+    const filters = ['Node == "n2"', 'ServiceName == "db"'].map(
+      (each) => `filter=${encodeURIComponent(each)}`,
+    );
+    for (const token of [master, reader.SecretID, '']) {
+      for (const query of ['', 'node-meta=rack:1', ...filters]) {
+        const shown = async (gateway: FleetGateway) => {
+          const { text, headers } = await list(gateway, `${query}&token=${token || 'anonymous'}`);
+          return [text, headers['x-consul-results-filtered-by-acls']];
+        };
+        expect(await shown(b2)).toEqual(await shown(a1));
+      }
+    }
+    // A local token is anonymous at home, whatever it may do here.
+    expect((await list(b2, `token=${local.SecretID}`)).text).toBe('{"web":["v1"]}');
+    const waiting = list(
+      b2,
+      `${asMaster}&wait=10m&index=${String((await list(b2, asMaster)).headers['x-consul-index'])}`,
+    );
+    await a1.json('/v1/catalog/register', instance('cache', 'n1', '192.0.2.1'));
+    await waiting;
+    await b2.untilAnswer(`/v1/catalog/services?dc=dc1&stale&${asMaster}`, ({ text }) =>
+      text.includes('cache'),
+    );
+  });
+
+  test('misses no change when a blocking query moves between copy and home', async () => {
+    const url = `/v1/health/service/mail?dc=dc1&wait=10m&${asMaster}`;
+    const indexOf = async (mode: string) =>
+      Number((await b2.get(`${url}&${mode}`)).headers['x-consul-index']);
+    await a1.json('/v1/catalog/register', instance('mail', 'n3', '192.0.2.3'));
+    await b2.untilAnswer(`${url}&stale`, ({ text }) => text.includes('192.0.2.3'));
+    await a1.putKey('private/later', 'raises the highest index of the home');
+    // A copy's index may be above that of a change which the copy still lacks.
+    const [ofCopy, ofHome] = [await indexOf('stale'), await indexOf('leader')];
+    expect(ofCopy).toBeGreaterThan(ofHome);
+    expect(await indexOf(`leader&index=${ofCopy}`)).toBe(ofHome);
+    // A query leaves a copy that is no longer updated.
+    const key = '/v1/kv/global/colour?dc=dc1&stale&raw&wait=10m';
+    await two.until(
+      'the index is trusted',
+      async () => Date.now() - Number((await b2.get(key)).headers['x-consul-index']) / 1000 > 6000,
+    );
+    const waiting = b2.get(`${key}&index=${String((await b2.get(key)).headers['x-consul-index'])}`);
+    await a1.cli('share', '-stop', '-keys=global/');
+    expect(ageOf(await waiting)).toBe(0);
+    await a1.cli('share', '-keys=global/');
+    await two.until('the copy serves again', async () => ageOf(await b2.get(key)) > 0);
   });
 
   test('answers keys, tokens, DNS and failovers with their age while the home is cut off, also after a restart', async () => {
@@ -254,6 +323,9 @@ describe('a datacenter that follows another one', () => {
       expect([key.text, key.headers['x-consul-knownleader']]).toEqual(['red', 'false']);
       expect(ageOf(key)).toBeGreaterThan(before);
       expect((await gateway.get(`/v1/acl/tokens?token=${local.SecretID}`)).status).toBe(200);
+      const cached = await gateway.get('/v1/health/service/web?dc=dc1&cached');
+      expect([cached.status, cached.headers['x-cache']]).toEqual([200, 'HIT']);
+      expect(Number(cached.headers['age'])).toBeGreaterThanOrEqual(Math.floor(before / 1000));
       expect(await addresses(gateway, 'web.service.dc1.consul')).toEqual(['192.0.2.1']);
       expect(await gateway.json('/v1/catalog/datacenters')).toEqual(['dc2', 'dc1']);
     }

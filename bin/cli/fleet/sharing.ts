@@ -6,6 +6,7 @@ import { addClientFlags, type ClientFlags } from '../../../compat/cli/shared/cli
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, listFlag } from '../../../compat/cli/shared/flags.ts';
 import { count, printable } from '../../../compat/cli/shared/table.ts';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { copyName, copyProblems } from '../../../compat/routes/grapevine/status-problems.ts';
 import { copiesTable } from './render-copies.ts';
@@ -22,6 +23,7 @@ interface ShareFlags extends CommonFlags {
 }
 
 interface FollowFlags extends CommonFlags {
+  readonly all?: boolean;
   readonly dryRun?: boolean;
   readonly prune?: boolean;
   readonly makeLocal?: boolean;
@@ -94,6 +96,7 @@ export function registerFollow(program: Command): void {
           'Copy the keys with this prefix. They become read-only in this datacenter.',
         ),
       )
+      .addOption(boolFlag('all', 'With -services: every other datacenter is a home. You can run it again.'))
       .addOption(boolFlag('services', 'Copy the services that the home shares.'))
       .addOption(boolFlag('acl', "Replace policies, roles and global tokens with the home's."))
       .addOption(boolFlag('dry-run', 'Show what would change, and change nothing.'))
@@ -110,10 +113,13 @@ export function registerFollow(program: Command): void {
       )
       .addOption(jsonFlag()),
   )
-    .addHelpText('after', '\nExample:\n  $ grapevine follow dc1 -keys=global/ -services -acl')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  $ grapevine follow dc1 -keys=global/ -services -acl\n  $ grapevine follow -all -services',
+    )
     .action(async (home: string | undefined, flags: FollowFlags) => {
       process.exitCode = await withGateway(flags, 'Error following', (api) =>
-        follow(api, home?.toLowerCase(), flags),
+        flags.all === true ? followAll(api, home, flags) : follow(api, home?.toLowerCase(), flags),
       );
     });
 }
@@ -135,6 +141,55 @@ async function follow(api: Api, home: string | undefined, flags: FollowFlags): P
     }
     await untilComplete(api, home, changes);
   }
+  return copiesText(api, flags);
+}
+
+/** A datacenter that cannot be followed does not stop the others. The command then fails, and names it. */
+async function followAll(api: Api, named: string | undefined, flags: FollowFlags): Promise<string> {
+  const { keys = [], services, acl, stop, dryRun, prune, detach, json } = flags;
+  if (named !== undefined || services !== true || acl === true || keys.length > 0) {
+    throw new CommandFailure(
+      'keys and ACLs have one home, so -all is only for "grapevine follow -all -services"',
+    );
+  }
+  const { Datacenter, Copies } = await api.own<SharingView>('GET', path);
+  const known =
+    stop === true
+      ? Copies.filter(({ Of }) => Of === 'services').map(({ Home }) => Home)
+      : await api.own<readonly string[]>('GET', '/v1/catalog/datacenters');
+  const homes = known.filter((name) => name !== Datacenter).toSorted();
+  if (homes.length === 0 && stop !== true)
+    throw new CommandFailure(`${Datacenter} knows no other datacenter: join them with "grapevine join -wan"`);
+  const waits = dryRun !== true && detach !== true;
+  const followOne = async (Home: string): Promise<readonly (CopyChange & { readonly Home: string })[]> => {
+    const body = { Home, Services: true, Stop: stop, DryRun: dryRun, Prune: prune };
+    const changes = await api.own<readonly CopyChange[]>('PUT', `${path}/follow`, body);
+    if (waits) await untilComplete(api, Home, changes);
+    return changes.map((change) => ({ ...change, Home }));
+  };
+  const results = await Promise.allSettled(homes.map(followOne));
+  const changes = results.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  const verb = dryRun === true ? 'would' : 'will';
+  const rows = changes.reduce((sum, { Written }) => sum + Written, 0);
+  const planned = [
+    ...changes.map((each) => `${each.Home} ${changeText(each, verb)}`),
+    `In all: ${count(rows, 'row')}`,
+  ];
+  const text = waits
+    ? await copiesText(api, flags)
+    : json === true
+      ? JSON.stringify(changes, null, 4)
+      : planned.join('\n');
+  const failures = results.flatMap((each, at) =>
+    each.status === 'rejected' ? `  ${printable(`${homes[at]}: ${errorText(each.reason)}`)}` : [],
+  );
+  if (failures.length === 0) return text;
+  console.log(text);
+  const head = `${failures.length} of ${count(homes.length, 'datacenter')} failed. Fix that, and run this command again:`;
+  throw new CommandFailure([head, ...failures].join('\n'));
+}
+
+async function copiesText(api: Api, { json }: FollowFlags): Promise<string> {
   if (json === true) return api.ownText(path);
   const { Datacenter, Copies } = await api.own<SharingView>('GET', path);
   if (Copies.length === 0) return `${Datacenter} follows nothing.`;

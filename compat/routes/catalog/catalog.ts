@@ -7,13 +7,18 @@ import {
 } from '../../../src/state/catalog/reads.ts';
 import { nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { allRows, instanceSummaries, valueOf } from '../../../src/state/catalog/projections.ts';
-import type { NodeValue, ServiceValue } from '../../../src/state/values.ts';
+import {
+  copiedServicesPrefix,
+  copiedSummariesOf,
+  type SharedInstance,
+} from '../../../src/state/sharing/copied-services.ts';
+import { decodeValue, type NodeValue, type ServiceValue } from '../../../src/state/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Snapshot } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import type { Steps } from '../../../src/kernel/steps.ts';
-import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
+import { compareUtf8, prefixEnd } from '../../../src/kernel/utf8-order.ts';
 import { knownDatacenters } from '../../fleet/datacenters.ts';
 import { nodeServiceShape, nodeShape, serviceNodeShape } from '../../filter/endpoint-shapes.ts';
 import { renderNode, renderNodeService, renderServiceNode } from '../../wire/catalog-json.ts';
@@ -86,17 +91,28 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
   if (!parsed.ok) return parsed.error;
   const selection = parsed.value;
   const { caller } = request;
+  const { servicesOf: home } = context;
   const key = `services:${audienceOf(caller)}:${selection.key}`;
   const services = readInSteps(key, selection.pretty, function* (view, dependencies) {
-    dependencies.add(topic.services);
     const visible = new Visible(caller);
     const { keep, nodeMeta } = selection;
     const needsNodes = keep !== undefined || nodeMeta.size > 0;
-    if (needsNodes) dependencies.add(topic.nodes);
-    const index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
-    const instances = needsNodes
-      ? yield* selectedInstances(view, visible, selection, context.gateway.datacenter)
-      : (yield* view.project(instanceSummaries)).values();
+    let index: number;
+    let instances: Iterable<ServiceTags>;
+    if (home === undefined) {
+      dependencies.add(topic.services);
+      if (needsNodes) dependencies.add(topic.nodes);
+      index = needsNodes ? tableIndex(view, Kind.service, Kind.node) : tableIndex(view, Kind.service);
+      instances = needsNodes
+        ? yield* selectedInstances(view, visible, selection, context.gateway.datacenter)
+        : (yield* view.project(instanceSummaries)).values();
+    } else {
+      dependencies.add(topic.copiedServices(home));
+      index = tableIndex(view, Kind.copiedService);
+      instances = yield* needsNodes
+        ? selectedCopies(view, visible, selection, home)
+        : copiedSummariesOf(view, home);
+    }
     const tagsOf = new Map<string, Set<string>>();
     yield* each(instances, ({ node, service, tags }) => {
       if (!visible.seesInstance(service, node)) return;
@@ -140,6 +156,24 @@ function* selectedInstances(
     if (!visible.seesInstance(service.service, service.node)) return;
     if (!keep(JSON.parse(renderServiceNode(service, node, datacenter, row)))) return;
     instances.push(service);
+  });
+  return instances;
+}
+
+/** As `selectedInstances`, in the copy of another datacenter. */
+function* selectedCopies(
+  view: Snapshot,
+  visible: Visible,
+  { keep, nodeMeta }: Selection,
+  home: string,
+): Steps<Iterable<ServiceTags>> {
+  const prefix = copiedServicesPrefix(home);
+  const instances: ServiceTags[] = [];
+  yield* each(view.scan(Kind.copiedService, prefix, prefixEnd(prefix)), (row) => {
+    if (row.value === null) return;
+    const { node, service } = decodeValue<SharedInstance>(row.value);
+    if (!matchesMeta({ nodeMeta }, node.meta) || !visible.seesInstance(service.service, service.node)) return;
+    if (keep?.(JSON.parse(renderServiceNode(service, node, home, row))) !== false) instances.push(service);
   });
   return instances;
 }

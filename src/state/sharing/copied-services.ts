@@ -3,7 +3,7 @@ import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { catalogKey, keySeparator } from '../catalog/key.ts';
 import type { IndexMax, InstanceWithChecks } from '../catalog/reads.ts';
 import { Kind } from '../kinds.ts';
-import type { RowView } from '../store.ts';
+import type { Projection, RowView, ScannedRow, Snapshot } from '../store.ts';
 import { topic, type Dependencies } from '../topics.ts';
 import { decodeValue, type CheckValue, type NodeValue, type ServiceValue } from '../values.ts';
 
@@ -46,4 +46,32 @@ export function* copiedInstances(
   }
   if (isEmpty) index.raise(Math.max(1, view.tableIndex(Kind.copiedService)));
   return instances;
+}
+
+/** What the list of services needs of a copied instance. */
+export interface CopiedSummary extends Pick<ServiceValue, 'node' | 'service' | 'tags'> {
+  readonly key: string;
+}
+
+const copiedSummaries: Projection<CopiedSummary, ScannedRow> = {
+  name: 'copied-summaries',
+  kind: Kind.copiedService,
+  rows: (view) => view.scan(Kind.copiedService),
+  map: ({ key, value }) => {
+    if (value === null) return undefined;
+    const { node, service, tags } = decodeValue<SharedInstance>(value).service;
+    return { key, node, service, tags };
+  },
+};
+
+/** All copied instances of a home, ordered by service, node and id. */
+export function* copiedSummariesOf(view: Snapshot, home: string): Steps<readonly CopiedSummary[]> {
+  const prefix = copiedServicesPrefix(home);
+  const summaries: CopiedSummary[] = [];
+  for (const summary of (yield* view.project(copiedSummaries)).values(prefix)) {
+    if (!summary.key.startsWith(prefix)) break;
+    summaries.push(summary);
+    yield;
+  }
+  return summaries;
 }

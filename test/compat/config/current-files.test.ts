@@ -46,7 +46,7 @@ describe('files that Consul 1.21 accepts', () => {
   test.each([
     [
       { enable_debug: true, ports: { grpc: 8502 }, discovery_max_stale: '1s' },
-      ['enable_debug', 'ports.grpc', 'discovery_max_stale'],
+      ['enable_debug', 'ports.grpc'],
     ],
     [{ tls: { internal_rpc: { ca_file: 'a' } } }, ['tls.internal_rpc']],
     [

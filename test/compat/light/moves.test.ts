@@ -61,7 +61,7 @@ test.each<[string, Move['fault'], object | undefined, number]>([
       client: newClient(),
       link: link as unknown as GatewayLink,
       nodeName: 'host',
-      settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1 },
+      settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
       usesCache: false,
       responseHeaders: {},
     });

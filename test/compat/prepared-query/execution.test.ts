@@ -1,4 +1,6 @@
 import { expect, test } from '@jest/globals';
+import { instanceOf } from '../../../compat/prepared-query/instances.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { callerWith, unrestricted, type Caller } from '../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
@@ -157,6 +159,37 @@ test('where this datacenter has no healthy instance the next one is asked, with 
     'dc3 /v1/health/service/db?stale of-the-caller',
     'dc3 /v1/health/service/db own',
   ]);
+});
+
+test('a failover does not ask a home that is known to be silent, and prefers a live datacenter to its copy', async () => {
+  const entry = {
+    Node: { Node: 'b', Address: '10.0.0.2' },
+    Service: { ID: 'db', Service: 'db' },
+    Checks: [],
+  };
+  const asked: string[] = [];
+  const { create, ask } = gatewayWith({
+    otherDatacenters: () => ['dc2', 'dc3'],
+    copyOf: (datacenter) =>
+      datacenter === 'dc2'
+        ? { ageMs: 4000, isHomeSilent: true, instances: () => [must(instanceOf(entry))] }
+        : undefined,
+    askOther: async (datacenter) => {
+      asked.push(datacenter);
+      return { status: 200, body: JSON.stringify([entry]) };
+    },
+  });
+  for (const [Name, NearestN, Datacenter] of [
+    ['one', 1, 'dc2'],
+    ['two', 2, 'dc3'],
+  ] as const) {
+    create({ Name, Service: { Service: 'db', Failover: { NearestN } } });
+    expect(JSON.parse((await ask(`/v1/query/${Name}/execute`)).body)).toMatchObject({
+      Datacenter,
+      Nodes: [entry],
+    });
+  }
+  expect(asked).toEqual(['dc3']);
 });
 
 test('instances of other datacenters have their wan addresses where the configuration wants them', async () => {

@@ -20,7 +20,7 @@ const layouts = {
   'two regions': { eu: 'dc1', us: 'dc1' },
   'three regions': { eu: 'dc1', us: 'dc1', ap: 'dc1' },
   'two datacenters': { eu: 'dc1', us: 'dc2' },
-  /** For Consul only. */
+  /** For Consul, and for the gateways that migrate it. */
   'three datacenters': { eu: 'dc1', us: 'dc2', ap: 'dc3' },
 };
 

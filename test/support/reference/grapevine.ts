@@ -14,6 +14,7 @@ export function fleetFile(path: string): string {
 /** deploy/fleet has two regions. A third one is configured like `us`. */
 function sharedFile(file: string, { servers }: Surroundings): string {
   if (file === 'ap.hcl') return fleetFile('us.hcl').replace('"us"', '"ap"');
+  if (file === 'dc3.hcl') return fleetFile('dc2.hcl').replace('"dc2"', '"dc3"').replace('"us"', '"ap"');
   if (file !== 'zones.hcl' || !servers.some(({ region }) => region === 'ap')) return fleetFile(file);
   return fleetFile(file).replace(/.*"us\/".*\n/, (line) => line + line.replaceAll('"us', '"ap'));
 }
@@ -23,7 +24,7 @@ function sharedFiles(machine: Machine, { servers, source }: Surroundings): reado
   const hasZones = servers.some(({ region, datacenter }) => region === 'us' && datacenter === 'dc1');
   return [
     'server.hcl',
-    machine.datacenter === 'dc2' ? 'dc2.hcl' : `${machine.region}.hcl`,
+    `${machine.datacenter === 'dc1' ? machine.region : machine.datacenter}.hcl`,
     ...(hasZones ? ['zones.hcl'] : []),
     ...(source === undefined ? [] : ['migration.hcl']),
   ];
