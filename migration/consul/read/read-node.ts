@@ -11,21 +11,26 @@ export interface SourceNode extends NodeReading {
 }
 
 /**
- * The filter matches no node, so the response is short and has the index of all nodes. A read of a missing node would return
- * index 1.
+ * The filters match nothing, so the responses are short and have the indexes of all nodes and of all checks. A read of a missing
+ * node would return index 1, and the removal of a check raises neither the index of its node nor that of all nodes.
  */
-const nodesIndexPath = '/v1/catalog/nodes?consistent&filter=Node==%22%22';
+const indexPaths = [
+  '/v1/catalog/nodes?consistent&filter=Node==%22%22',
+  '/v1/health/state/unknown?consistent&node-meta=grapevine-absent:1',
+];
 
 /** Undefined: the node could not be read, or the responses do not show everything. */
 export async function readSourceNode(consul: Consul, name: string): Promise<SourceNode | undefined> {
   try {
-    const nodes = metaOf(await consul.requests.getWhole(nodesIndexPath, defaultBounds.other));
+    const before = await Promise.all(
+      indexPaths.map(async (path) => metaOf(await consul.requests.getWhole(path, defaultBounds.other))),
+    );
     const reading = await consul.reader.node(name);
-    const metas = [nodes, reading.servicesMeta, reading.checksMeta];
+    const metas = [reading.servicesMeta, reading.checksMeta, ...before];
     if (metas.some(({ knownLeader, filtered }) => !knownLeader || filtered)) return undefined;
-    const [all, services, checks] = metas.map(({ index }) => index ?? 0) as [number, number, number];
-    if (Math.min(all, services, checks) === 0) return undefined;
-    return { ...reading, index: Math.max(all, Math.min(services, checks)) };
+    const [services = 0, checks = 0, ...all] = metas.map(({ index }) => index ?? 0);
+    if (Math.min(...all, services, checks) === 0) return undefined;
+    return { ...reading, index: Math.max(...all, Math.min(services, checks)) };
   } catch (error) {
     if (!(error instanceof ConnectionError)) throw error;
     return undefined;

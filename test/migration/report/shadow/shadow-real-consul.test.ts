@@ -314,6 +314,21 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     expect(again.counts.compared - first.counts.compared).toBe(met.length);
   });
 
+  test('read a node under an index that is above that of its removed check', async () => {
+    const [Node, CheckID] = ['with-a-check', 'extra'];
+    await ask('PUT', '/v1/catalog/register', { Node, Address: '192.0.2.1' });
+    await ask('PUT', '/v1/catalog/register', {
+      Node,
+      SkipNodeUpdate: true,
+      Check: { CheckID, Name: CheckID },
+    });
+    const before = await readSourceNode(consulOver(proxy), Node);
+    await ask('PUT', '/v1/catalog/deregister', { Node, CheckID });
+    const after = await readSourceNode(consulOver(proxy), Node);
+    await ask('PUT', '/v1/catalog/deregister', { Node });
+    expect(after?.index).toBeGreaterThan(before?.checks.get(CheckID)?.modifyIndex ?? Infinity);
+  });
+
   test('find every difference, and no other one, when all entries are compared', async () => {
     phases.set(ruleOf('kv', '', 'shadow'), ruleOf('catalog', '', 'shadow'));
     await mirror();
