@@ -11,6 +11,8 @@
 // D2. The transaction checks the term key, so Consul refuses a gateway that has missed a cutover. A write that fits no
 //     transaction needs a lease instead (leased-writes.ts).
 // D3. A failure at the gateway never fails the client's write. The key becomes a repair.
+// D4. If Consul refuses an index that this replica has shown, the key is read there, so that the client's next attempt can succeed.
+//     After a rollback every index of the gateways is such a one. The write is never sent again with another index.
 
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -20,6 +22,7 @@ import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import { OwnWrites } from './own-writes.ts';
 import type { PartContext, ConsulContext } from '../ports/parts.ts';
+import { someAtOnce } from '../ports/some-at-once.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
 import type { IntentLog } from './intent-log.ts';
@@ -57,7 +60,7 @@ interface Answered {
   readonly stored: Promise<void>;
 }
 
-/** Makes a client's write at Consul first, and then stores it at this gateway under Consul's index (rules D1 to D3). */
+/** Makes a client's write at Consul first, and then stores it at this gateway under Consul's index (rules D1 to D4). */
 export class DualWriter {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
@@ -223,9 +226,9 @@ export class DualWriter {
       }
       case 'failed': {
         const reply = plan.failed(txn.errors);
-        return reply === undefined
-          ? this.#withoutTxn(plan)
-          : this.#notAcknowledged(plan, { kind: 'refused', reply });
+        if (reply === undefined) return this.#withoutTxn(plan);
+        await this.#refresh(plan, plan.compared(txn.errors));
+        return this.#notAcknowledged(plan, { kind: 'refused', reply });
       }
       case 'no-txn':
         return this.#withoutTxn(plan);
@@ -239,9 +242,20 @@ export class DualWriter {
     const afterIndex = this.#proxy.highWater;
     const sent = await this.#leased.send(plan);
     if (sent.kind !== 'refused') this.ownWrites.noteUnindexed(plan.targets, afterIndex);
+    // Other refusals, such as that of a missing permission, say nothing about an index.
+    const { status } = sent.reply;
+    if (sent.kind === 'refused' && (status === 200 || status === 409))
+      await this.#refresh(plan, plan.compared());
     if (sent.kind !== 'written') return this.#notAcknowledged(plan, sent);
     this.#count.plain();
     return { reply: sent.reply, stored: this.#lookUp(plan) };
+  }
+
+  /** Rule D4. A failure needs no repair, because the next refusal tries again. */
+  async #refresh(plan: WritePlan, keys: readonly string[]): Promise<void> {
+    if (keys.length === 0 || !readsHere(plan)) return;
+    const refreshed = someAtOnce([...new Set(keys)], (key) => this.repairer.refresh(key));
+    await this.#storedInTime(this.#tracked(refreshed));
   }
 
   #notAcknowledged({ targets }: WritePlan, { kind, reply }: NotAcknowledged): Answered {

@@ -72,6 +72,11 @@ export class Repairer {
     return this.#lookUp(this.#options.consul.forClient, target, true);
   }
 
+  /** As `lookUp`, for a key that the client's request has not changed. Never rejects. */
+  refresh(key: string): Promise<string | undefined> {
+    return this.#lookUpKey(this.#options.consul.forClient, key, false).catch(errorText);
+  }
+
   /** `isOwn`: a write of this gateway may have caused what is found. */
   #lookUp(consul: Consul, target: WriteTarget, isOwn: boolean): Promise<string | undefined> {
     return isTree(target)

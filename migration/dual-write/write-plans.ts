@@ -61,6 +61,8 @@ export interface WritePlan extends TxnPlan {
   readonly done: (results: readonly JsonObject[], deletedIndex: number) => Written;
   /** Undefined: the original request is sent, so that the client gets Consul's own error text. */
   readonly failed: (errors: readonly TxnError[]) => Reply | undefined;
+  /** The keys whose index the write compares. With `errors`, only those of the operations that have failed. */
+  readonly compared: (errors?: readonly TxnError[]) => readonly string[];
   /** The request as it came, with Consul's own indexes. */
   readonly plain: () => UpstreamRequest;
   /** Whether Consul's response to `plain` says that something was written. */
@@ -100,6 +102,7 @@ export function planWrite(
 }
 
 const noKeys: ReadonlySet<string> = new Set();
+const comparingVerbs: ReadonlySet<string> = new Set(['cas', 'delete-cas', 'check-index']);
 
 function planPut(
   context: PlanContext,
@@ -126,6 +129,7 @@ function planPut(
         : { reply: json(true, pretty), records: [kvRecord(entry)], unclear: [] };
     },
     failed: (errors) => singleFailure(errors, pretty),
+    compared: () => (mode.kind === 'cas' ? [key] : []),
     plain: () => withCas(request, mode.kind === 'cas' ? index : undefined),
     wrote: isTrue,
   };
@@ -157,6 +161,7 @@ function planDelete(
       unclear: [],
     }),
     failed: (errors) => singleFailure(errors, pretty),
+    compared: () => (tree || cas === undefined ? [] : [command.key]),
     plain: () => withCas(request, cas === undefined ? undefined : index),
     wrote: isTrue,
   };
@@ -197,6 +202,10 @@ function planTxn(
       };
     },
     failed: (errors) => (errors.some(({ what }) => isDenied(what)) ? undefined : txnFailure(errors, pretty)),
+    compared: (errors) =>
+      (errors?.map(({ opIndex }) => ops[opIndex]) ?? ops).flatMap((op) =>
+        op?.kind === 'kv' && comparingVerbs.has(op.verb) ? [op.key] : [],
+      ),
     plain: () => {
       const upstream = upstreamRequest(request, Infinity);
       return changed ? { ...upstream, body: Buffer.from(renderJson(known)) } : upstream;

@@ -453,3 +453,27 @@ test('a write that outlives its lease is acknowledged if the term has not risen'
   expect((await putStored('app/large', `${large}2`)).text).toBe('true');
   expect(stored('app/large')).toBe(`${large}2`);
 });
+
+test.each([
+  ['a PUT', 'PUT', '/v1/kv/app/a?cas=1', 'new'],
+  ['a DELETE', 'DELETE', '/v1/kv/app/a?cas=1', ''],
+  ...['cas', 'delete-cas', 'check-index'].map((Verb) => {
+    const operations = [{ KV: { Verb, Key: 'app/a', Index: 1 } }, { KV: { Verb: 'set', Key: 'app/b' } }];
+    return [`a transaction with ${Verb}`, 'PUT', '/v1/txn', JSON.stringify(operations)];
+  }),
+])(
+  'in local-reads %s whose index the source refuses repairs the key, and is not sent again',
+  async (_, method, path, body) => {
+    phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
+    await put('app/a', 'old');
+    const index = source.set('app/a', 'at the source');
+    const { status, text } = await migrating.http.request(path, { method, body });
+    expect(status === 409 || text === 'false').toBe(true);
+    await migrating.settled();
+    expect([stored('app/a'), migrating.gateway.view.get(Kind.kv, 'app/a')?.stamp]).toEqual([
+      'at the source',
+      index,
+    ]);
+    expect([source.text('app/a'), source.text('app/b')]).toEqual(['at the source', undefined]);
+  },
+);

@@ -76,7 +76,7 @@ function transact(consul: FakeConsul, ops: readonly TxnOp[]): FakeReply {
   const results: object[] = [];
   consul.commit(() => {
     for (const { Verb, Key, Value = '' } of ops) {
-      if (Verb === 'delete') consul.remove(Key);
+      if (Verb === 'delete' || Verb === 'delete-cas') consul.remove(Key);
       if (Verb === 'delete-tree') consul.removeTree(Key);
       if (Verb === 'set' || Verb === 'cas') consul.store(Key, Buffer.from(Value, 'base64').toString());
       const entry = Verb.startsWith('delete') ? undefined : consul.entries.get(Key);
@@ -89,6 +89,8 @@ function transact(consul: FakeConsul, ops: readonly TxnOp[]): FakeReply {
 function refusalOf({ Verb, Key, Index }: TxnOp, present: number | undefined): string | undefined {
   const key = JSON.stringify(Key);
   if (Verb === 'cas' && (present ?? 0) !== Index) return `failed to set key ${key}, index is stale`;
+  if (Verb === 'delete-cas' && (present ?? Index) !== Index)
+    return `failed to delete key ${key}, index is stale`;
   if (Verb !== 'check-index') return undefined;
   if (present === undefined) return `failed to check index, key ${key} doesn't exist`;
   return present === Index
