@@ -37,6 +37,8 @@ export class DeleteBreaker {
   readonly #held = new Set<string>();
   readonly #denied = new Set<string>();
   readonly #allowed = new Set<string>();
+  /** How many of the held keys Consul has again. */
+  #returned = 0;
   /** The recent deletions that were let through, and when. Several parts may find the same one, and it counts once. */
   readonly #passed = new Map<string, number>();
   /** `emptied`: the part of the loss that was in leaves which lost most of their keys. */
@@ -55,6 +57,22 @@ export class DeleteBreaker {
   /** To be called when Consul has an entry. */
   saw(name: string): void {
     this.#passed.delete(name);
+    if (this.#held.has(name)) this.#returned += 1;
+    this.#forget(name);
+  }
+
+  /** Lets the held deletions through if so many keys have returned that the rest are no mass deletion. Returns their names. */
+  release(): readonly string[] {
+    const { size } = this.#held;
+    if (size === 0 || this.#returned === 0 || tripsBreaker(size, size + this.#returned)) return [];
+    if (tripsBreaker(this.#recentLoss().all + size, this.#options.total())) return [];
+    const names = [...this.#held];
+    this.#held.clear();
+    for (const name of names) this.#allowed.add(name);
+    return names;
+  }
+
+  #forget(name: string): void {
     if (this.#held.size + this.#denied.size + this.#allowed.size === 0) return;
     for (const names of [this.#held, this.#denied, this.#allowed]) names.delete(name);
   }
@@ -85,7 +103,7 @@ export class DeleteBreaker {
   answer(prefix: string, allow: boolean): readonly string[] {
     const names = [...this.#held, ...(allow ? this.#denied : [])].filter((name) => name.startsWith(prefix));
     for (const name of names) {
-      this.saw(name);
+      this.#forget(name);
       (allow ? this.#allowed : this.#denied).add(name);
     }
     if (allow && names.length > 0) this.#losses = [];
@@ -123,6 +141,7 @@ export class DeleteBreaker {
     const isNew = !this.isTripped;
     for (const name of names) this.#held.add(name);
     if (!isNew) return;
+    this.#returned = 0;
     this.heldSinceMs = gateway.clock.monoMs();
     const text = `${names.length} keys under ${this.#where(this.#held)} are gone at Consul`;
     gateway.log.warn({ deletes: names.length }, `mass delete held back: ${text}`);

@@ -35,7 +35,7 @@ export type AnswerBounds = {
 
 const mebibyte = 1024 * 1024;
 /** Consul before 1.10 takes 64 operations in a transaction. */
-const txnOperationsMax = 64;
+export const txnOperationsMax = 64;
 const getsAtOnce = 16;
 const txnsAtOnce = 4;
 

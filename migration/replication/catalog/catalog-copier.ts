@@ -1,4 +1,5 @@
 import { compareVersions } from '../../../src/crdt/version.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
@@ -20,7 +21,8 @@ import {
   type EntryName,
 } from './catalog-entries.ts';
 import { copiedEntries } from './copied-entries.ts';
-import { readNodes } from './read-nodes.ts';
+import { goneEntries } from './gone-entries.ts';
+import { readNodes, type Deletion } from './read-nodes.ts';
 
 export interface CatalogCopierOptions {
   readonly timeline: number;
@@ -43,7 +45,7 @@ export interface ListScope {
 }
 
 export interface ListResult {
-  /** The names of the entries about which the list disagrees with the replica. Their nodes must be read. */
+  /** The names of the entries about which the list disagrees with the replica. */
   readonly doubts: readonly EntryName[];
   /** How many entries of each kind are copied. */
   readonly counts: Readonly<Record<CatalogItem['kind'], number>>;
@@ -52,6 +54,8 @@ export interface ListResult {
 }
 
 const task = 'replicating the catalog';
+/** What is found on so many nodes is stored before the next ones are asked about. */
+const [resolvedAtOnce, settledAtOnce] = [256, 64];
 
 /** Compares Consul's responses about the catalog with this replica, and stores what differs. A list alone never deletes. */
 export class CatalogCopier {
@@ -90,12 +94,9 @@ export class CatalogCopier {
       this.#compare(items, scope, isThorough),
       signal,
     );
-    const nodes = new Set(records.map(nodeOfRow));
-    this.#storing.add(nodes);
     try {
-      await this.#options.store(records);
+      await this.#storeFollowed(records);
     } finally {
-      this.#storing.delete(nodes);
       for (const node of unfollowed) this.unchecked.set(node, this.#deps.gateway.clock.monoMs());
     }
     return result;
@@ -152,34 +153,62 @@ export class CatalogCopier {
     return { records, unfollowed, doubts, counts, uncopied };
   }
 
+  /** Finds out what has become of the entries about which a list disagrees with this replica, and stores that. */
+  async resolve(doubts: readonly EntryName[], reader: TailReader, signal: AbortSignal): Promise<void> {
+    const { view } = this.#deps.gateway;
+    const open: string[] = [];
+    for (const piece of batchesOf([...Map.groupBy(doubts, nodeOfName).values()], resolvedAtOnce)) {
+      const names = piece.flat();
+      const rows = names.flatMap((name) => rowNamed(view, name) ?? []).filter(({ value }) => value !== null);
+      const gone = await goneEntries(rows, { ...this.#options, deps: this.#deps, reader, signal });
+      await this.#storeFollowed(await this.#tombstonesOf(gone));
+      const deleted = new Set(gone.map(({ row }) => nameOfRow(row)));
+      open.push(...names.filter((name) => !deleted.has(name)).map(nodeOfName));
+    }
+    await this.settle(open, reader, signal);
+  }
+
   /** Reads whole nodes, and stores what differs, including deletions. */
   async settle(names: Iterable<string>, reader: TailReader, signal: AbortSignal): Promise<void> {
-    const { gateway } = this.#deps;
-    const { timeline, term, store } = this.#options;
-    const askedMs = gateway.clock.monoMs();
-    const nodes = [...new Set(names)];
-    if (nodes.length === 0) return;
-    const options = { deps: this.#deps, reader, timeline, term, signal };
-    const found = await readNodes(nodes.filter(copiedEntries(gateway).hasNode), options);
+    for (const nodes of batchesOf([...new Set(names)], settledAtOnce))
+      await this.#settle(nodes, reader, signal);
+  }
 
-    // Another cluster lacks everything, and a balancer may have switched to it without any failed request.
-    if (found.some(({ deletes }) => deletes.length > 0)) await this.#deps.confirmSource();
-    const records: MirrorRecord[] = [];
+  async #settle(nodes: readonly string[], reader: TailReader, signal: AbortSignal): Promise<void> {
+    const { gateway } = this.#deps;
+    const askedMs = gateway.clock.monoMs();
+    const options = { ...this.#options, deps: this.#deps, reader, signal };
+    const found = await readNodes(nodes.filter(copiedEntries(gateway).hasNode), options);
+    const records = await this.#tombstonesOf(found.flatMap(({ deletes }) => deletes));
     await scheduler.run(
       task,
-      forEach(found, ({ items, upserts, deletes, withheld }) => {
+      forEach(found, ({ items, upserts, withheld }) => {
         for (const item of items) this.withheld.delete(nameOfItem(item));
         for (const name of withheld) this.withheld.add(name);
-        for (const { row, index } of deletes) {
-          this.withheld.delete(nameOfRow(row));
-          records.push(absenceOf(row, index));
-        }
         // What cannot be copied is named by its list.
         for (const record of upserts.map(recordOf)) if (record.ok) records.push(record.value);
       }),
     );
-    await store(records);
+    await this.#options.store(records);
     for (const node of nodes)
       if ((this.unchecked.get(node) ?? Infinity) < askedMs) this.unchecked.delete(node);
+  }
+
+  async #tombstonesOf(deletions: readonly Deletion[]): Promise<MirrorRecord[]> {
+    // Another cluster lacks everything, and a balancer may have switched to it without any failed request.
+    if (deletions.length > 0) await this.#deps.confirmSource();
+    for (const { row } of deletions) this.withheld.delete(nameOfRow(row));
+    return deletions.map(({ row, index }) => absenceOf(row, index));
+  }
+
+  /** Stores records whose next change a list will notice, so their nodes need not be read again. */
+  async #storeFollowed(records: readonly MirrorRecord[]): Promise<void> {
+    const nodes = new Set(records.map(nodeOfRow));
+    this.#storing.add(nodes);
+    try {
+      await this.#options.store(records);
+    } finally {
+      this.#storing.delete(nodes);
+    }
   }
 }

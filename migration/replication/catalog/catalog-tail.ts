@@ -3,8 +3,8 @@
 // Promise: the gateways converge on Consul's nodes, services, checks and prepared queries. The gateways' own nodes are left
 // alone.
 //
-// Mechanism: these lists are parts of the follower. catalog-copier.ts stores what they have, and reads the node of whatever they
-// lack.
+// Mechanism: these lists are parts of the follower. catalog-copier.ts stores what they have, and asks Consul about whatever
+// they lack.
 //
 //     list                          finds
 //     critical and warning checks   every change of a check's status
@@ -14,8 +14,8 @@
 //     all checks (the audit)        passing checks that are new, removed, or have another output
 //     prepared queries              prepared queries
 //
-// Invariant: an entry is deleted only if two readings of its node lack it, the token may read it (read-nodes.ts), and the
-// agreed cluster still responds afterwards.
+// Invariant: an entry is deleted only if Consul says twice that it does not exist (gone-entries.ts), or if two readings of its
+// node lack it and the token may read it (read-nodes.ts). In both cases the agreed cluster must still respond afterwards.
 
 import { setMaxListeners } from 'node:events';
 import { plural } from '../../../compat/cli/terminal/format.ts';
@@ -220,9 +220,8 @@ export class CatalogTail implements RuleTail {
     return due.length === recheckedMax ? limits.restMs : limits.tickMs;
   }
 
-  /** Reads the nodes of a list's doubts. */
   async #settled({ doubts, uncopied }: ListResult, items: number, signal: AbortSignal): Promise<StoredList> {
-    await this.#copier.settle(doubts.map(nodeOfName), this.#deps.reader, signal);
+    await this.#copier.resolve(doubts, this.#deps.reader, signal);
     return { items, uncopied, isCertain: !doubts.some((name) => this.#copier.withheld.has(name)) };
   }
 
@@ -352,7 +351,10 @@ export class CatalogTail implements RuleTail {
         const stored = await this.#settled(found, found.counts.service, signal);
         this.#unread.delete(name);
         this.#beginAudit();
-        if (items.length === 0 && stored.isCertain && this.#listed?.has(name) === false) {
+        // An instance may have been relayed since the reading.
+        const { hasNode } = copiedEntries(gateway);
+        const isEmpty = items.length === 0 && !scope.rows().some((row) => hasNode(nodeOfRow(row)));
+        if (isEmpty && stored.isCertain && this.#listed?.has(name) === false) {
           this.#services.delete(name);
           this.parts.remove(part);
         }

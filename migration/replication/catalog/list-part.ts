@@ -30,7 +30,16 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
 /** A longer audit is polled, because a watch sends the whole list when it times out. */
 const watchedAuditBytesMax = 256 * 1024;
 
-/** One list of Consul's catalog. */
+/** A longer list is watched while it is read. */
+const earlyWatchBytesMin = 100_000;
+
+/**
+ * One list of Consul's catalog.
+ *
+ * The index of a probe also rises with changes that do not wake its watch, such as the output of a check. A watch that is sent after
+ * a long reading, with the index from before it, returns at once, and the list would be read over and over. So the next watch of
+ * a long list is sent before the reading.
+ */
 export class ListPart<Item = unknown> implements Part {
   readonly role: Part['role'];
   readonly table: Part['table'];
@@ -48,6 +57,8 @@ export class ListPart<Item = unknown> implements Part {
   #index = 0;
   /** Counts the calls of `forget`. A comparison that began before one is not enough. */
   #forgotten = 0;
+  /** The watch that was sent before the last reading. `sent` resolves when it has had its turn in the request budget. */
+  #early: { readonly sent: Promise<void>; readonly ended: Promise<unknown> } | undefined;
 
   constructor(deps: TailDeps, spec: ListSpec<Item>) {
     this.role = spec.role;
@@ -65,6 +76,10 @@ export class ListPart<Item = unknown> implements Part {
     return this.role === 'audit' && this.bytes > watchedAuditBytesMax ? 0 : this.#index;
   }
 
+  get hasWatch(): boolean {
+    return this.#early !== undefined;
+  }
+
   forget(): void {
     this.#forgotten += 1;
     this.storedIndex = undefined;
@@ -75,10 +90,11 @@ export class ListPart<Item = unknown> implements Part {
     const { signal, waiting } = options;
     const spec = this.#spec;
     const isUnread = this.storedIndex === undefined && waiting === undefined;
-    const probed = isUnread ? undefined : await spec.probe?.(options);
+    const probed = isUnread ? undefined : await this.#probe(options);
     const own = spec.probe === undefined ? await spec.read(options) : undefined;
     const seen = probed ?? own?.meta;
     const index = seen && provenIndex(seen, spec.name);
+    if (probed !== undefined && index !== this.storedIndex) this.#watchEarly(index ?? 0, options);
     let [bytes, isChanged] = [own?.bytes ?? 0, false];
     const refresh = async (): Promise<void> => {
       if (index !== undefined) this.#index = Math.max(1, index);
@@ -96,6 +112,31 @@ export class ListPart<Item = unknown> implements Part {
     signal.throwIfAborted();
     const isCertain = !this.isFiltered && this.stored?.isCertain !== false;
     return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? restAfter(bytes, limits) };
+  }
+
+  async #probe(options: LookOptions): Promise<ReadMeta | undefined> {
+    const { signal, waiting } = options;
+    const early = this.#early;
+    if (early === undefined || waiting === undefined) return this.#spec.probe?.(options);
+    this.#early = undefined;
+    await Promise.race([early.sent, early.ended]);
+    waiting.watch?.onSend();
+    await early.ended;
+    waiting.watch?.onAnswer();
+    // The response may be older than this look, so it proves nothing.
+    return this.#spec.probe?.({ signal });
+  }
+
+  #watchEarly(index: number, { signal, waiting, keepWatch }: LookOptions): void {
+    const { probe } = this.#spec;
+    if (!waiting || !keepWatch || !probe || this.bytes < earlyWatchBytesMin) return;
+    let onSend = (): void => undefined;
+    const sent = new Promise<void>((resolve) => (onSend = resolve));
+    const watch = { onSend, onAnswer: () => undefined };
+    const ended = keepWatch(() => probe({ signal, waiting: { index, waitMs: waiting.waitMs, watch } }));
+    // The look that takes the watch over reports its failure.
+    ended.catch(() => undefined);
+    this.#early = { sent, ended };
   }
 
   async #store(list: CatalogList<Item>, index: number, signal: AbortSignal): Promise<void> {

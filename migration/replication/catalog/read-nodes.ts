@@ -19,13 +19,19 @@ export interface NodeReadOptions {
   readonly signal: AbortSignal;
 }
 
+/** A row that Consul did not have at `index`. */
+export interface Deletion {
+  readonly row: Row;
+  readonly index: number;
+}
+
 /** How one node at Consul differs from this replica. */
 export interface NodeDifference {
   /** All that Consul has on the node. */
   readonly items: readonly CatalogItem[];
   readonly upserts: readonly CatalogItem[];
   /** Checks come before instances, and those before the node. */
-  readonly deletes: readonly { readonly row: Row; readonly index: number }[];
+  readonly deletes: readonly Deletion[];
   /** Entries that two readings lacked, and that Consul may only hide. */
   readonly withheld: readonly EntryName[];
 }
@@ -135,14 +141,15 @@ async function readOnce(
   return verdicts;
 }
 
-function liveRowsOf(view: RowView, node: string): readonly Row[] {
+/** Checks come before instances, and those before the node. */
+export function liveRowsOf(view: RowView, node: string): readonly Row[] {
   const own = getNode(view, node);
   const parts = [...livePartsOfNode(view, Kind.check, node), ...livePartsOfNode(view, Kind.service, node)];
   return [...parts.filter(({ value }) => value !== null), ...(own === undefined ? [] : [own])];
 }
 
 /** Whatever is registered later has a higher index. */
-async function catalogIndex(reader: TailReader, signal: AbortSignal): Promise<number> {
+export async function catalogIndex(reader: TailReader, signal: AbortSignal): Promise<number> {
   const metas = await Promise.all([
     reader.indexOf('instances', { signal }),
     reader.indexOf('checks', { signal }),

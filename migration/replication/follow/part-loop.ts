@@ -122,6 +122,7 @@ export class PartLoop implements TableMember, Watcher {
     const { signal } = this.#stop;
     if (signal.aborted) return undefined;
     if (this.#isDue) return this.#inTurn(false);
+    if (this.part.hasWatch === true) return this.#watch();
     if (this.#watches.hasRoomFor(this)) return this.#watches.run(() => this.#watch());
     if (!this.#isCertain) await gateway.clock.sleep(limits.doubtMs, signal);
     else if (this.isProved || this.part.isOutsideTable === true || this.#table.index === undefined)
@@ -156,7 +157,8 @@ export class PartLoop implements TableMember, Watcher {
     const { monoMs } = gateway.clock;
     this.#isWatching = true;
     // A part that has just changed is likely to change again, and does not wait for those that begin their first watch.
-    const isUrgent = this.part.role !== 'data' || monoMs() - this.changedMs < limits.doubtMs;
+    const isUrgent =
+      this.part.role !== 'data' || this.part.hasWatch === true || monoMs() - this.changedMs < limits.doubtMs;
     const started = isUrgent ? undefined : await this.#watches.starts.take(this.#stop.signal);
     // Watches that begin together must not time out together.
     const spread = this.#hasTimedOut ? 1 : gateway.random();
@@ -200,12 +202,15 @@ export class PartLoop implements TableMember, Watcher {
     await orAborted(paused(), signal);
     signal.throwIfAborted();
     const [startMs, tableIndex, doubts] = [gateway.clock.monoMs(), this.#table.index, this.#doubts];
-    const look = await this.part.look({ signal, ...(waiting && { waiting }) }).catch((error: unknown) => {
-      if (isUnreachable(error)) recheckSource();
-      if (paused() === undefined || isUnreachable(error)) this.problem = describe(error);
-      if (!signal.aborted) this.distrust();
-      throw error;
-    });
+    const keepWatch = <T>(watch: () => Promise<T>): Promise<T> => this.#watches.run(watch);
+    const look = await this.part
+      .look({ signal, ...(waiting && { waiting, keepWatch }) })
+      .catch((error: unknown) => {
+        if (isUnreachable(error)) recheckSource();
+        if (paused() === undefined || isUnreachable(error)) this.problem = describe(error);
+        if (!signal.aborted) this.distrust();
+        throw error;
+      });
     const nowMs = gateway.clock.monoMs();
     if (waiting === undefined) this.tookMs = nowMs - startMs;
     if (look.isChanged && this.currentMs > -Infinity) {

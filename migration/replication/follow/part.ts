@@ -13,7 +13,11 @@ export type TableName = 'keys' | 'instances' | 'checks';
 export const roles = ['health', 'list', 'audit', 'data'] as const;
 export type Role = (typeof roles)[number];
 
-export type LookOptions = ReadOptions & { readonly signal: AbortSignal };
+export type LookOptions = ReadOptions & {
+  readonly signal: AbortSignal;
+  /** Given with `waiting`. Counts a watch that outlasts this look among those that are running. */
+  readonly keepWatch?: <T>(watch: () => Promise<T>) => Promise<T>;
+};
 
 /** A piece of Consul's data that has a cheap *probe*, and is read only when the response to that probe changes. */
 export interface Part {
@@ -23,6 +27,8 @@ export interface Part {
   readonly isOutsideTable?: boolean;
   /** The index from which its probe can block. 0: it cannot, and is polled. */
   readonly waitIndex: number;
+  /** Its last look has left a watch running, which the next look that waits takes over. */
+  readonly hasWatch?: boolean;
   /** The size of a response to its probe, and of all its data. */
   readonly probeBytes: number;
   readonly bytes: number;

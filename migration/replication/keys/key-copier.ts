@@ -12,7 +12,7 @@ import { isLiveHere } from '../../ports/names-here.ts';
 import type { Committer } from '../committer.ts';
 import type { DeleteBreaker } from '../delete-breaker.ts';
 import type { TailDeps } from '../deps.ts';
-import type { TailReader } from '../reader/tail-reader.ts';
+import type { KeyVersion, TailReader } from '../reader/tail-reader.ts';
 import { decideLeaf, decideProof, type Tombstone } from '../rules/leaf-decision.ts';
 import type { Listed, Stored } from '../rules/stored.ts';
 import { keysBelow } from '../../../src/state/scan-rows.ts';
@@ -121,6 +121,27 @@ export class KeyCopier {
     await this.#options.commits.store(await this.#recordsOf(found));
     for (const key of keys) if ((this.unchecked.get(key) ?? Infinity) < askedMs) this.unchecked.delete(key);
     return found.unproved;
+  }
+
+  /** The keys that this replica has in a leaf, without those whose deletion the breaker holds back. */
+  async keysIn({ prefix }: Leaf): Promise<readonly string[]> {
+    const { owns, breaker } = this.#options;
+    return (await this.#liveBelow(prefix)).filter((key) => owns(key) && !breaker.keeps(key));
+  }
+
+  /** The first key that this replica has below a prefix, with Consul's index. */
+  firstBelow(prefix: string): KeyVersion | undefined {
+    const { owns, breaker } = this.#options;
+    const { view } = this.#deps.gateway;
+    const range = keysBelow(prefix);
+    const snapshot = view.snapshot(range);
+    try {
+      for (const { key, stamp } of snapshot.live(range.kind, range.from, range.to))
+        if (owns(key) && !breaker.keeps(key)) return { key, index: stamp };
+      return undefined;
+    } finally {
+      snapshot.close();
+    }
   }
 
   async #readSingly(

@@ -3,12 +3,14 @@
 // Promise: every change below a rule's prefix is found, with responses of bounded size.
 //
 // Mechanism: the keys are divided by prefix into *leaves* (leaf-part.ts), which are parts of the follower. One more part lists all
-// names (name-audit.ts). key-copier.ts compares and stores what they read.
+// names (name-audit.ts), and one finds the deletions that wake no watch (deleted-trees.ts). key-copier.ts compares and stores.
 //
-// Invariant: whenever a gap opens between leaves, the audit is no longer proved. So a pass misses no key.
+// Invariants: whenever a gap opens between leaves, the audit is no longer proved, so a pass misses no key of Consul. Every key of
+// this replica is in a leaf, which notices its deletion.
 
 import { setMaxListeners } from 'node:events';
 import { plural } from '../../../compat/cli/terminal/format.ts';
+import { forEach } from '../../../src/kernel/steps.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
@@ -26,6 +28,7 @@ import { orAborted } from '../errors.ts';
 import type { Follower } from '../follow/follower.ts';
 import { PartSet } from '../follow/part-set.ts';
 import type { RuleTail } from '../rule-tail.ts';
+import { DeletedTrees } from './deleted-trees.ts';
 import { KeyCopier } from './key-copier.ts';
 import { KvCursor } from './kv-cursor.ts';
 import { LeafPart, sumOf, type LeafContent } from './leaf-part.ts';
@@ -40,8 +43,6 @@ const spareWatches = 2000;
 const recheckedMax = 1024;
 /** The more leaves there are, the less often they are stored. */
 const cursorMsPerLeaf = 5;
-/** A leaf that loses so many keys at once, and all that it had, was probably below a deleted tree. */
-const emptiedMin = 8;
 
 export class KeyTail implements RuleTail, AuditHost {
   readonly rule: PhaseRule;
@@ -64,9 +65,6 @@ export class KeyTail implements RuleTail, AuditHost {
   #isCopied = false;
   #isCursorOutdated = false;
   #cursorAtMs = -Infinity;
-  /** A tree was probably deleted, and the audit has not looked since. */
-  #isAuditUrgent = false;
-  #urgentAuditAtMs = -Infinity;
   #toldUncertainty: string | undefined;
 
   /** `basis`: as for `KvCursor`. `counts`: those of the tail that this one follows. */
@@ -108,6 +106,7 @@ export class KeyTail implements RuleTail, AuditHost {
       stored.length > 0 ? stored : [new LeafPart(this, { prefix: this.rule.prefix, tree: true })],
     );
     this.parts.add(this.#audit);
+    this.parts.add(new DeletedTrees(this.deps, this.table, this.parts));
     const ticks = new Task(gateway.clock, { round: () => this.#tick(), retryMs: limits.doubtMs });
     this.#running = ticks.runUntil(this.#stop.signal);
   }
@@ -166,6 +165,15 @@ export class KeyTail implements RuleTail, AuditHost {
     this.#isCursorOutdated = true;
   }
 
+  /** As `replace`, where the new leaves may leave gaps. Keys may have been relayed into those since the old leaf was read. */
+  async narrow(leaf: LeafPart, leaves: readonly LeafPart[]): Promise<void> {
+    this.replace([leaf], leaves);
+    await scheduler.run(
+      'replicating keys',
+      forEach(await this.copier.keysIn(leaf), (key) => (leaf.covers(key) ? this.cover(key) : undefined)),
+    );
+  }
+
   async split(large: LeafPart, known: readonly string[] | undefined): Promise<void> {
     // For a branch, the leaf around it is split.
     const leaf = this.table.find(large.prefix);
@@ -187,13 +195,12 @@ export class KeyTail implements RuleTail, AuditHost {
     }
     if (this.parts.of(leaf) === undefined) return;
     if (prefix === this.rule.prefix) this.#planned = total;
-    this.replace([leaf], leaves);
     this.parts.of(this.#audit)?.distrust();
+    await this.narrow(leaf, leaves);
   }
 
-  wasRead(leaf: LeafPart, lost: number): void {
+  async wasRead(leaf: LeafPart): Promise<void> {
     this.#isCursorOutdated = true;
-    if (lost >= emptiedMin && leaf.content.items === 0) this.#isAuditUrgent = true;
     // New leaves need another audit, so a pass might never end.
     if (this.parts.isPassing) return;
     const smallest = (each: LeafPart): readonly LeafPart[] =>
@@ -201,15 +208,19 @@ export class KeyTail implements RuleTail, AuditHost {
     const branches = smallest(leaf);
     const hasRoom = this.#follower.size + branches.length + spareWatches <= this.#follower.watches.max;
     if (branches.length < 2 || !hasRoom || !leaf.isCertain || this.parts.of(leaf) === undefined) return;
-    this.replace([leaf], branches);
     this.parts.of(this.#audit)?.distrust();
+    await this.narrow(leaf, branches);
   }
 
   /** An operator allows or forbids the deletions that are held back below a prefix. False: there are none. */
   answerBreaker(prefix: string, allow: boolean): boolean {
     const keys = this.breaker.answer(prefix, allow);
-    if (allow) for (const key of keys) this.copier.unchecked.set(key, -Infinity);
+    if (allow) this.#deleteSoon(keys);
     return keys.length > 0;
+  }
+
+  #deleteSoon(keys: readonly string[]): void {
+    for (const key of keys) this.copier.unchecked.set(key, -Infinity);
   }
 
   async recheck(targets: readonly WriteTarget[], signal: AbortSignal): Promise<void> {
@@ -254,6 +265,7 @@ export class KeyTail implements RuleTail, AuditHost {
     const leaves = this.table.all;
     this.#items = leaves.reduce((sum, { content }) => sum + content.items, this.breaker.size);
     this.#isCopied = this.parts.isCopied;
+    this.#deleteSoon(this.breaker.release());
     this.#tellUncertainty();
     if (!this.breaker.isTripped && this.uncertainty === undefined) this.parts.tick();
     if (
@@ -263,10 +275,6 @@ export class KeyTail implements RuleTail, AuditHost {
     ) {
       [this.#isCursorOutdated, this.#cursorAtMs] = [false, nowMs];
       await this.cursor.storeLeaves(leaves);
-    }
-    if (this.#isAuditUrgent && nowMs - this.#urgentAuditAtMs > limits.waitMs) {
-      [this.#isAuditUrgent, this.#urgentAuditAtMs] = [false, nowMs];
-      await this.parts.lookAt([this.#audit]);
     }
     await this.copier.recheck(this.#unchecked(nowMs - limits.doubtMs, recheckedMax), reader, signal);
     return limits.tickMs;

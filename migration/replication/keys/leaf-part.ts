@@ -9,6 +9,7 @@ import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { TailDeps } from '../deps.ts';
 import { provenIndex, type Look, type LookOptions, type Part } from '../follow/part.ts';
 import { restAfter } from '../limits.ts';
+import type { KeyVersion } from '../reader/tail-reader.ts';
 import type { KeyCopier } from './key-copier.ts';
 import { branchLeaves, entryBytes, namesBytes } from './leaf-planner.ts';
 
@@ -19,8 +20,8 @@ export interface LeafHost {
   owns(key: string): boolean;
   /** Replaces a leaf that is too large by smaller ones. `names`: Consul's names in it, where they are known. */
   split(leaf: LeafPart, names: readonly string[] | undefined): Promise<void>;
-  /** To be called after a look that has read values. `lost`: by how many keys the leaf has shrunk. */
-  wasRead(leaf: LeafPart, lost: number): void;
+  /** To be called after a look that has read values. */
+  wasRead(leaf: LeafPart): Promise<void>;
 }
 
 /** What a probe returns. The names are part of it because the deletion of a tree above a leaf may leave its index as it was. */
@@ -90,6 +91,7 @@ export class LeafPart implements Part, Leaf {
   #isForgotten = false;
   /** Many branches had changed at the last look. Reading all values is then cheaper than probing each branch. */
   #isBusy = false;
+  #witness: KeyVersion | undefined;
 
   constructor(host: LeafHost, { prefix, tree }: Leaf) {
     this.#host = host;
@@ -118,6 +120,13 @@ export class LeafPart implements Part, Leaf {
     return this.content.unproved === 0 && !this.content.isFiltered;
   }
 
+  /** A key of the last reading, which the deletion of a tree above this leaf would remove. */
+  get witness(): KeyVersion | undefined {
+    if (this.content.items === 0) return undefined;
+    // A leaf that was stored across a restart has had no reading.
+    return (this.#witness ??= this.#host.copier.firstBelow(this.prefix));
+  }
+
   covers(key: string): boolean {
     return this.tree ? key.startsWith(this.prefix) : key === this.prefix;
   }
@@ -128,10 +137,10 @@ export class LeafPart implements Part, Leaf {
   }
 
   async look(options: LookOptions): Promise<Look> {
-    const { fingerprint, content } = this;
+    const { fingerprint } = this;
     const bytes = await this.#refresh(options).catch((error: unknown) => this.#leaveBehind(error));
     const isChanged = !isEqual(fingerprint, this.fingerprint);
-    if (isChanged) this.#host.wasRead(this, content.items - this.content.items);
+    if (isChanged) await this.#host.wasRead(this);
     return { isChanged, isCertain: this.isCertain, bytes, restMs: restAfter(bytes, this.#host.deps.limits) };
   }
 
@@ -160,6 +169,7 @@ export class LeafPart implements Part, Leaf {
       const isStillEmpty = names.length === 0 && this.content.items === 0;
       if (!isStillEmpty && !isEqual(this.fingerprint, fingerprint))
         return this.#readChanged(names, fingerprint, signal);
+      if (isStillEmpty && !(await this.#deleteUnlisted(names, signal))) return this.#readAll(signal);
       this.#index = fingerprint.index;
       return 0;
     };
@@ -183,8 +193,21 @@ export class LeafPart implements Part, Leaf {
     };
     await someAtOnce(branches, refresh, 4);
     this.#noteBusy(branches.filter((branch, at) => !isEqual(before[at], branch.fingerprint)).length);
+    if (!(await this.#deleteUnlisted(names, signal))) return bytes + (await this.#readAll(signal));
+    this.#witness = branches.find(({ content }) => content.items > 0)?.witness;
     this.#settle(fingerprint, sumOf(branches.map(({ content }) => content)));
     return bytes;
+  }
+
+  /**
+   * Compares the keys that this replica has and a probe lacks. A key that is relayed, and deleted at Consul before the next probe,
+   * was in no reading, so no branch misses it. False: some are not known to be deleted.
+   */
+  async #deleteUnlisted(names: readonly string[], signal: AbortSignal): Promise<boolean> {
+    const { copier, deps } = this.#host;
+    const listed = new Set(names);
+    const unlisted = (await copier.keysIn(this)).filter((key) => !listed.has(key));
+    return unlisted.length === 0 || (await copier.recheck(unlisted, deps.reader, signal)).length === 0;
   }
 
   async #readAll(signal: AbortSignal): Promise<number> {
@@ -233,6 +256,8 @@ export class LeafPart implements Part, Leaf {
     doubts: Partial<LeafContent> = {},
   ): void {
     const names = entries.map(({ key }) => key);
+    const first = entries.find(({ key }) => hasTrueName(key));
+    this.#witness = first && { key: first.key, index: first.modifyIndex };
     this.#settle(
       { index, names: digestNames(names) },
       {

@@ -18,6 +18,7 @@ export interface AuditHost extends LeafHost {
   /** Returns the leaf of a key, which it makes if the key is in a gap. Undefined: no request can name such a leaf. */
   cover(key: string): LeafPart | undefined;
   replace(old: readonly LeafPart[], leaves: readonly LeafPart[]): void;
+  narrow(leaf: LeafPart, leaves: readonly LeafPart[]): Promise<void>;
 }
 
 /** A list up to this size, about 10,000 names, may be read twice a second. */
@@ -27,8 +28,8 @@ const watchedBytesMax = 1_000_000;
 const task = 'looking for new keys';
 
 /**
- * Lists all names of a rule. That finds keys in the gaps between leaves, for which Consul has no cheaper read, and the deletion of
- * a tree, which does not wake every leaf below it. It sends no request while one leaf covers the whole rule.
+ * Lists all names of a rule. That finds keys in the gaps between leaves, for which Consul has no cheaper read. It
+ * sends no request while one leaf covers the whole rule.
  */
 export class NameAudit implements Part {
   readonly role = 'audit';
@@ -87,7 +88,9 @@ export class NameAudit implements Part {
       // A leaf that was read meanwhile may be ahead of the list.
       if (fingerprint === undefined || fingerprint !== leaf.fingerprint) continue;
       // A later look may have seen a new key there, and relies on the leaf to read it.
-      if (!digests.has(leaf) && leaf.content.items === 0 && look === this.#looksBegun) this.#drop(leaf);
+      const isEmpty = !digests.has(leaf) && leaf.content.items === 0 && look === this.#looksBegun;
+      // An empty leaf would wake on its neighbours' writes.
+      if (isEmpty) await this.#host.narrow(leaf, []);
       else if (digests.get(leaf) !== fingerprint.names) {
         if (isThorough) leaf.forget();
         this.#host.parts.of(leaf)?.distrust();
@@ -116,11 +119,6 @@ export class NameAudit implements Part {
     }
     this.nameless = nameless;
     return digests;
-  }
-
-  /** An empty leaf would wake on its neighbours' writes. */
-  #drop(leaf: LeafPart): void {
-    this.#host.replace([leaf], []);
   }
 
   /** Joins neighbours that have become small together. `names` includes the keys of other rules, which a leaf has to read too. */

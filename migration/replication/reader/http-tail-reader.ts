@@ -1,14 +1,24 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { ok } from '../../../src/kernel/result.ts';
+import { batchesOf } from '../../../src/kernel/batches.ts';
 import type { Consul } from '../../consul/consul.ts';
 import type { CatalogEntry, ReadMeta, ReadOptions, SourceSelf } from '../../consul/read/consul-reader.ts';
 import { bodyText, metaOf, type ConsulRequests } from '../../consul/read/consul-requests.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 import { decodeCatalogEntry, decodeObject, decodeObjects, stringOf } from '../../consul/read/decode.ts';
-import { defaultBounds, HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
+import { defaultBounds, HttpConsulReader, txnOperationsMax } from '../../consul/read/http-consul-reader.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
+import { readTxnAnswer, type TxnError } from '../../consul/write/consul-txn.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
-import type { CatalogItem, CatalogList, CatalogResource, ServiceNames, TailReader } from './tail-reader.ts';
+import type {
+  CatalogItem,
+  CatalogList,
+  CatalogResource,
+  EntryRef,
+  KeyVersion,
+  ServiceNames,
+  TailReader,
+} from './tail-reader.ts';
 
 /** Consul answers so many questions about permissions at once. */
 const authorizationsMax = 64;
@@ -50,6 +60,41 @@ export class HttpTailReader implements TailReader {
   readonly self = (): Promise<SourceSelf> => this.#reader.self();
 
   readonly canWait = (prefix: string): boolean => this.#consul.urlNames.takes(prefix);
+
+  readonly changedKeys = async <T extends KeyVersion>(
+    keys: readonly T[],
+    options: ReadOptions,
+  ): Promise<readonly T[]> => {
+    const changed: T[] = [];
+    for (const some of batchesOf(keys, txnOperationsMax)) {
+      const checks = some.map(({ key, index }) => ({ KV: { Verb: 'check-index', Key: key, Index: index } }));
+      const errors = await this.#errorsOf(checks, options);
+      // After a denied operation, Consul runs none of the others.
+      if (errors?.every(({ what }) => isMissing(what) || what.startsWith('failed index check')) === true) {
+        changed.push(...errors.flatMap(({ opIndex }) => some[opIndex] ?? []));
+        continue;
+      }
+      const reads = await this.getAll(
+        some.map(({ key }) => key),
+        options,
+      );
+      const indexes = reads.map((read) => (read.kind === 'read' ? read.entry?.modifyIndex : undefined));
+      changed.push(...some.filter(({ index }, at) => indexes[at] !== index));
+    }
+    return changed;
+  };
+
+  readonly missingEntries = async <T extends EntryRef>(
+    entries: readonly T[],
+    options: ReadOptions,
+  ): Promise<readonly T[]> => {
+    const missing: T[] = [];
+    for (const some of batchesOf(entries, txnOperationsMax)) {
+      const errors = (await this.#errorsOf(some.map(getOperation), options)) ?? [];
+      missing.push(...errors.flatMap(({ opIndex, what }) => (isMissing(what) ? (some[opIndex] ?? []) : [])));
+    }
+    return missing;
+  };
 
   readonly indexOf: TailReader['indexOf'] = (what, options) => {
     const paths = {
@@ -145,6 +190,18 @@ export class HttpTailReader implements TailReader {
     return true;
   };
 
+  /** Runs a transaction that only reads. Undefined: Consul did not run it. */
+  async #errorsOf(
+    operations: readonly object[],
+    { signal }: ReadOptions,
+  ): Promise<readonly TxnError[] | undefined> {
+    const answer = await this.#requests.txn(operations, defaultBounds.list, signal);
+    if (answer.kind !== 'answer') return undefined;
+    const said = readTxnAnswer(answer.status, bodyText(answer));
+    if (said.kind === 'other') return undefined;
+    return said.kind === 'failed' ? said.errors : [];
+  }
+
   async #index(path: string, options: ReadOptions): Promise<ReadMeta> {
     return metaOf(await this.#requests.getWhole(`${path}&consistent`, defaultBounds.other, options));
   }
@@ -169,4 +226,15 @@ export class HttpTailReader implements TailReader {
     const id = kind === 'node' ? '' : stringOf(object, kind === 'check' ? 'CheckID' : 'ID');
     return { kind, node: stringOf(named, 'Node'), id, createIndex, modifyIndex, raw: object };
   }
+}
+
+function isMissing(error: string): boolean {
+  return error.endsWith("doesn't exist");
+}
+
+function getOperation({ kind, node: Node, id }: EntryRef): object {
+  if (kind === 'node') return { Node: { Verb: 'get', Node: { Node } } };
+  return kind === 'service'
+    ? { Service: { Verb: 'get', Node, Service: { ID: id } } }
+    : { Check: { Verb: 'get', Check: { Node, CheckID: id } } };
 }

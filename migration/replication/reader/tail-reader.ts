@@ -18,6 +18,16 @@ export interface TailReader extends Pick<
   readonly canWait: (prefix: string) => boolean;
   /** Reads of single keys, answered in the order of `keys`. */
   readonly getAll: (keys: readonly string[], options: ReadOptions) => Promise<readonly PointRead[]>;
+  /** Those keys that are gone, have another index, or may not be read. No values are read. */
+  readonly changedKeys: <T extends KeyVersion>(
+    keys: readonly T[],
+    options: ReadOptions,
+  ) => Promise<readonly T[]>;
+  /** Those entries of which Consul says that they do not exist. They are asked about in this order. */
+  readonly missingEntries: <T extends EntryRef>(
+    entries: readonly T[],
+    options: ReadOptions,
+  ) => Promise<readonly T[]>;
   /** An index without any data. That of `instances` also moves with the nodes. Only that of `nodes` can block. */
   readonly indexOf: (what: 'instances' | 'checks' | 'nodes', options: ReadOptions) => Promise<ReadMeta>;
   /** The same for one service. A change of its checks raises the index, but does not end a blocking query. */
@@ -38,6 +48,14 @@ export interface TailReader extends Pick<
   /** Writes one key. False: the token may not. */
   readonly put: (key: string, value: string) => Promise<boolean>;
 }
+
+/** A key with its ModifyIndex at Consul. */
+export interface KeyVersion {
+  readonly key: string;
+  readonly index: number;
+}
+
+export type EntryRef = Pick<CatalogItem, 'kind' | 'node' | 'id'>;
 
 /** What a rule of Consul's ACLs is about. */
 export type CatalogResource = {

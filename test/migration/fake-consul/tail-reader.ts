@@ -81,6 +81,21 @@ export class FakeTailReader extends FakeConsul implements TailReader {
 
   readonly getAll: TailReader['getAll'] = (keys, ask) => Promise.all(keys.map((key) => this.get(key, ask)));
 
+  readonly changedKeys: TailReader['changedKeys'] = async (keys, ask) => {
+    await this.#wait(ask, () => this.tableIndex);
+    return keys.filter(({ key, index }) => this.hidden(key) || this.entries.get(key)?.modifyIndex !== index);
+  };
+
+  /** An entry that the token may not read counts as hidden. */
+  readonly missingEntries: TailReader['missingEntries'] = async (entries, ask) => {
+    await this.#wait(ask, () => this.catalogIndex);
+    return entries.filter(
+      ({ kind, node, id }) =>
+        this.mayReadResource({ resource: 'node', name: node }) &&
+        !this.#onNode(node).some((item) => item.kind === kind && item.id === id),
+    );
+  };
+
   readonly indexOf: TailReader['indexOf'] = async (_, ask) => (await this.#catalog(ask, () => [])).meta;
   readonly serviceIndex: TailReader['serviceIndex'] = (_, ask) => this.indexOf('instances', ask);
   readonly nodes: TailReader['nodes'] = (ask) => this.#catalog(ask, () => ofKind('node', this.nodeItems));

@@ -1,7 +1,9 @@
 import { readFileSync } from 'node:fs';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { setTimeout as delay } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { LargeData } from '../../../bench/large/data.ts';
+import { CatalogCopier } from '../../../migration/replication/catalog/catalog-copier.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorName } from '../../../src/state/migration/mirror.ts';
@@ -156,6 +158,34 @@ describeRealConsul(
         const polled = progress().reduce((sum, each) => sum + (each?.parts?.polled ?? 0), 0);
         expect(polled > 0).toBe(scheme === 'http');
       });
+    });
+
+    test('a large service is not read again and again while the outputs of its checks change', async () => {
+      const instance = (n: number, Output: string): object => ({
+        Node: `wide-${n % 4}`,
+        Address: '192.0.2.1',
+        Service: { ID: `wide-${n}`, Service: 'wide', Tags: ['x'.repeat(10_000)] },
+        Check: { CheckID: `wide-${n}`, Name: 'wide', ServiceID: `wide-${n}`, Status: 'passing', Output },
+      });
+      for (let n = 0; n < 40; n++) await api.json('/v1/catalog/register', instance(n, ''));
+      await follow('https');
+      // An output changes during every reading.
+      let readings = 0;
+      const storeList = Reflect.get(CatalogCopier.prototype, 'storeList');
+      const spy = jest.spyOn(CatalogCopier.prototype, 'storeList');
+      spy.mockImplementation(async function (this: CatalogCopier, ...asked) {
+        if (asked[0].some(({ kind, id }) => kind === 'service' && id === 'wide-0')) {
+          await delay(500);
+          await api.json('/v1/catalog/register', instance(0, String(++readings)));
+        }
+        return storeList.apply(this, asked);
+      });
+      await api.json('/v1/catalog/register', instance(40, ''));
+      await until(() => readings > 0);
+      await delay(4000);
+      spy.mockRestore();
+      await untilEqual();
+      expect(readings).toBeLessThan(4);
     });
 
     test("hundreds of watches go on after the loss of Consul's leader, to which they were sent", async () => {

@@ -136,10 +136,10 @@ describe('the tail of the catalog', () => {
     const fake = source.current;
     const all = fake.serviceItems;
     fake.serviceItems = all.filter(({ node }) => node !== 'web-2');
-    const { node } = fake;
+    const { missingEntries } = fake;
     let reads = 0;
-    jest.spyOn(fake, 'node').mockImplementation(async (name) => {
-      const answer = await node(name);
+    jest.spyOn(fake, 'missingEntries').mockImplementation(async (...asked) => {
+      const answer = await missingEntries(...asked);
       reads += 1;
       fake.serviceItems = all;
       return answer;
@@ -170,6 +170,8 @@ describe('the tail of the catalog', () => {
     source.current.selfAnswer = { ...source.current.selfAnswer, aclsEnabled: true };
     for (const name of ['web-1', 'web-2']) register(name, 'web', 80);
     await mirrored();
+    // As a proxy that refuses transactions, so that the node is read.
+    jest.spyOn(source.current, 'missingEntries').mockResolvedValue([]);
     let asked = 0;
     source.current.mayReadResource = () => {
       asked += 1;
@@ -180,6 +182,18 @@ describe('the tail of the catalog', () => {
     const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
     await until(() => problem()?.startsWith('1 entry of the catalog') === true, problem);
     expect(names(Kind.service)).toContain('web-2/web');
+  });
+
+  test('deletes many stopped instances without reading their nodes', async () => {
+    for (let at = 0; at < 60; at += 1) register(`web-${String(at)}`, 'web', 80);
+    await mirrored();
+    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    const node = jest.spyOn(source.current, 'node');
+    for (let at = 0; at < 50; at += 1) drop(`web-${String(at)}`, 'web');
+    source.current.touchCatalog();
+    await until(() => names(Kind.service).length === 10);
+    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    expect(node).not.toHaveBeenCalled();
   });
 
   test('deletes most of the catalog without an operator', async () => {

@@ -1,0 +1,107 @@
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
+import { must } from '../../../../src/kernel/assert.ts';
+import { until, type TailFixture } from '../fixture.ts';
+import { Mirrored } from '../mirrored.ts';
+
+jest.setTimeout(60_000);
+
+let all: Mirrored;
+beforeEach(() => {
+  all = new Mirrored();
+});
+afterEach(() => all.stop());
+
+/** Neither the timeout of a watch, nor an audit, nor a comparison of everything helps. */
+const limits = { waitMs: 500_000, auditBytesPerSecond: 1e-6 };
+const keysOf = (count: number, keyOf: (n: number) => string, value = 'v'): Record<string, string> =>
+  Object.fromEntries(Array.from({ length: count }, (_, n) => [keyOf(n), value]));
+
+/** A key is relayed, found at Consul by its second reading, and deleted there, all between two probes of its leaf. */
+async function comesAndGoes(fixture: TailFixture, key: string): Promise<void> {
+  const { source } = all;
+  const { keys, getAll } = source;
+  let open = (): void => undefined;
+  const opened = new Promise<void>((resolve) => (open = resolve));
+  let isRead = false;
+  jest.spyOn(source, 'keys').mockImplementation((...asked) => opened.then(() => keys(...asked)));
+  jest.spyOn(source, 'getAll').mockImplementation(async (names, options) => {
+    const reads = await getAll(names, options);
+    isRead ||= names.includes(key);
+    return reads;
+  });
+  source.set(key, 'running');
+  const { id, timeline } = must(fixture.phases.source);
+  const records = [kvRecord(must(source.entries.get(key)))];
+  fixture.run({ kind: 'mirror-apply', source: id, timeline, cursors: {}, records });
+  await until(() => isRead);
+  source.delete(key);
+  open();
+}
+
+const large = 'x'.repeat(4000);
+test.each([
+  [
+    'between the branches of its leaf',
+    keysOf(64, (n) => `app/${n % 2 ? 'db' : 'web'}/${n}`, large),
+    'app/job',
+  ],
+  ['between the branches of a branch', keysOf(160, (n) => `${n % 2}/${n % 4}/${n}`, large), '0/job'],
+  ['in an empty leaf', {}, 'job'],
+])('a relayed key %s is deleted although no probe has ever listed it', async (_, keys, key) => {
+  all.source.watchesMax = 0;
+  const fixture = await all.mirrored(keys, { limits });
+  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  await comesAndGoes(fixture, key);
+  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  expect(fixture.keys(key)).toEqual({});
+});
+
+test.each([
+  ['deleted', []],
+  ['deleted and partly filled again', ['app/certs/eu/1']],
+])('a folder that is %s above a watched leaf with a tombstone arrives without an audit', async (_, again) => {
+  const { source } = all;
+  for (const site of ['eu', 'us']) {
+    for (let n = 0; n < 5; n++) source.set(`app/certs/${site}/${n}`, 'v');
+    source.delete(`app/certs/${site}/0`);
+  }
+  const fixture = await all.mirrored({ 'app/other': 'v' }, { limits: { ...limits, leafNamesMax: 5 } });
+  // The audit of a large store is this late.
+  const { keys } = source;
+  jest.spyOn(source, 'keys').mockImplementation(async (prefix, separator, options) => {
+    const answer = await keys(prefix, separator, options);
+    if (prefix === '') await until(() => options?.signal?.aborted === true);
+    return answer;
+  });
+  source.set('app/other', 'w');
+  await all.caughtUp(fixture);
+  source.deleteTree('app/certs/');
+  for (const key of again) source.set(key, 'new');
+  await until(() => Object.keys(fixture.keys('app/certs/')).join() === again.join());
+});
+
+test('the breaker lets the rest through when most of a deleted tree is imported again, but not what an operator has refused', async () => {
+  const { source } = all;
+  const tree = keysOf(80, (n) => `app/${n}`);
+  const fixture = await all.mirrored({ ...tree, other: 'v' });
+  const isAsking = (): boolean => fixture.tail.progress('kv', '')?.breaker !== undefined;
+  const importFirst = (count: number): void => {
+    for (const key of Object.keys(tree).slice(0, count)) source.set(key, `one of ${count}`);
+  };
+  source.deleteTree('app/');
+  await until(isAsking);
+  importFirst(10);
+  await until(() => fixture.tail.progress('kv', '')?.breaker?.startsWith('70 of') === true);
+  importFirst(78);
+  await all.caughtUp(fixture);
+  expect(isAsking()).toBe(false);
+
+  source.deleteTree('app/');
+  await until(isAsking);
+  fixture.tail.answerBreaker('', false);
+  importFirst(76);
+  await until(() => fixture.keys()['app/75'] === 'one of 76');
+  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  expect(Object.keys(fixture.keys('app/'))).toHaveLength(78);
+});
