@@ -99,6 +99,8 @@ export const ownGateFactsSchema = z.object({
       itemsTotal: maybe(z.number()),
       itemsPerSecond: z.number(),
       lagMs: z.number().or(z.literal(Infinity)),
+      /** Left out by a copier of release 0.5. */
+      auditAgeMs: z.number().optional(),
       etaMs: maybe(z.number()),
       throttledBy: z.array(text).max(100).readonly(),
       breaker: maybe(text),

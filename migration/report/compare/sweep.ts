@@ -8,7 +8,7 @@ import { hasTrueName, isNodeNameMirrored } from '../../consul/rules/key-rules.ts
 import type { PlannedLeaf } from '../../consul/rules/leaves.ts';
 import type { MirrorKind } from '../../consul/rules/canonical.ts';
 import type { LeftOut } from '../rules/ignore-rules.ts';
-import { startRecheck } from '../rules/recheck.ts';
+import { lastLookSinceMs, startRecheck } from '../rules/recheck.ts';
 import { differenceOf, judgeLook, lookAgain, type Difference, type Look } from './look.ts';
 import { SideReader, type Entries } from './side-reader.ts';
 import { Tally } from './tally.ts';
@@ -25,6 +25,8 @@ export type SweepOptions = {
   readonly catalog: boolean;
   /** When a difference is looked at again, counted from the first look; empty: it counts at once. */
   readonly recheckDelaysMs: readonly number[];
+  /** Delays the last look at a difference that was seen at `sinceMs`. Left out: the target is not replicated from the source. */
+  readonly untilAudited?: (sinceMs: number) => Promise<void>;
   /** Keep values in clear, for a report that may show them. */
   readonly reveal: boolean;
   readonly clock: Clock;
@@ -251,7 +253,7 @@ export class Sweep {
   }
 
   async #recheckAll(): Promise<void> {
-    const { clock, signal } = this.#options;
+    const { clock, signal, recheckDelaysMs, untilAudited } = this.#options;
     while (this.#open.size > 0) {
       this.#stopIfAborted();
       const now = Math.floor(clock.monoMs());
@@ -262,6 +264,10 @@ export class Sweep {
         await clock.sleep(next - now, signal);
         continue;
       }
+      const sinceMs = Math.max(
+        ...due.map(({ difference }) => lastLookSinceMs(difference.recheck, recheckDelaysMs) ?? -Infinity),
+      );
+      if (sinceMs > -Infinity) await untilAudited?.(sinceMs);
       await this.#recheckDue(due);
       this.#progress('recheck');
     }

@@ -32,6 +32,11 @@ export function startRecheck(nowMs: number, delaysMs: readonly number[]): Rechec
   return { openSinceMs: nowMs, round: 0, dueMs: nowMs + (delaysMs[0] ?? 0), looks: 1, resets: 0 };
 }
 
+/** If the next look is the last one, since when both sides are unchanged at the latest. */
+export function lastLookSinceMs({ round, dueMs }: Recheck, delaysMs: readonly number[]): number | undefined {
+  return round === delaysMs.length - 1 ? dueMs - (delaysMs[round] ?? 0) : undefined;
+}
+
 export function nextRecheck(
   recheck: Recheck,
   found: Found,

@@ -2,12 +2,14 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { Evidence } from '../evidence/evidence.ts';
 import { ageTimesMs, type CellKey, type ClientRef, type SampleOutcome } from '../evidence/snapshot.ts';
+import { lastLookSinceMs } from '../rules/recheck.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { needsAnotherLook, type BothSides, type Look } from './answers/both-sides.ts';
 import { compareAnswers } from './answers/compare-answers.ts';
 import { withEntry, type NormalizedAnswer } from './answers/normalize.ts';
 import { isFoundAgain, lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
+import type { UntilAudited } from './audit-wait.ts';
 import type { DifferenceWatch } from './difference-watch.ts';
 import { MissedWakes } from './guarantees/missed-wakes.ts';
 import { shadowLimits } from './limits.ts';
@@ -46,6 +48,7 @@ export interface ComparisonsOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly recheckDelaysMs: readonly number[];
+  readonly untilAudited: UntilAudited;
   /** Share of comparisons for which Consul is also compared with itself. */
   readonly noisePercent: number;
 }
@@ -212,10 +215,19 @@ export class Comparisons {
           this.#settle(open, 'indeterminate', 0);
         } else {
           this.#open.add(open);
-          void this.#later(difference.recheck.dueMs, () => this.#again(open));
+          void this.#whenDue(open);
         }
       }
     }
+  }
+
+  async #whenDue(open: Open): Promise<void> {
+    const { recheckDelaysMs, untilAudited } = this.#options;
+    const { recheck } = open.difference;
+    const { of, prefix } = open.client.at;
+    const sinceMs = lastLookSinceMs(recheck, recheckDelaysMs);
+    if (sinceMs !== undefined) await untilAudited(of, prefix, sinceMs);
+    await this.#later(recheck.dueMs, () => this.#again(open));
   }
 
   async #again(open: Open): Promise<void> {
@@ -242,7 +254,7 @@ export class Comparisons {
     Object.assign(open, { difference }, sampledSides(question, difference, look));
     if (outcome === 'again') {
       evidence.stillOpen(at, openMs, readMs);
-      void this.#later(difference.recheck.dueMs, () => this.#again(open));
+      void this.#whenDue(open);
     } else this.#settle(open, outcome, openMs);
   }
 

@@ -33,6 +33,7 @@ import { BothSides } from './answers/both-sides.ts';
 import { openGatewayReader, type GatewayReader } from './answers/gateway-reader.ts';
 import type { AnswerComparison } from './answers/compare-answers.ts';
 import type { Question } from './answers/question.ts';
+import { openAuditWait } from './audit-wait.ts';
 import { Comparisons } from './comparisons.ts';
 import { DifferenceWatch } from './difference-watch.ts';
 import { DistinctReads } from './distinct-reads.ts';
@@ -158,6 +159,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     signal: queue.signal,
     before: () => queue.untilAllowed(),
   });
+  const untilAudited = openAuditWait(context, queue.signal);
   const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
   const gatewayVersions = new GatewayVersions({
     view: gateway.view,
@@ -233,6 +235,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       clock,
       redactor,
       recheckDelaysMs,
+      untilAudited,
       noisePercent,
       random: gateway.random,
       bothSides,
@@ -446,6 +449,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
         clock,
         signal: queue.signal,
         recheckDelaysMs,
+        untilAudited: (sinceMs) => untilAudited(of, prefix, sinceMs),
         look,
         onCompared: (question) => distinct.compared(rule, question),
         onLasting: (question, entries, atMs) => watch.found(rule, question, entries, atMs),
@@ -475,6 +479,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
           gatewayReader,
           queue,
           recheckDelaysMs,
+          untilAudited,
           gatewayNodes: gatewayNodes(),
           onDone: (found) => {
             watch.swept({ of, prefix }, found, startedMs);

@@ -7,6 +7,7 @@ import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
+import type { UntilAudited } from './audit-wait.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import type { Consul } from '../../consul/consul.ts';
@@ -17,8 +18,8 @@ export interface VerifyOptions {
   readonly consul: Consul;
   readonly gatewayReader: GatewayReader;
   readonly queue: Pick<BackgroundQueue, 'signal'>;
-
   readonly recheckDelaysMs: readonly number[];
+  readonly untilAudited: UntilAudited;
   /** In lower case. */
   readonly gatewayNodes: NodeNames;
   /** Called with all details once everything is compared. */
@@ -62,6 +63,7 @@ export async function verify(
       kv: of === 'kv',
       catalog: of === 'catalog',
       recheckDelaysMs,
+      untilAudited: (sinceMs) => options.untilAudited(of, prefix, sinceMs),
       reveal: false,
       clock: gateway.clock,
       signal: queue.signal,
