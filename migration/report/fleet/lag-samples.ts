@@ -17,14 +17,25 @@ export interface Lag {
 /** How far the replication of each rule was behind Consul in the last ten minutes. */
 export class LagSamples {
   readonly #rules: { readonly rule: RuleRef; readonly samples: Sample[] }[] = [];
-
+  /** The rules that were copied anew, and whose lag has not been within the limit since. */
+  readonly #catchingUp = new Set<string>();
   readonly #limitMs: number;
 
   constructor(limitMs: number) {
     this.#limitMs = limitMs;
   }
 
+  /**
+   * To be called while everything is copied anew, as after a rollback. The copy ends with parts that were read minutes ago, which
+   * says nothing about the next ten minutes. Until replication has caught up, the gate `mirror-lag` blocks a step.
+   */
+  copying({ of, prefix }: RuleRef): void {
+    this.#catchingUp.add(`${of} ${prefix}`);
+  }
+
   add({ of, prefix }: RuleRef, sample: Sample): void {
+    if (sample.lagMs <= this.#limitMs) this.#catchingUp.delete(`${of} ${prefix}`);
+    if (this.#catchingUp.has(`${of} ${prefix}`)) return;
     const samples = this.#of({ of, prefix });
     if (samples === undefined) this.#rules.push({ rule: { of, prefix }, samples: [sample] });
     else samples.push(sample);
