@@ -78,7 +78,8 @@ test.each([
   await all.caughtUp(fixture);
   source.deleteTree('app/certs/');
   for (const key of again) source.set(key, 'new');
-  await until(() => Object.keys(fixture.keys('app/certs/')).join() === again.join());
+  await all.caughtUp(fixture);
+  expect(Object.keys(fixture.keys('app/certs/'))).toEqual(again);
 });
 
 test('the breaker lets the rest through when most of a deleted tree is imported again, but not what an operator has refused', async () => {
