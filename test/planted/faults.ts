@@ -250,9 +250,9 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: 'simulator',
   },
   {
-    name: 'deregistered services stay where an old source has ACLs',
+    name: 'hidden services are deleted where an old source has ACLs',
     file: 'migration/replication/catalog/hidden-entries.ts',
-    change: ['allowed[i] === true', 'false'],
+    change: ['allowed[i] === true', 'true'],
     caughtBy: ['migration/replication/catalog/hidden-entries-real-consul', 'deregistered'],
   },
   {
