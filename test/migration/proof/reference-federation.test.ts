@@ -202,6 +202,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
           await page.goto(`${firstOf(fleet, 'dc3').url}/ui/migration`);
           for (const name of [/dc3 final .*yes finished/, /dc1 \? /, /dc2 \? /])
             await page.getByRole('row', { name }).waitFor({ timeout: 120_000 });
+          expect(await page.getByRole('row', { name: /^dc\d / }).count()).toBe(3);
         } finally {
           await browser.close();
         }
@@ -231,6 +232,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
             const targets = await (await fetch(`http://${host.address}:9090/api/v1/targets`)).text();
             return ['web-1', 'db-1'].every((node) => targets.includes(`"__meta_consul_node":"${node}"`));
           });
+          expect(prometheus.stderr).toContain('Server is ready');
           await prometheus.end();
         }
       },
@@ -262,7 +264,8 @@ describeRealConsul('a federation with a group and a light agent in each of three
             `-consul-addr=${host.url}`,
             template,
           ]);
-          await command.untilPrinted('db,web,web-1;');
+          await command.untilPrinted('web-1;');
+          expect(command.stdout).toContain('db,web,web-1;');
           await command.end();
         }
       },
@@ -270,5 +273,8 @@ describeRealConsul('a federation with a group and a light agent in each of three
     );
   });
 
-  test('still has its own key and its lock there', () => expectOwnData('dc3'));
+  test('still has its own key and its lock there', async () => {
+    await expectOwnData('dc3');
+    expect((await hostOf('dc3').api.get('/v1/kv/app/leader?raw')).text).toBe('dc3');
+  });
 });
