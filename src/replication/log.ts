@@ -59,6 +59,8 @@ export interface Page {
    * there, not deleted, and stays elsewhere. Left out: nothing counts as deleted.
    */
   readonly collectedBelow?: number;
+  /** The reader's marks (collected.ts). Only the last page has them. */
+  readonly marks?: readonly Dot[];
   /** The reader had seen all tombstones that are gone here. So a register of its page that is missing here was lost, not deleted. */
   readonly hasSeenCollected?: boolean;
   /**
@@ -107,6 +109,7 @@ export interface ReplicatedLog {
    * Joins a page of another replica's state, as dotted version vector sets are joined (Preguiça et al., 2012). Takes
    * over registers that are newer there. Drops registers that the page lacks although `context`, which the other
    * replica had seen when it read the page, covers their dots: they were deleted, and the tombstone was collected.
+   * A deletion beyond a fence is a conflict instead. All pages of one transfer have the same `context`.
    * Answers how many registers changed here.
    */
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number;

@@ -21,8 +21,8 @@ export function unpackPage(message: StatePageMessage): Page | undefined {
   const rows = unpackRows(message, message.rows);
   const conflicts = unpackRows(message, message.aside);
   if (rows === undefined || conflicts === undefined) return undefined;
-  const { from, to, collectedBelow } = message;
-  return { from, to: to ?? undefined, rows, collectedBelow, conflicts };
+  const { from, to, collectedBelow, marks } = message;
+  return { from, to: to ?? undefined, rows, collectedBelow, conflicts, ...(marks && { marks }) };
 }
 
 function unpackRows(

@@ -1,5 +1,6 @@
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
 import { merge } from '../../crdt/merge.ts';
+import { compareVersions } from '../../crdt/version.ts';
 import { contiguousHead, hasSeq, type SeqRanges } from '../../crdt/seq-ranges.ts';
 import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
@@ -15,6 +16,7 @@ import { readGrants, zoneValue, Zones, type WriterStanding } from '../../state/z
 import { SetAsideRecords, newCounts, type MergeCounts } from './set-aside-records.ts';
 import { joinableRows, missingFrom } from '../startup/state-join.ts';
 import type { Origin } from './origins.ts';
+import { FencedDeletions, seqOfDeletion } from './fenced-deletions.ts';
 import { FollowUpWrites } from './follow-up-writes.ts';
 import { recordOf } from './log-reader.ts';
 import type { ReplicaCore } from './replica-core.ts';
@@ -41,6 +43,8 @@ export class Merging {
   readonly #core: ReplicaCore;
   readonly #followUps: FollowUpWrites;
   readonly #setAside: SetAsideRecords;
+  /** By the context of a transfer: rows that its pages lack, and whose deletion is judged once all grants have come. */
+  readonly #spared = new WeakMap<object, Row[]>();
 
   constructor(core: ReplicaCore) {
     this.#core = core;
@@ -105,7 +109,7 @@ export class Merging {
     const core = this.#core;
     const { conflicts = [] } = page;
     const rows = joinableRows(core, page);
-    const missing = missingFrom(core, page, context);
+    const missing = this.#withoutFenced(missingFrom(core, page, context), context);
     const stamp = rows.reduce((highest, row) => Math.max(highest, row.stamp), 0);
     const scope = core.mergeScope(stamp, now);
     for (const stored of missing) this.#drop(scope, stored);
@@ -128,10 +132,52 @@ export class Merging {
       if (recordProblem(row) === undefined) this.#setAside.judgeConflict(origin, row.seq, row, now.wallUs);
     }
     core.finish(scope);
+    const dropped = missing.length + (page.to === undefined ? this.#judgeSpared(page, context, now) : 0);
     this.counts.joined += joined;
-    this.counts.dropped += missing.length;
+    this.counts.dropped += dropped;
     this.runFollowUps(now);
-    return joined + missing.length;
+    return joined + dropped;
+  }
+
+  /** Returns the rows whose deletion counts. The others wait for the last page, since grants come after keys. */
+  #withoutFenced(missing: readonly Row[], context: ReadonlyMap<OriginId, SeqRanges>): readonly Row[] {
+    if (missing.length === 0) return missing;
+    const fenced = new FencedDeletions(this.#core, context);
+    const spared = this.#spared.get(context) ?? [];
+    this.#spared.set(context, spared);
+    return missing.filter((row) => {
+      if (row.value === null || fenced.of(row) === undefined) return true;
+      spared.push({ ...row, value: null });
+      return false;
+    });
+  }
+
+  /** Drops the spared rows whose deletion counts after all, and lists the other deletions as conflicts. Returns how many it drops. */
+  #judgeSpared({ marks = [] }: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number {
+    const core = this.#core;
+    const spared = this.#spared.get(context) ?? [];
+    if (spared.length === 0) return 0;
+    this.#spared.delete(context);
+    const fenced = new FencedDeletions(core, context);
+    const scope = core.mergeScope(0, now);
+    let dropped = 0;
+    for (const row of spared) {
+      const stored = core.store.get(row.kind, row.key);
+      if (!stored?.value || compareVersions(stored, row) !== 0) continue;
+      const deletion = fenced.of(row);
+      if (deletion === undefined) {
+        this.#drop(scope, stored);
+        dropped += 1;
+      } else if (deletion.unseen !== undefined) {
+        const { origin, zone, term, unseen } = deletion;
+        // The lowest version that the tombstone can have had.
+        const tombstone = { ...recordOf(row), term, stamp: row.stamp + 2 };
+        const seq = seqOfDeletion(row.key, origin.id, unseen, marks);
+        this.#setAside.conflict(origin, seq, tombstone, zone, now.wallUs);
+      }
+    }
+    core.finish(scope);
+    return dropped;
   }
 
   /** See `ReplicatedLog.adoptContext`. */
