@@ -118,6 +118,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     cluster: store.getMeta('cluster') ?? '',
     incarnation: kept.incarnation,
     known: kept.members,
+    removed: kept.removed,
     rejoins: kept.hasLeft === true && config.join.startJoin.length + config.join.retryJoin.length > 0,
     self: selfFacts(config, gateway, lan?.advertise),
     profile: profileOf(config, 'lan'),

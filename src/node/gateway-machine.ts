@@ -128,6 +128,7 @@ export class GatewayMachine {
       cluster,
       incarnation,
       known,
+      removed: options.removed,
       profile,
       random,
       ...(refuses === undefined ? {} : { refuses }),

@@ -4,6 +4,7 @@ import type { Command, CommandOutcome } from '../state/command.ts';
 import type { JoinFailure, SwimEffect } from '../swim/effects.ts';
 import type { MemberFacts, PersistedMember } from '../swim/member.ts';
 import type { SwimProfile } from '../swim/profile.ts';
+import type { RemovedMember } from '../swim/removed-members.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
 import type { GroupSettings } from './groups/group-forming.ts';
 import type { CallResult } from './requests/calls.ts';
@@ -32,6 +33,8 @@ export interface MachineOptions {
   readonly incarnation: number;
   /** The members as last stored. They are contacted first. */
   readonly known: readonly PersistedMember[];
+  /** The removed members as last stored. */
+  readonly removed?: readonly RemovedMember[] | undefined;
   /** The gateway has left its fleet, so `known` is empty, and is configured to join again. */
   readonly rejoins?: boolean;
   readonly profile: SwimProfile;

@@ -1,4 +1,4 @@
-import type { Endpoint } from '../wire/endpoint.ts';
+import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import { must } from '../kernel/assert.ts';
 import { admission } from './admission.ts';
 import { Awareness } from './awareness.ts';
@@ -11,6 +11,7 @@ import { mergeMember, overrides, prunedUpdate, updateOf } from './merge.ts';
 import { incarnationMax, updateBytes, type MemberUpdate, type SwimMessage } from './messages.ts';
 import type { SwimOptions } from './options.ts';
 import { retransmitLimit, type SwimProfile } from './profile.ts';
+import { RemovedMembers } from './removed-members.ts';
 import { RestoredMembers } from './restored-members.ts';
 import { Roster } from './roster.ts';
 import { RoundTrips } from './round-trips.ts';
@@ -50,6 +51,7 @@ export class SwimCore {
   /** This member has left and takes no further part. */
   stopped = false;
   readonly restored: RestoredMembers;
+  readonly removed: RemovedMembers;
   #seq: number;
   #effects: SwimEffect[] = [];
   readonly #suspicions: Suspicions;
@@ -72,6 +74,7 @@ export class SwimCore {
     this.random = random;
     this.refuses = options.refuses ?? (() => undefined);
     this.restored = new RestoredMembers(known.length === 0);
+    this.removed = new RemovedMembers(options.removed ?? [], options.nowMs);
     this.cluster = options.cluster;
     this.nowMs = options.nowMs;
     this.selfId = self.id;
@@ -171,6 +174,9 @@ export class SwimCore {
     if (update.id === this.selfId) return this.#aboutSelf(update);
     const pruned = this.roster.pruned().get(update.id);
     const current = this.roster.get(update.id);
+    if (via === 'sync' && current !== undefined && this.#removesLive(update, current, sender)) {
+      return this.#doubtRemoval(update, sender);
+    }
     if (update.state === 'pruned') {
       const isNew =
         pruned === undefined
@@ -185,6 +191,7 @@ export class SwimCore {
       this.counters.staleUpdates += 1;
       return;
     }
+    if (this.heirOf(update.id) !== undefined) return;
     const merged = mergeMember(current, update);
     if (merged === undefined) {
       this.counters.unknownUpdates += 1;
@@ -215,6 +222,18 @@ export class SwimCore {
     if (merged.factsIncarnation < update.factsIncarnation) this.onNeedSync();
   }
 
+  /** The member that has got the name of a removed one, unless it has left. */
+  heirOf(id: string): Member | undefined {
+    const removed = this.removed.get(id);
+    const holder = removed && this.roster.byName(nameKey(removed));
+    return holder?.facts.id === id || holder?.state === 'left' ? undefined : holder;
+  }
+
+  /** Other datacenters are joined as configured, and an operator may have parted them on purpose. */
+  noteRemoved({ facts }: Member, isSought: boolean): void {
+    if (facts.datacenter === this.self.facts.datacenter) this.removed.add(facts, isSought, this.nowMs);
+  }
+
   /** Another member does not know one that this member restored from disk: all others may have forgotten it. */
   doubt(id: string): void {
     const member = this.roster.get(id);
@@ -235,8 +254,8 @@ export class SwimCore {
   forceOut(id: string, prune: boolean): void {
     const member = must(this.roster.get(id));
     if (member.state === 'suspect') {
-      this.#suspicions.intend(id, { incarnation: member.incarnation, prune });
-    } else if (member.state !== 'alive') this.#out(member, prune);
+      this.#suspicions.intend(id, { incarnation: member.incarnation, prune, isOwnOrder: true });
+    } else if (member.state !== 'alive') this.#out(member, prune, true);
   }
 
   /** Another gateway has the name of this member, which does not answer at its endpoint. */
@@ -286,6 +305,8 @@ export class SwimCore {
 
   /** Two gateways claim one name or id: reported once a minute. */
   conflict(ours: MemberFacts, theirs: MemberFacts): void {
+    // Only one process can listen at an address: this is a gateway that has lost its disk, and the member that it was.
+    if (sameEndpoint(ours.endpoint, theirs.endpoint)) return;
     this.counters.conflicts += 1;
     if (this.#conflicts.mayReport(ours.id, theirs.id, this.nowMs)) {
       this.effect({ kind: 'conflict', name: ours.name, ours, theirs });
@@ -293,7 +314,7 @@ export class SwimCore {
   }
 
   saveMembers(): void {
-    this.effect(this.#unsaved.take(this.self, this.nowMs));
+    this.effect({ ...this.#unsaved.take(this.self, this.nowMs), removed: this.removed.list(this.nowMs) });
   }
 
   markUnsaved(id: string): void {
@@ -327,6 +348,20 @@ export class SwimCore {
     const incarnation = update.incarnation + 1;
     const factsIncarnation = foreign ? incarnation : self.factsIncarnation;
     this.#setSelf(memberOf(self.facts, 'alive', incarnation, factsIncarnation), foreign);
+  }
+
+  /** Whether another member says that one which is alive here has left or was pruned. */
+  #removesLive(update: MemberUpdate, current: Member, sender: string): boolean {
+    const isOut = update.state === 'left' || update.state === 'pruned';
+    return isOut && update.id !== sender && this.isCurrent && isLive(current) && overrides(update, current);
+  }
+
+  /** An operator beyond a cut may have removed a healthy member. It gets the time to refute that, and goes only if it fails. */
+  #doubtRemoval(update: MemberUpdate, sender: string): void {
+    const { id, incarnation, state } = update;
+    this.apply({ ...update, state: 'suspect', by: sender, ageMs: 0 }, 'gossip', sender);
+    if (this.roster.get(id)?.state === 'suspect')
+      this.#suspicions.intend(id, { incarnation, prune: state === 'pruned', isOwnOrder: false });
   }
 
   /** A region that was cut off returns with the news that all others have failed. They must not believe that of each other. */
@@ -392,19 +427,26 @@ export class SwimCore {
     return true;
   }
 
-  #out(member: Member, prune: boolean): void {
+  /** Only the gateway that got the order knows that the member has not left by itself, so that one looks for it. */
+  #out(member: Member, prune: boolean, isOwnOrder: boolean): void {
     const { facts, incarnation, factsIncarnation } = member;
-    if (prune) this.#prune(facts.id, incarnation, 0, true);
+    if (isOwnOrder && member.state === 'failed') this.noteRemoved(member, true);
+    // Without a listener the news would wait until the cut ends, and then remove a living member.
+    const spread = this.roster.liveCount > 1;
+    if (prune) this.#prune(facts.id, incarnation, 0, spread);
     else if (member.state !== 'left') {
       const left = memberOf(facts, 'left', incarnation, factsIncarnation);
-      this.#store(left, member, { by: this.selfId, ageMs: 0, spread: true, withFacts: false });
+      this.#store(left, member, { by: this.selfId, ageMs: 0, spread, withFacts: false });
     }
   }
 
   #prune(id: string, incarnation: number, ageMs: number, spread: boolean): void {
     const member = this.roster.get(id);
     if (ageMs >= this.profile.tombstoneMs) return;
-    if (member !== undefined) this.forget(member);
+    if (member !== undefined) {
+      this.noteRemoved(member, false);
+      this.forget(member);
+    }
     if (this.roster.pruned().size >= this.profile.membersMax) {
       this.counters.dropped += 1;
       return;
@@ -426,6 +468,7 @@ export class SwimCore {
   ): void {
     const { id } = member.facts;
     if (member.state === 'alive' || member.incarnation !== current?.incarnation) this.restored.endDoubt(id);
+    if (isLive(member)) this.removed.delete(id);
     const wasGoneMs = current?.state === member.state ? this.roster.goneSinceMs(id) : undefined;
     this.roster.set(member, wasGoneMs ?? this.nowMs - how.ageMs, this.random);
     if (member.state !== 'suspect' || current?.incarnation !== member.incarnation) this.#suspicions.drop(id);
@@ -443,7 +486,8 @@ export class SwimCore {
     if (current?.state === 'failed' && member.state === 'alive') this.onReturned(member);
     if (member.state === 'suspect') return;
     const intent = this.#suspicions.takeIntent(id);
-    if (intent?.incarnation === member.incarnation && !isLive(member)) this.#out(member, intent.prune);
+    if (intent?.incarnation === member.incarnation && !isLive(member))
+      this.#out(member, intent.prune, intent.isOwnOrder);
   }
 
   #suspicionEnded(id: string): void {

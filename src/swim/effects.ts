@@ -2,6 +2,7 @@ import type { Endpoint } from '../wire/endpoint.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Member, MemberFacts, PersistedMember } from './member.ts';
 import type { RefusalKind, SwimMessage } from './messages.ts';
+import type { RemovedMember } from './removed-members.ts';
 
 /**
  * - `joined`: new, or back after it had left; `returned`: alive after it had failed or was suspect (see `previous`);
@@ -39,6 +40,8 @@ export type SwimEffect =
       readonly incarnation: number;
       readonly put: readonly PersistedMember[];
       readonly remove: readonly string[];
+      /** Replaces the stored list. */
+      readonly removed: readonly RemovedMember[];
     }
   /** This gateway belonged to no cluster and now belongs to this one: its driver must write that to disk. */
   | { readonly kind: 'cluster'; readonly id: string }

@@ -1,5 +1,17 @@
 import { endpoint, type Endpoint } from '../wire/endpoint.ts';
-import { flag, hexId, list, nullable, oneOf, struct, text, toBytes, uint, union } from '../wire/schema.ts';
+import {
+  extended,
+  flag,
+  hexId,
+  list,
+  nullable,
+  oneOf,
+  struct,
+  text,
+  toBytes,
+  uint,
+  union,
+} from '../wire/schema.ts';
 import { coordinateSchema, type Coordinate } from './coordinates.ts';
 import { memberFacts, nodeIdForm, type MemberFacts, type MemberState } from './member.ts';
 
@@ -94,6 +106,8 @@ export type SwimMessage =
       readonly cluster: string;
       readonly reason: RefusalKind;
       readonly text: string;
+      /** The receiver's id, if the pool has removed it and given its name to another gateway. Needs no request. */
+      readonly replaced?: string;
     }
   /** All members that the sender holds with `from <= id < to`; an empty `to` means to the end. */
   | {
@@ -159,12 +173,15 @@ export const swimMessage = union<SwimMessage>({
   'push-pull-reply': [7, struct<Introduction>(introduction)],
   refusal: [
     8,
-    struct({
-      seq: uint32,
-      cluster,
-      reason: oneOf<RefusalKind>('cluster', 'name', 'id', 'protocol', 'full', 'foreign'),
-      text: text(1024),
-    }),
+    extended<Omit<Extract<SwimMessage, { kind: 'refusal' }>, 'kind'>>(
+      {
+        seq: uint32,
+        cluster,
+        reason: oneOf<RefusalKind>('cluster', 'name', 'id', 'protocol', 'full', 'foreign'),
+        text: text(1024),
+      },
+      { replaced: id },
+    ),
   ],
   summary: [
     9,

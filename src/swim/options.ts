@@ -1,5 +1,6 @@
 import type { MemberFacts, PersistedMember } from './member.ts';
 import type { SwimProfile } from './profile.ts';
+import type { RemovedMember } from './removed-members.ts';
 
 export interface SwimOptions {
   readonly self: MemberFacts;
@@ -7,6 +8,8 @@ export interface SwimOptions {
   readonly incarnation: number;
   /** The other members, as read from disk; none for a gateway that left on purpose. */
   readonly known: readonly PersistedMember[];
+  /** As read from disk. */
+  readonly removed?: readonly RemovedMember[] | undefined;
   /** Empty while the gateway belongs to no cluster: it then takes the cluster of the first member that it joins. */
   readonly cluster: string;
   readonly profile: SwimProfile;

@@ -1,6 +1,6 @@
-import type { Endpoint } from '../wire/endpoint.ts';
+import { sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { SwimCore } from './core.ts';
-import { isLive, type Member } from './member.ts';
+import { isLive, type Member, type MemberFacts } from './member.ts';
 import { gossipBytes, pingBytes, type MemberUpdate, type SwimMessage } from './messages.ts';
 import type { Timer } from './timers.ts';
 import type { Lane } from '../wire/lane.ts';
@@ -41,8 +41,10 @@ const probesMax = 256;
 const lateMs = 10_000;
 /** A member whose round trip was never measured may be far away: it has so many times the profile's timeout. */
 const unmeasuredFactor = 3;
-/** A member that failed longer ago than this is pinged about once in a reconnect interval only. */
+/** A member that failed longer ago than this is only looked for, as removed ones are. */
 const recentlyFailedMs = 600_000;
+/** About so many members of a pool look for each of those failed members, and each looks for so many at most. */
+const [seekers, soughtMax] = [3, 64];
 
 /** After so many failed probes of other regions in a row, this region may be cut off. */
 const cutOffFailures = 2;
@@ -62,6 +64,7 @@ export class Prober {
   /** Probes of other regions that have failed since one was answered. */
   #farFailures = 0;
   #sweptMs = -Infinity;
+  #soughtMs = -Infinity;
 
   constructor(core: SwimCore) {
     this.#core = core;
@@ -77,6 +80,7 @@ export class Prober {
     const core = this.#core;
     core.timers.at(core.nowMs + core.profile.probeIntervalMs, () => this.#round());
     this.#pingSomeFailed();
+    this.#seek();
     this.#checkLinks();
     // A member that is probably slow itself probes less often.
     this.#rounds += 1;
@@ -169,9 +173,31 @@ export class Prober {
     for (let i = 0; i < pings; i++) {
       const member = core.roster.pickFailed(core.random);
       if (member === undefined) return;
-      const goneMs = core.nowMs - (core.roster.goneSinceMs(member.facts.id) ?? 0);
-      const share = core.profile.probeIntervalMs / core.profile.reconnectIntervalMs;
-      if (goneMs < recentlyFailedMs || core.random() < share) this.pingFailed(member);
+      if (!this.#isLongGone(member.facts)) this.pingFailed(member);
+    }
+  }
+
+  #isLongGone({ id }: MemberFacts): boolean {
+    return this.#core.nowMs - (this.#core.roster.goneSinceMs(id) ?? 0) >= recentlyFailedMs;
+  }
+
+  /** Pings removed members, and those that failed long ago. Only that very gateway responds, and then both compare memberships. */
+  #seek(): void {
+    const core = this.#core;
+    const { roster, nowMs } = core;
+    if (nowMs - this.#soughtMs < core.profile.reconnectIntervalMs || core.leaving) return;
+    this.#soughtMs = nowMs;
+    const share = Math.min(seekers / roster.liveCount, soughtMax / roster.failedCount);
+    for (const [id] of roster.gone()) {
+      const member = roster.get(id);
+      if (member?.state === 'failed' && this.#isLongGone(member.facts) && core.random() < share)
+        this.pingFailed(member);
+    }
+    for (const { facts, isSought } of core.removed.list(nowMs)) {
+      const isReused = (each: Member): boolean =>
+        isLive(each) && sameEndpoint(each.facts.endpoint, facts.endpoint);
+      if (isSought && !roster.sorted().some(isReused))
+        this.ping(core.nextSeq, facts.id, facts.endpoint, 'packet');
     }
   }
 

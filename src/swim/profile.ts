@@ -25,7 +25,7 @@ export interface SwimProfile {
   readonly awarenessMax: number;
   /** How long an answer over a stream may take. */
   readonly streamTimeoutMs: number;
-  /** A member that failed long ago is pinged about this often. */
+  /** How often members are pinged that failed long ago, or were removed. */
   readonly reconnectIntervalMs: number;
   /** A failed member is forgotten after this. */
   readonly reconnectTimeoutMs: number;
@@ -57,11 +57,12 @@ export const lanProfile: SwimProfile = {
   pushPullIntervalMs: 30_000,
   awarenessMax: 8,
   streamTimeoutMs: 10_000,
-  reconnectIntervalMs: 30_000,
   reconnectTimeoutMs: 72 * 3_600_000,
   tombstoneMs: 24 * 3_600_000,
   leaveTimeoutMs: 5000,
   leavePropagateMs: 1000,
+  // Our own: Serf tries one failed member every 30 s.
+  reconnectIntervalMs: 10_000,
   // Our own: memberlist bounds only the packet (1,400 bytes, for a LAN).
   membersMax: 10_000,
   broadcastsMax: 16_384,
@@ -79,6 +80,7 @@ export const wanProfile: SwimProfile = {
   gossipToDeadMs: 60_000,
   pushPullIntervalMs: 60_000,
   streamTimeoutMs: 30_000,
+  reconnectIntervalMs: 30_000,
 };
 
 /** memberlist's pushPullScale: twice the interval above 32 members, three times above 64, and so on. */

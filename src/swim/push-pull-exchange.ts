@@ -49,6 +49,8 @@ export class PushPullExchange {
   readonly #claims = new Map<number, Claim>();
   /** An exchange that another member began found a difference. */
   onDifference: () => void = () => {};
+  /** The pool has removed this member, and given its name to another gateway. */
+  onReplaced: (from: Endpoint, text: string) => void = () => {};
 
   constructor(core: SwimCore, prober: Prober, diff: MembershipDiff) {
     this.#core = core;
@@ -102,6 +104,7 @@ export class PushPullExchange {
         );
       return;
     }
+    if (this.refuseReplaced(from, facts.id, message.seq)) return;
     const holder = this.#nameHolder(facts);
     // A host that was rebuilt has a new id, while others remember the old one as alive. This member itself does live.
     const mayBeGone = holder !== undefined && holder.facts.id !== core.self.facts.id;
@@ -115,6 +118,29 @@ export class PushPullExchange {
       return this.#challenge(from, message, known);
     }
     this.#admit(from, message);
+  }
+
+  /**
+   * Refuses a removed member whose name another gateway has got, and returns whether it is one. It must stop if that gateway is
+   * alive, whatever the members on its own side of a cut say.
+   */
+  refuseReplaced(to: Endpoint, id: string, seq: number): boolean {
+    const core = this.#core;
+    const heir = core.heirOf(id);
+    if (heir === undefined) return false;
+    const { name } = heir.facts;
+    core.counters.refusalsSent += 1;
+    core.send(to, 'stream', {
+      kind: 'refusal',
+      seq,
+      cluster: core.cluster,
+      reason: 'name',
+      text:
+        `node name "${name}" is in use by ${shown(heir.facts)}, which has replaced this gateway: ` +
+        `give this one another node_name or, if the other is gone, run "grapevine force-leave ${name}"`,
+      ...(heir.state === 'alive' && core.isCurrent && { replaced: id }),
+    });
+    return true;
   }
 
   /** Why the other gateway cannot be a member of this pool. */
@@ -243,7 +269,9 @@ export class PushPullExchange {
     this.#end(message.seq, { kind: 'met', equal: message.digest === core.roster.digest });
   }
 
-  onRefusal({ seq, reason, text }: Refusal): void {
+  onRefusal(from: Endpoint, { seq, cluster, reason, text, replaced }: Refusal): void {
+    const { selfId, leaving } = this.#core;
+    if (replaced === selfId && cluster === this.#core.cluster && !leaving) return this.onReplaced(from, text);
     if (!this.#pending.has(seq)) return;
     this.#core.counters.refusalsReceived += 1;
     this.#end(seq, { kind: 'refused', reason, text });

@@ -35,6 +35,8 @@ export class PushPullScheduler {
   readonly #core: SwimCore;
   readonly #exchange: PushPullExchange;
   #refusals = 0;
+  /** The member that has last accepted this one, unless it has refused it since. */
+  #acceptedAt: Endpoint | undefined;
   /** No exchange with a member that made itself known before this time. */
   #strangerMs = -Infinity;
   #reconnectMs = reconnectMsMin;
@@ -55,6 +57,10 @@ export class PushPullScheduler {
     const core = this.#core;
     this.#armPeriodic(core.random());
     this.#exchange.onDifference = () => this.#compared(false);
+    this.#exchange.onReplaced = (from, text) => {
+      core.effect({ kind: 'refused', from, reason: 'name', text, final: true });
+      this.onStandDown();
+    };
     if (core.roster.size > 1) this.#armReconnect(0);
   }
 
@@ -184,16 +190,33 @@ export class PushPullScheduler {
     this.#exchange.begin(to, (outcome) => {
       if (outcome.kind === 'met') {
         this.#refusals = 0;
+        this.#acceptedAt = to;
         this.#compared(outcome.equal);
       } else if (outcome.kind === 'refused') this.#refused(to, outcome);
       done(outcome);
     });
   }
 
+  #isAccepted(): boolean {
+    const { roster, selfId } = this.#core;
+    const at = this.#acceptedAt;
+    return roster
+      .sorted()
+      .some(
+        (each) =>
+          at !== undefined &&
+          isLive(each) &&
+          each.facts.id !== selfId &&
+          sameEndpoint(each.facts.endpoint, at),
+      );
+  }
+
   #refused(from: Endpoint, { reason, text }: Extract<PushPullOutcome, { kind: 'refused' }>): void {
     const core = this.#core;
     const isConflict = reason === 'name' || reason === 'id';
-    if (isConflict) this.#refusals += 1;
+    if (this.#acceptedAt !== undefined && sameEndpoint(this.#acceptedAt, from)) this.#acceptedAt = undefined;
+    // Members that return from a cut may know the name as that of the gateway which this one has replaced.
+    if (reason === 'id' || (reason === 'name' && !this.#isAccepted())) this.#refusals += 1;
     const final = isConflict && core.restored.hasContact && this.#refusals >= refusalsMax;
     core.effect({ kind: 'refused', from, reason, text, final });
     if (final) this.onStandDown();

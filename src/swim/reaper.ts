@@ -1,6 +1,4 @@
 import { must } from '../kernel/assert.ts';
-import type { Endpoint } from '../wire/endpoint.ts';
-import { isLive, type MemberFacts } from './member.ts';
 import type { SwimCore } from './core.ts';
 
 const roundMs = 60_000;
@@ -10,54 +8,33 @@ const roundMs = 60_000;
  */
 const roundsPerSave = 60;
 
-/** How long a forgotten region is looked for. Later the fleet may refuse its data directories anyway. */
-const searchMsMax = 30 * 24 * 3_600_000;
+/** About so many members of a pool keep looking for a failed member that all have forgotten. */
+const seekers = 8;
 
-interface Lost {
-  readonly facts: MemberFacts;
-  readonly sinceMs: number;
-}
-
-/**
- * Forgets members that have been failed or left for long enough, once a minute. Both sides of a long cut forget each other, so
- * it then tries to `meet` one member of the regions that have no live member left.
- */
-export function startReaping(core: SwimCore, meet: (endpoint: Endpoint) => void): void {
+/** Forgets members that have been failed or left for long enough, once a minute. */
+export function startReaping(core: SwimCore): void {
   let rounds = 0;
-  let lost: readonly Lost[] = [];
   const round = (): void => {
     rounds += 1;
-    const forgotten = reap(core, rounds % roundsPerSave === 0);
-    const regions = new Set(
-      core.roster
-        .sorted()
-        .filter(isLive)
-        .map(({ facts }) => facts.region),
-    );
-    lost = [...lost, ...forgotten].filter(
-      ({ facts, sinceMs }) => !regions.has(facts.region) && core.nowMs - sinceMs < searchMsMax,
-    );
-    if (lost.length > 0) meet(must(lost[rounds % lost.length]).facts.endpoint);
+    reap(core, rounds % roundsPerSave === 0);
     core.timers.at(core.nowMs + roundMs, round);
   };
   core.timers.at(core.nowMs + roundMs, round);
 }
 
-/** Returns the failed members of other regions that it has forgotten. */
-function reap(core: SwimCore, save: boolean): readonly Lost[] {
-  const lost: Lost[] = [];
+function reap(core: SwimCore, save: boolean): void {
   const { roster, nowMs } = core;
   const { reconnectTimeoutMs, tombstoneMs } = core.profile;
   for (const [id, sinceMs] of [...roster.gone()]) {
     if (id === core.selfId) continue;
     const member = must(roster.get(id));
     if (nowMs - sinceMs >= (member.state === 'left' ? tombstoneMs : reconnectTimeoutMs)) {
+      if (member.state === 'failed') core.noteRemoved(member, core.random() < seekers / roster.liveCount);
       core.forget(member);
-      if (member.state === 'failed' && core.isFar(member)) lost.push({ facts: member.facts, sinceMs });
     } else if (save) core.markUnsaved(id);
   }
   for (const [id, { sinceMs }] of [...roster.pruned()]) {
     if (nowMs - sinceMs >= tombstoneMs) roster.unprune(id);
   }
-  return lost;
+  if (save && core.removed.list(nowMs).length > 0) core.saveMembers();
 }

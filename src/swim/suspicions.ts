@@ -11,6 +11,8 @@ interface Suspect {
 interface ForceOutIntent {
   readonly incarnation: number;
   readonly prune: boolean;
+  /** This gateway got the order, and has not only heard of it. */
+  readonly isOwnOrder: boolean;
 }
 
 /** The suspicions that are open, each with the timer that ends it. */

@@ -3,8 +3,8 @@ import { PushPullScheduler } from './push-pull-scheduler.ts';
 import type { Coordinate } from './coordinates.ts';
 import { SwimCore } from './core.ts';
 import type { SwimEffect, SwimStats } from './effects.ts';
-import type { Member, MemberFacts } from './member.ts';
-import type { MemberUpdate, SwimMessage } from './messages.ts';
+import { isLive, type Member, type MemberFacts } from './member.ts';
+import type { SwimMessage } from './messages.ts';
 import { MembershipDiff } from './membership-diff.ts';
 import { Prober } from './prober.ts';
 import { startReaping } from './reaper.ts';
@@ -48,7 +48,7 @@ export class Swim {
     this.#scheduler.onStandDown = () => this.#leave(null);
     this.#prober.start();
     this.#scheduler.start();
-    startReaping(core, (endpoint) => this.#scheduler.compareWith(endpoint));
+    startReaping(core);
     this.#armGossip();
   }
 
@@ -58,10 +58,10 @@ export class Swim {
     if (this.#core.stopped) return;
     switch (message.kind) {
       case 'ping':
-        this.#heard(from, message.sender, message.updates);
+        this.#heard(from, message);
         return this.#prober.onPing(from, message);
       case 'ack':
-        this.#heard(from, message.sender, message.updates);
+        this.#heard(from, message);
         if (!this.#exchange.onAck(message.seq, message.run)) this.#prober.onAck(message);
         return;
       case 'ping-req':
@@ -69,13 +69,13 @@ export class Swim {
       case 'nack':
         return this.#prober.onNack(message.seq);
       case 'gossip':
-        return this.#heard(from, message.sender, message.updates);
+        return this.#heard(from, message);
       case 'push-pull':
         return this.#exchange.onPushPull(from, message);
       case 'push-pull-reply':
         return this.#exchange.onReply(message);
       case 'refusal':
-        return this.#exchange.onRefusal(message);
+        return this.#exchange.onRefusal(from, message);
       case 'summary':
         return this.#diff.onSummary(from, message);
       case 'want':
@@ -272,11 +272,20 @@ export class Swim {
     core.nowMs = Math.max(core.nowMs, nowMs - core.pausedMs, dueMs);
   }
 
-  #heard(from: Endpoint, sender: string, updates: readonly MemberUpdate[]): void {
+  #heard(
+    from: Endpoint,
+    { kind, sender, updates }: Extract<SwimMessage, { kind: 'ping' | 'ack' | 'gossip' }>,
+  ): void {
     const core = this.#core;
     for (const update of updates) core.apply(update, 'gossip', sender);
-    if (core.roster.get(sender) !== undefined || core.roster.pruned().has(sender)) return;
-    core.counters.unknownUpdates += 1;
+    const member = core.roster.get(sender);
+    if (member !== undefined && isLive(member)) return;
+    // A failed member first gets the accusation, with the next ping or ack. Mostly it refutes that.
+    if (member?.state === 'failed' && kind !== 'ack') return;
+    if (core.leaving || updates.some(({ id, state }) => id === sender && state === 'left')) return;
+    if (this.#exchange.refuseReplaced(from, sender, 0)) return;
+    // The sender runs, although it is gone or unknown here. An old accusation makes it refute nothing, so both must compare.
+    if (member === undefined) core.counters.unknownUpdates += 1;
     this.#scheduler.compareWith(from);
   }
 

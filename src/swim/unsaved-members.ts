@@ -40,7 +40,7 @@ export class UnsavedMembers {
   }
 
   /** What is to be written now; afterwards nothing is unsaved. */
-  take(self: Member, nowMs: number): Extract<SwimEffect, { kind: 'persist' }> {
+  take(self: Member, nowMs: number): Omit<Extract<SwimEffect, { kind: 'persist' }>, 'removed'> {
     if (this.#timer !== null) this.#timer.run = null;
     this.#timer = null;
     const put: PersistedMember[] = [];

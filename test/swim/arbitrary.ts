@@ -82,6 +82,7 @@ export const anyMessage: fc.Arbitrary<SwimMessage> = fc.oneof(
     seq: uint32,
     cluster: fc.string({ maxLength: 16 }),
     text: fc.string({ maxLength: 40 }),
+    replaced: id,
     reason: fc.constantFrom('cluster', 'name', 'id', 'protocol', 'full', 'foreign'),
   }),
   of('summary', {

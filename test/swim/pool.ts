@@ -3,6 +3,7 @@ import type { SwimEffect } from '../../src/swim/effects.ts';
 import type { MemberFacts, PersistedMember } from '../../src/swim/member.ts';
 import { crossesClusters, swimMessage, type SwimMessage } from '../../src/swim/messages.ts';
 import { lanProfile, type SwimProfile } from '../../src/swim/profile.ts';
+import type { RemovedMember } from '../../src/swim/removed-members.ts';
 import { Swim } from '../../src/swim/swim.ts';
 import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { fromBytes, toBytes } from '../../src/wire/schema.ts';
@@ -47,7 +48,12 @@ export interface Node {
   stoppedUntilMs: number;
   readonly events: (Event & { readonly atMs: number })[];
   readonly effects: SwimEffect[];
-  disk: { incarnation: number; members: Map<string, PersistedMember>; cluster: string };
+  disk: {
+    incarnation: number;
+    members: Map<string, PersistedMember>;
+    cluster: string;
+    removed?: readonly RemovedMember[];
+  };
 }
 
 interface Happening {
@@ -210,6 +216,7 @@ export class Pool {
       self,
       incarnation: disk.incarnation,
       known: [...disk.members.values()],
+      removed: disk.removed,
       cluster: disk.cluster,
       profile: this.profile,
       random: this.random,
@@ -226,6 +233,7 @@ export class Pool {
       } else if (effect.kind === 'cluster') node.disk.cluster = effect.id;
       else if (effect.kind === 'persist') {
         node.disk.incarnation = effect.incarnation;
+        node.disk.removed = effect.removed;
         for (const id of effect.remove) node.disk.members.delete(id);
         for (const member of effect.put) node.disk.members.set(member.facts.id, member);
       }

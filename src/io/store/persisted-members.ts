@@ -1,7 +1,18 @@
 import type { PersistMembers } from '../../node/machine-port.ts';
 import type { Store } from '../../state/store.ts';
 import { memberFacts, type MemberState, type PersistedMember } from '../../swim/member.ts';
-import { fromBytes, list, MalformedError, oneOf, struct, toBytes, uint } from '../../wire/schema.ts';
+import { removedMembersMax, type RemovedMember } from '../../swim/removed-members.ts';
+import {
+  extended,
+  flag,
+  fromBytes,
+  list,
+  MalformedError,
+  oneOf,
+  struct,
+  toBytes,
+  uint,
+} from '../../wire/schema.ts';
 
 // The members of a gateway's last run, as stored in its database. When it starts, it looks for them, and continues
 // above its own last incarnation. Without them it can still join by an address.
@@ -10,6 +21,8 @@ interface PersistedMembers {
   /** This gateway's own, 0 when nothing was stored. */
   readonly incarnation: number;
   readonly members: readonly PersistedMember[];
+  /** Left out where there are none. */
+  readonly removed?: readonly RemovedMember[];
   /** Members were left out, since the gateway had left them. */
   readonly hasLeft?: boolean;
 }
@@ -18,19 +31,31 @@ type Stored = Required<PersistedMember>;
 
 const membersMax = 20_000;
 const incarnation = uint(2 ** 48);
-const stored = struct<{ incarnation: number; members: readonly Stored[] }>({
-  incarnation,
-  members: list(
-    struct<Stored>({
-      facts: memberFacts,
-      state: oneOf<MemberState>('alive', 'suspect', 'failed', 'left'),
-      incarnation,
-      factsIncarnation: incarnation,
-      goneForMs: uint(2 ** 42),
-    }),
-    membersMax,
-  ),
-});
+const stored = extended<{
+  incarnation: number;
+  members: readonly Stored[];
+  removed?: readonly RemovedMember[];
+}>(
+  {
+    incarnation,
+    members: list(
+      struct<Stored>({
+        facts: memberFacts,
+        state: oneOf<MemberState>('alive', 'suspect', 'failed', 'left'),
+        incarnation,
+        factsIncarnation: incarnation,
+        goneForMs: uint(2 ** 42),
+      }),
+      membersMax,
+    ),
+  },
+  {
+    removed: list(
+      struct<RemovedMember>({ facts: memberFacts, goneForMs: uint(2 ** 42), isSought: flag }),
+      removedMembersMax,
+    ),
+  },
+);
 
 const metaName = 'members';
 
@@ -44,7 +69,7 @@ export function loadMembers(store: Store, rejoinAfterLeave: boolean): PersistedM
   try {
     const kept = fromBytes(stored, Buffer.from(text, 'base64'), metaName);
     const hasLeft = store.getMeta('left') === '1' && !rejoinAfterLeave;
-    if (!hasLeft) return { incarnation: kept.incarnation, members: kept.members.map(asPersisted) };
+    if (!hasLeft) return { ...kept, members: kept.members.map(asPersisted) };
     return {
       incarnation: kept.incarnation,
       members: [],
@@ -75,10 +100,11 @@ export function rememberLeaving(store: Store, left: boolean): void {
 /** Answers a function that stores changes of members. It has to be called inside a transaction. */
 export function memberKeeper(store: Store, kept: PersistedMembers): (members: PersistMembers) => void {
   const byId = new Map(kept.members.map((member) => [member.facts.id, member]));
-  return ({ incarnation: own, put, remove }) => {
+  return ({ incarnation: own, put, remove, removed }) => {
     for (const member of put) byId.set(member.facts.id, member);
     for (const id of remove) byId.delete(id);
     const members = [...byId.values()].map(asStored);
-    store.setMeta(metaName, Buffer.from(toBytes(stored, { incarnation: own, members })).toString('base64'));
+    const bytes = toBytes(stored, { incarnation: own, members, ...(removed.length > 0 && { removed }) });
+    store.setMeta(metaName, Buffer.from(bytes).toString('base64'));
   };
 }

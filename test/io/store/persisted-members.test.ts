@@ -12,7 +12,7 @@ function persisted(name: string, over: Partial<PersistedMember> = {}): Persisted
 function kept(...put: readonly PersistedMember[]): MemoryStore {
   const store = new MemoryStore();
   const keep = memberKeeper(store, loadMembers(store, false));
-  store.transact(() => keep({ kind: 'persist', incarnation: 7, put, remove: [] }));
+  store.transact(() => keep({ kind: 'persist', incarnation: 7, put, remove: [], removed: [] }));
   return store;
 }
 
@@ -41,7 +41,13 @@ describe('stored members', () => {
     const keep = memberKeeper(store, loadMembers(store, false));
     const remove = [persisted('a').facts.id];
     store.transact(() =>
-      keep({ kind: 'persist', incarnation: 8, put: [persisted('b', { incarnation: 9 })], remove }),
+      keep({
+        kind: 'persist',
+        incarnation: 8,
+        put: [persisted('b', { incarnation: 9 })],
+        remove,
+        removed: [],
+      }),
     );
     const { incarnation, members } = loadMembers(store, false);
     expect([incarnation, members]).toEqual([8, [persisted('b', { incarnation: 9 })]]);
@@ -52,6 +58,16 @@ describe('stored members', () => {
     store.transact(() => rememberLeaving(store, true));
     expect(loadMembers(store, false)).toEqual({ incarnation: 7, members: [], hasLeft: true });
     expect(loadMembers(store, true).members.length).toBe(1);
+  });
+
+  test('include the removed ones, unless the gateway has left', () => {
+    const store = new MemoryStore();
+    const removed = [{ facts: persisted('a').facts, goneForMs: 5, isSought: true }];
+    const keep = memberKeeper(store, loadMembers(store, false));
+    store.transact(() => keep({ kind: 'persist', incarnation: 7, put: [], remove: [], removed }));
+    expect(loadMembers(store, false).removed).toEqual(removed);
+    store.transact(() => rememberLeaving(store, true));
+    expect(loadMembers(store, false).removed).toBeUndefined();
   });
 
   test('in an unknown format are ignored', () => {

@@ -31,6 +31,7 @@ const holdMs = 7000;
 interface Kept {
   readonly incarnation: number;
   readonly members: readonly PersistedMember[];
+  readonly removed?: PersistMembers['removed'];
 }
 
 /** Starts a gateway's machine from what is on its disk, as its process does. */
@@ -58,6 +59,7 @@ export function bootMachine(gateway: SimGateway, options: BootOptions): GatewayM
     cluster: replica.cluster,
     incarnation: kept.incarnation,
     known: options.known?.filter(({ facts }) => facts.id !== gateway.nodeId) ?? kept.members,
+    removed: kept.removed,
     profile: lanProfile,
     random: () => rng.float(),
     now: gateway.now,
@@ -122,11 +124,11 @@ export function firstOrigin(nodeId: string): OriginId {
   return nodeId.replaceAll('-', '') as OriginId;
 }
 
-function keep(store: Store, { incarnation, put, remove }: PersistMembers): void {
+function keep(store: Store, { incarnation, put, remove, removed }: PersistMembers): void {
   const kept = JSON.parse(store.getMeta('sim-members') ?? '{"members":[]}') as Kept;
   const gone = new Set([...remove, ...put.map(({ facts }) => facts.id)]);
   const members = [...kept.members.filter(({ facts }) => !gone.has(facts.id)), ...put];
-  store.setMeta('sim-members', JSON.stringify({ incarnation, members } satisfies Kept));
+  store.setMeta('sim-members', JSON.stringify({ incarnation, members, removed } satisfies Kept));
 }
 
 /** What a gateway writes when a member changed: its `serfHealth` check follows membership. */
