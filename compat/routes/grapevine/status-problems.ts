@@ -65,7 +65,7 @@ export function copyName({ Of, Prefix }: Pick<CopyRow, 'Of' | 'Prefix'>): string
 
 export function statusProblems(status: StatusView, nowMs: number): readonly string[] {
   return [
-    ...(status.Groups ?? []).flatMap(groupProblems),
+    ...(status.Groups ?? []).flatMap((group) => groupProblems(group, status)),
     ...problemsOf(status, nowMs),
     ...(status.WrongClocks ?? []).map(
       ({ Name, OffsetMs }) =>
@@ -137,8 +137,10 @@ export function tombstoneNotes({
           'reverse replication: `grapevine migrate status` says why Consul lacks deletions, and `grapevine migrate finish` ends it',
         ]
       : []),
-    ...Members.filter(({ State }) => State === 'failed').map(
-      ({ Name }) => `${Name}: start it or, if it is lost, run \`grapevine force-leave ${Name}\``,
+    ...Members.filter(({ State }) => State === 'failed').map(({ Name, Region }) =>
+      mayBeCutOff(Members, Region)
+        ? `${Name}, which may still run beyond a cut: repair the link, or start it. If it is lost, see docs/failures.md`
+        : `${Name}: start it or, if it is lost, run \`grapevine force-leave ${Name}\``,
     ),
     ...Members.filter(({ State, ID }) => State === 'alive' && silent.has(ID)).map(
       ({ Name }) => `${Name}, whose log does not arrive: check its links, or run \`grapevine leave\` there`,
@@ -153,15 +155,36 @@ export function tombstoneNotes({
   );
 }
 
+/** Whether a whole region is unreachable, or this gateway is not on the larger side. */
+function mayBeCutOff(members: readonly MemberRow[], region: string): boolean {
+  const live = members.filter(({ State }) => State === 'alive' || State === 'suspect');
+  const failed = members.filter(({ State }) => State === 'failed');
+  return failed.length >= live.length || live.every(({ Region }) => Region !== region);
+}
+
 export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'ExternalNodes'>): string {
   if (ExternalNodes) return '(external nodes)';
   return Prefix === '' ? '(root)' : printable(Prefix);
 }
 
-function groupProblems({ Name, Leader, Size, Servers, FailureTolerance }: GroupRow): readonly string[] {
+function groupProblems(
+  { ID, Name, Leader, Size, Servers, FailureTolerance }: GroupRow,
+  { Members, Zones }: StatusView,
+): readonly string[] {
   const group = `the group ${printable(Name)}`;
+  const isRemoved = (id: string): boolean => !Members.some((each) => each.ID === id && each.State !== 'left');
   const failed = Servers.flatMap((server) => (server.Alive ? [] : [server.Name])).join(', ');
-  if (FailureTolerance < 0) return [`${group} has no majority: start ${failed}, or see docs/failures.md`];
+  if (FailureTolerance < 0) {
+    const left = Servers.filter((server) => !isRemoved(server.ID));
+    if (2 * left.length > Servers.length)
+      return [`${group} has no majority: start ${failed}, or see docs/failures.md`];
+    const lost = `${group} has no majority, and most of its servers were removed`;
+    if (Zones.some(({ OwnerID }) => OwnerID === ID))
+      return [`${lost}: bring them back, or take its zones over as in docs/failures.md`];
+    // Nothing depends on a group without zones and servers. It resumes if they return.
+    const heir = left.find(({ Alive }) => Alive);
+    return heir ? [`${lost}: run \`grapevine group dissolve ${printable(Name)} ${heir.Name}\``] : [];
+  }
   if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
   if (failed !== '')
     return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
