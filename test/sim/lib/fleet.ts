@@ -73,6 +73,9 @@ export class Fleet {
   readonly #readyZones = new Map<SimGateway, readonly ZoneValue[]>();
   #healing = false;
 
+  /** Whether a gateway that starts has `retry_join`. Otherwise it has only the members on its disk. */
+  joinsAtStart = true;
+
   constructor(options: FleetOptions) {
     const { plan, rng } = options;
     this.plan = plan;
@@ -397,7 +400,7 @@ export class Fleet {
     this.migration.started(gateway, rng);
     this.leases.started(gateway, rng);
     for (const command of ownNode(gateway)) this.clients.command(gateway, command, () => {});
-    if (!founds) this.#join(gateway, rng);
+    if (!founds && this.joinsAtStart) this.#join(gateway, rng);
   }
 
   /** Joins the cluster, and tries again until that succeeds, like `-retry-join`. */
