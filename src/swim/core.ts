@@ -222,11 +222,14 @@ export class SwimCore {
     if (merged.factsIncarnation < update.factsIncarnation) this.onNeedSync();
   }
 
-  /** The member that has got the name of a removed one, unless it has left. */
+  /** The member that has got the name of a removed one, unless it has left. At one address, whichever responds is right. */
   heirOf(id: string): Member | undefined {
     const removed = this.removed.get(id);
     const holder = removed && this.roster.byName(nameKey(removed));
-    return holder?.facts.id === id || holder?.state === 'left' ? undefined : holder;
+    if (removed === undefined || holder === undefined || holder.state === 'left') return undefined;
+    return holder.facts.id === id || sameEndpoint(holder.facts.endpoint, removed.endpoint)
+      ? undefined
+      : holder;
   }
 
   /** Other datacenters are joined as configured, and an operator may have parted them on purpose. */

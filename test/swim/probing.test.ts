@@ -173,7 +173,7 @@ describe('a suspicion', () => {
     one.hear(2, ping(2, [say(1, 'suspect', 1, { by: idOf(2) })]));
     expect(one.swim.self.incarnation).toBe(2);
     expect(one.take('ack')[0]?.message.updates).toContainEqual(say(1, 'alive', 2));
-    expect(one.effects).toContainEqual({ kind: 'persist', incarnation: 2, put: [], remove: [] });
+    expect(one.effects).toContainEqual({ kind: 'persist', incarnation: 2, put: [], remove: [], removed: [] });
     expect(one.swim.stats()).toMatchObject({ refutations: 1, health: 1 });
   });
 

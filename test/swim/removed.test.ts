@@ -98,7 +98,7 @@ test('a member that has left by itself, and was pruned, is not looked for', () =
   expect(gone.swim.members()).toHaveLength(1);
 });
 
-test('a server that returns with an empty disk at its address is no conflict', () => {
+test('a server that returns with an empty disk at its address is no conflict, and can get its old id back', () => {
   const pool = Pool.of(5, 6);
   const { name, endpoint } = pool.node(4).facts;
   pool.crash(pool.node(4));
@@ -107,4 +107,8 @@ test('a server that returns with an empty disk at its address is no conflict', (
   pool.run(60_000);
   expect(pool.node(2).swim.member(name)?.facts.id).toBe(empty.facts.id);
   expect(pool.nodes.flatMap(({ effects }) => effects.filter(({ kind }) => kind === 'conflict'))).toEqual([]);
+  pool.crash(empty);
+  pool.restart(pool.node(4));
+  pool.run(60_000);
+  expect(pool.node(2).swim.member(name)?.facts.id).toBe(pool.node(4).facts.id);
 });

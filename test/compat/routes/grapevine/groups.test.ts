@@ -38,8 +38,18 @@ test('the status names who holds the collection of tombstones up, once there are
   for (const method of ['PUT', 'DELETE'] as const) await ask(fixture, method, '/v1/kv/a');
   const { text } = await status();
   expect(text).toMatch(/1 tombstone waits for the group eu: .*grapevine zone takeover/);
-  expect(text).toMatch(/1 tombstone waits for c: .*grapevine force-leave c/);
-  expect(text).not.toMatch(/waits for (d|reverse)/);
+  expect(text).toContain('1 tombstone waits for c, which may still run beyond a cut');
+  expect(text).not.toMatch(/waits for (d|reverse)|force-leave/);
+  fleet.change('b', { state: 'alive' });
+  expect((await status()).text).toMatch(/1 tombstone waits for c: .*grapevine force-leave c/);
+});
+
+test('the status never says to start the removed servers of a group', async () => {
+  withGroup({ tolerates: -1, leaderId: undefined }, ['b', 'c']);
+  for (const name of ['b', 'c']) fleet.change(name, { state: 'left' });
+  expect((await status()).text).toContain('were removed: bring them back, or take its zones over');
+  fleet.zoneList = [zoneView('', 'd')];
+  expect((await status()).text).toContain('were removed: run `grapevine group dissolve eu a`');
 });
 
 test('the status names reverse replication while it needs an old tombstone', async () => {
