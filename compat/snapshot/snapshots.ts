@@ -123,7 +123,8 @@ export class Snapshots {
   async #copy(place: string, stateFile: string): Promise<number> {
     const { database, gateway, highestIndex } = this.#options;
     const { usedBytes, freeBytes } = database.size();
-    await expectRoom(place, 2 * usedBytes + freeBytes);
+    // The raw copy has holes for free pages, and on Windows those take room.
+    await expectRoom(place, 2 * usedBytes + (process.platform === 'win32' ? freeBytes : 0));
     const raw = join(place, 'raw');
     await database.backup(raw);
     const index = highestIndex();

@@ -152,6 +152,21 @@ test('it can begin while a backup is made, which has nothing of it', async () =>
   copy.close();
 });
 
+test('a backup takes no room for the pages of deleted rows, and has all other rows', async () => {
+  const keys = Array.from({ length: 100 }, (_, i) => `job${i}`);
+  store.transact(() => {
+    for (const key of keys) store.put(rowOf({ key, value: Buffer.alloc(200_000, 1) }));
+    write('xy', 2);
+  });
+  store.transact(() => keys.forEach((key) => store.remove(Kind.kv, key)));
+  await store.backup(join(dir, 'copy'));
+  const { size, blocks } = statSync(join(dir, 'copy'));
+  expect([size > 20e6, 512 * blocks < 1e6]).toEqual([true, true]);
+  const copy = new SqliteStore({ file: join(dir, 'copy') });
+  expect(shown(copy.snapshot())).toBe('a1 b1 c1 x2 y2');
+  copy.close();
+});
+
 test('other processes stay out of the database when its further connections are closed', async () => {
   begun()(() => true);
   await store.backup(join(dir, 'copy'));

@@ -1,11 +1,12 @@
 import { closeSync, fdatasync, fstatSync, openSync, read, statSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { open as openFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
 import { must } from '../../../kernel/assert.ts';
 import type { Sql } from './sql.ts';
 import { SqliteDisk } from './disk.ts';
+import { freePagesOf, type ReadAt } from './free-pages.ts';
 import type { OpenDatabase } from './open.ts';
 import { SqliteThread } from './thread.ts';
 
@@ -84,7 +85,7 @@ export class SqliteFile {
       return;
     }
     while (this.#open.db.open && !(await this.#useWhole(disk))) await sleep(pollMs);
-    await writeFile(to, this.#chunks(), { mode: 0o600 }).finally(() => this.#endUse());
+    await this.#copyUsedPages(to).finally(() => this.#endUse());
   }
 
   /** Closes the database. After a failed flush it throws instead: SQLite would delete its log, which the next start needs. */
@@ -171,16 +172,33 @@ export class SqliteFile {
     this.#timer = setTimeout(() => this.#shortenLog(), shorteningMs).unref();
   }
 
-  /** Each chunk is overwritten by the next one. */
-  async *#chunks(): AsyncIterable<Uint8Array> {
-    const { db } = this.#open;
+  /** Free pages become holes, so the copy takes no more room than the data, however much was deleted. */
+  async #copyUsedPages(to: string): Promise<void> {
     const chunk = Buffer.allocUnsafe(copyBytes);
-    for (let at = 0; db.open;) {
-      const { bytesRead } = await promisify(read)(must(this.#descriptor), chunk, 0, copyBytes, at);
-      if (bytesRead === 0 && db.open) return;
-      at += bytesRead;
-      yield chunk.subarray(0, bytesRead);
+    const readAt: ReadAt = async (offset, bytes) => {
+      const { db } = this.#open;
+      const done = db.open && (await promisify(read)(must(this.#descriptor), chunk, 0, bytes, offset));
+      if (!done || !db.open) throw new Error('the gateway stopped while its database was copied');
+      return chunk.subarray(0, done.bytesRead);
+    };
+    const fileBytes = fstatSync(must(this.#descriptor)).size;
+    const { pageBytes, isFree } = await freePagesOf(readAt, fileBytes);
+    const copy = await openFile(to, 'w', 0o600);
+    try {
+      await copy.truncate(fileBytes);
+      for (let page = 1; page < isFree.length;) {
+        const offset = (page - 1) * pageBytes;
+        let bytes = 0;
+        for (; isFree[page] === 0 && bytes < copyBytes; page++) bytes += pageBytes;
+        if (bytes === 0) page += 1;
+        else {
+          const run = await readAt(offset, bytes);
+          const { bytesWritten } = await copy.write(run, 0, run.length, offset);
+          if (bytesWritten < run.length) throw new Error(`no space is left for ${to}`);
+        }
+      }
+    } finally {
+      await copy.close();
     }
-    throw new Error('the gateway stopped while its database was copied');
   }
 }
