@@ -83,14 +83,14 @@ function flat(value: object, prefix = ''): ReadonlyMap<string, string> {
 
 /** The running configuration with what a reload may change (`reloadableKeys`). `AgentTokens.reload` takes the tokens. */
 export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
-  // Without `migration.source` the migration goes on until a restart, and needs its credentials.
-  const { token, tokenFile, caFile, certFile, keyFile, tlsServerName, tlsSkipVerify } = (
-    read.migration.sources.length > 0 ? read : running
-  ).migration;
+  // Without `migration.source` the migration goes on until a restart. It keeps the credentials that it has, and reads no files.
+  const { sources, token, tokenFile, caFile, certFile, keyFile, tlsServerName, tlsSkipVerify } =
+    read.migration;
   return {
     ...running,
     migration: {
       ...running.migration,
+      sources,
       token,
       tokenFile,
       caFile,

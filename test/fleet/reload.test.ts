@@ -1,5 +1,5 @@
 import { Resolver } from 'node:dns/promises';
-import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test } from '@jest/globals';
 import { runCommand, type AgentProcess } from '../support/agent-process.ts';
@@ -109,9 +109,12 @@ describeRealConsul('a reload during a migration', () => {
         cert_file: certFile,
         key_file: keyFile,
       };
-      gateway = await startGateway({
-        config: { migration: { source: `https://127.0.0.1:${block.port(0)}`, ...files } },
-      });
+      const settings = join(next.directory, 'migration.json');
+      writeFileSync(
+        settings,
+        JSON.stringify({ migration: { source: `https://127.0.0.1:${block.port(0)}`, ...files } }),
+      );
+      gateway = await startGateway({ args: [`-config-file=${settings}`] });
       const reload = async (): Promise<string> =>
         (await fetch(`${gateway.url}/v1/agent/reload?token=root`, { method: 'PUT' })).text();
       writeFileSync(tokenFile, '');
@@ -125,6 +128,10 @@ describeRealConsul('a reload during a migration', () => {
       expect(await reload()).toBe('');
       await admin.ask('DELETE', `/v1/acl/token/${old.AccessorID}`);
       await consul.restart();
+      // Without its settings the migration keeps its credentials, and their files may go.
+      writeFileSync(settings, '{}');
+      rmSync(tokenFile);
+      expect(await reload()).toBe('');
 
       await eventually(async () => (await fetch(`${gateway.url}/v1/kv/absent?consistent`)).status === 404);
       const [program, ...first] = gatewayCommand();
