@@ -23,6 +23,8 @@ export interface Attachment {
   received: number;
   /** A comparison with the catalog is queued. */
   isComparing: boolean;
+  /** The catalog lacked some of the entries after the last comparison. */
+  isIncomplete: boolean;
   eventsSent: number;
   peersSent?: Peers;
   readonly digest: string | undefined;

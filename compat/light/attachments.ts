@@ -31,6 +31,7 @@ import {
   type LeaveRequest,
   type Peers,
 } from './protocol.ts';
+import { lacksEntries, registrable } from './registrable.ts';
 import { RecentEvents } from './recent-events.ts';
 import { failedHealth } from './stranded-hosts.ts';
 import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
@@ -212,6 +213,7 @@ export class Attachments {
       entries,
       received: 0,
       isComparing: false,
+      isIncomplete: false,
       isCheckingToken: false,
       ...standing,
       eventsSent,
@@ -289,6 +291,8 @@ export class Attachments {
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);
     void this.#checkToken(attachment);
+    // A token that was refused, or could not be resolved, may be accepted by now.
+    if (attachment.isIncomplete) this.#compare(attachment);
     if (state === undefined) return this.#answer(attachment, unchanged);
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
       const { ports } = this.#options;
@@ -426,11 +430,18 @@ export class Attachments {
 
   /** Gives the attachment up if a later one has written to the node, or if the node of a host without a token was removed. */
   async #publish(attachment: Attachment, retagged: readonly string[]): Promise<void> {
+    const { view, resolve } = this.#options;
+    const additions = lacksEntries(view, attachment.entries)
+      ? await registrable(view, attachment.state, resolve)
+      : { services: [], checks: [] };
     const { generation, entries, key, id } = attachment;
+    if (!this.#byId.has(id)) return;
     const outcome = await this.#propose({
       ...publishing('update', generation, entries, attachment),
       retagged,
+      additions,
     });
+    attachment.isIncomplete = lacksEntries(view, attachment.entries);
     if (outcome.kind === 'catalog' || !this.#byId.has(id)) return;
     this.#drop(attachment);
     this.nodeChanged(key);

@@ -94,7 +94,7 @@ export class StrandedHosts {
       this.#show(key, gateway);
     }
     const isOfRegion = health !== undefined && checkValue(health).reconnect?.region === this.#options.region;
-    if (isOfRegion && criticalHealth(view, key) !== undefined) this.#expiring.add(key);
+    if (isOfRegion && checkValue(health).status === 'critical') this.#expiring.add(key);
     else this.#expiring.delete(key);
     if (!isOrphaned(view, key)) this.#orphans.delete(key);
     else if (!this.#orphans.has(key)) this.#orphans.set(key, 0);
@@ -186,14 +186,15 @@ export class StrandedHosts {
 
   /**
    * Applies `advertise_reconnect_timeout`. Both this gateway and the host's last one must be in the host's region: from any other
-   * region, a cut looks like the host's death.
+   * region, a cut looks like the host's death. So does a cut from the host's gateway, and only that gateway's verdict counts.
    */
   #expire(): void {
     const { view, wallMs, gateways, region, log } = this.#options;
     const known = gateways();
     for (const key of this.#expiring) {
-      const health = criticalHealth(view, key);
-      if (health === undefined || known.get(this.#gatewayOf.get(key) ?? '')?.region !== region) continue;
+      const health = attachedHealth(view, key);
+      if (health === undefined || checkValue(health).status !== 'critical') continue;
+      if (known.get(this.#gatewayOf.get(key) ?? '')?.region !== region) continue;
       if (wallMs() - health.stamp / 1000 < (advertisedMs(view, key) ?? Infinity)) continue;
       log.info(
         { node: checkValue(health).node },

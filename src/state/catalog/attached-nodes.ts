@@ -34,6 +34,12 @@ export interface HostEntries {
   readonly checks: readonly CheckValue[];
 }
 
+/** Ids of services and of checks. */
+export interface Additions {
+  readonly services: readonly string[];
+  readonly checks: readonly string[];
+}
+
 interface Publish {
   readonly kind: 'attached-node';
   /** `attach` needs a generation above all rows of the node. `update` needs the newest one. */
@@ -47,6 +53,8 @@ interface Publish {
   readonly retagged: readonly string[];
   /** The host has no token, so what has been deregistered is left out, and the node keeps its reconnect timeout. */
   readonly onlyExisting?: boolean;
+  /** Of the entries that the catalog lacks, only these are added. Left out: all. */
+  readonly additions?: Additions;
 }
 
 /** Replaces a serfHealth that this gateway wrote. Nothing happens if another gateway has the node by now. */
@@ -114,7 +122,8 @@ export function applyAttachedNode(scope: WriteScope, command: AttachedNodeComman
   switch (command.op) {
     case 'attach':
     case 'update':
-      return command.onlyExisting === true ? publishExisting(scope, command) : publish(scope, command);
+      if (command.onlyExisting === true) return publishExisting(scope, command);
+      return publish(scope, { ...command, entries: limited(scope.view, command.entries, command.additions) });
     case 'fail': {
       const held = attachedHealth(scope.view, command.health.node);
       const { generation } = command;
@@ -172,19 +181,29 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
 
 function publishExisting(scope: WriteScope, command: Publish): CatalogOutcome {
   const { view } = scope;
-  const { node, services, checks } = command.entries;
+  const { node } = command.entries;
   if (getNode(view, node.node) === undefined)
     return refused('the node was deregistered, and only a token can register it again');
-  const entries = {
-    node,
-    services: services.filter(({ id }) => getService(view, node.node, id) !== undefined),
-    checks: checks.filter(({ checkId }) => getCheck(view, node.node, checkId) !== undefined),
-  };
+  const entries = limited(view, command.entries, { services: [], checks: [] });
   // A host's secret cannot lengthen its own life.
   const held = attachedHealth(view, node.node);
   const reconnect = held && checkValue(held).reconnect;
   const { reconnect: _requested, ...health } = command.health;
   return publish(scope, { ...command, entries, health: { ...health, ...(reconnect && { reconnect }) } });
+}
+
+/** The entries that the catalog has, or may get. A check needs its service. */
+function limited(view: RowView, entries: HostEntries, additions: Additions | undefined): HostEntries {
+  if (additions === undefined) return entries;
+  const { node } = entries.node;
+  const [newServices, newChecks] = [new Set(additions.services), new Set(additions.checks)];
+  const services = entries.services.filter(({ id }) => newServices.has(id) || getService(view, node, id));
+  const ids = new Set(['', ...services.map(({ id }) => id.toLowerCase())]);
+  const checks = entries.checks.filter(
+    ({ checkId, serviceId }) =>
+      ids.has(serviceId.toLowerCase()) && (newChecks.has(checkId) || getCheck(view, node, checkId)),
+  );
+  return { node: entries.node, services, checks };
 }
 
 /** The live rows of a node, and the tombstones that an update replaces. A host may have thousands of others. */

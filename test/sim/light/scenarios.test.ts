@@ -250,6 +250,24 @@ test('what an operator deregisters of a host without a token stays away until th
   }
 });
 
+test('a deregistered service stays away while its own token is refused, and the other entries of its host stay', async () => {
+  const world = await worldWith(2, 0);
+  const [host, other, { resolve }] = [world.addHost(0, [world.gateway(1)]), world.gateway(0), world];
+  host.services.set('pay', 'passing');
+  host.serviceToken = 'of services';
+  host.start();
+  await world.pass(1000);
+  const before = liveRows(other, host);
+  world.resolve = (secret) =>
+    secret === '' ? resolve(secret) : { kind: 'refused', message: 'ACL not found' };
+  propose(other, { kind: 'catalog-deregister', node: host.name, serviceId: 'pay', checkId: '' });
+  await world.pass(10_000);
+  expect(liveRows(other, host)).toEqual(before.filter((key) => !key.includes('pay')));
+  world.resolve = resolve;
+  await world.pass(10_000);
+  expect(liveRows(other, host)).toEqual(before);
+});
+
 test('a secret that is ended while its host attaches does not come back', async () => {
   const world = await worldWith(1, 0);
   const [host, { attachments }] = [world.addHost(0), world.agentsOf(world.gateway(0))];
@@ -348,6 +366,18 @@ test('advertise_reconnect_timeout removes a dead host, and no host behind a cut 
   expect([statuses(world, living), statuses(world, [must(dead)])]).toEqual([
     only('passing'),
     only(undefined),
+  ]);
+});
+
+test('a gateway that is cut off within its region removes no host of another gateway after advertise_reconnect_timeout', async () => {
+  const world = await World.start({ seed: '1', gateways: 2, regions: 1 });
+  const host = Object.assign(world.addHost(0, [world.gateway(0)]), { reconnect: { ms: 5000 } }).start();
+  await world.pass(5000);
+  world.fleet.network.cut(() => true);
+  await world.pass(120_000);
+  expect(world.fleet.gateways.map((gateway) => world.statusAt(gateway, host))).toEqual([
+    'passing',
+    'critical',
   ]);
 });
 

@@ -165,6 +165,8 @@ export class SimHost {
   /** Every response takes so much longer. */
   slowMs = 0;
   reconnect: { readonly ms: number } | undefined;
+  /** The token of its services and their checks. */
+  serviceToken = '';
   readonly #world: World;
   readonly #gateways: ReadonlyMap<string, SimGateway>;
   #run = 0;
@@ -189,11 +191,11 @@ export class SimHost {
       node: { id, node, address, taggedAddresses: null, meta: null },
       services: services.map(([service]) => ({
         value: { ...serviceOf(node), id: service, service },
-        token: '',
+        token: this.serviceToken,
       })),
       checks: services.map(([service, status]) => ({
         value: { ...check(node, `service:${service}`, status), serviceId: service, serviceName: service },
-        token: '',
+        token: this.serviceToken,
       })),
     };
   }
