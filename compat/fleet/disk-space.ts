@@ -2,7 +2,7 @@ import { stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { recoveryProtocol } from '../../src/node/protocol.ts';
-import type { Space } from '../../src/state/space.ts';
+import { diskTag, type Space } from '../../src/state/space.ts';
 import type { Metrics } from '../agent/metrics.ts';
 import type { SpaceStatus } from './space-status.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
@@ -10,9 +10,6 @@ import { isLive } from './member-status.ts';
 
 const reserveBytesMax = 256 * 1024 * 1024;
 const sampleMs = 1000;
-
-/** A member has this tag while its disk is `low` or `full`. So every gateway can name the fullest ones. */
-const diskTag = 'disk';
 
 export interface DatabaseSize {
   readonly usedBytes: number;

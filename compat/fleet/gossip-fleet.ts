@@ -191,7 +191,9 @@ export class GossipFleet implements FleetPort {
     const { machine, loop } = this.#options;
     if (loop.isBehind) return stalledText;
     const group = machine.groups.leaderlessGroup();
-    return group === undefined ? '' : `this server hears no leader of its group ${group}`;
+    if (group !== undefined) return `this server hears no leader of its group ${group}`;
+    const lagging = machine.groups.laggingGroup();
+    return lagging === undefined ? '' : `this server is still catching up with its group ${lagging}`;
   }
 
   linksDown(): readonly string[] {

@@ -38,6 +38,11 @@ export class Follower {
     if (round > this.#round) this.#server.send(this.leader, { ...this.#held, round, taken: 0 }, true);
   }
 
+  /** Whether the leader has chosen a slot that this server has not taken. */
+  get isBehind(): boolean {
+    return this.#chosen > this.#taken;
+  }
+
   advance(): void {
     if (this.#takeKept()) this.#answer();
   }

@@ -84,6 +84,11 @@ export class Group {
     return this.#leading?.head !== undefined;
   }
 
+  /** Whether this server serves, or has taken all that its leader is known to have chosen. */
+  get keepsUp(): boolean {
+    return this.isServing || (this.#role?.kind === 'follower' && !this.#role.isBehind);
+  }
+
   /** Whether this server leads, and waits for a majority to take its slot. */
   get hasOpenBatch(): boolean {
     return this.#leading !== undefined && !this.#server.isChosen;

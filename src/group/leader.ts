@@ -243,8 +243,10 @@ export class Leader {
     const slot = this.#slot;
     const seating = this.#nextSeating();
     const hasSeat = isSeated(slot.seating, self.id);
-    if (seating === undefined && !(hasSeat && port.mayLead())) {
-      const successor = this.#successor();
+    if (seating === undefined) {
+      const successor = this.#successor(
+        ({ seat, isBehind }) => !(hasSeat && port.mayLead()) || (!isBehind && port.prefers(seat)),
+      );
       if (successor?.taken === slot.number) {
         this.#sendRound();
         this.#handOver(successor);
@@ -265,9 +267,9 @@ export class Leader {
   }
 
   /** The most advanced standby that can lead, unless it is so far behind that writes should not wait for it. */
-  #successor(): Progress | undefined {
+  #successor(isWanted: (standby: Progress) => boolean): Progress | undefined {
     return this.#successors().find(
-      ({ seat, taken }) => this.#isPresent(seat.id) && taken >= this.#slot.number - 1,
+      (other) => this.#isPresent(other.seat.id) && other.taken >= this.#slot.number - 1 && isWanted(other),
     );
   }
 

@@ -15,6 +15,8 @@ export interface GroupPort {
   isReady(): boolean;
   /** False for a server that is about to stop. It does not stand, and hands over if it leads. */
   mayLead(): boolean;
+  /** Whether this server should hand over to a standby that keeps up, although it may lead. Never true in both directions. */
+  prefers(standby: Seat): boolean;
 
   /** Whether the group's log up to `after`, and all of `restsOn`, is merged here (rules 4 and 5). If not, fetches it. */
   hasBasis(slot: Slot, leader: Seat): boolean;

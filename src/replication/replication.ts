@@ -448,6 +448,11 @@ export class Replication {
     return this.#sync.isFetching(origin);
   }
 
+  /** Whether whole state is being fetched. Missing entries wait for its end. */
+  get isTransferring(): boolean {
+    return this.#sync.isTransferring;
+  }
+
   /**
    * A request waits for a log up to `seq`, which the gateway at `from` has. If the broadcast does not bring it in a moment, that
    * gateway is asked: a link of the tree may be cut.

@@ -107,6 +107,10 @@ export class Sync {
     return this.#hasCompared;
   }
 
+  get isTransferring(): boolean {
+    return this.#session?.stage === 'transferring';
+  }
+
   /** Whether the present session fetches entries of this origin or, without one, of any. */
   isFetching(origin?: OriginId): boolean {
     const session = this.#session;

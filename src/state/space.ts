@@ -29,6 +29,9 @@ const locksBeyondQuotaBytes = 16 * 1024 * 1024;
 /** Clients get a refusal that begins so with 507. Between gateways it is a 413, because earlier releases cannot decode a 507. */
 export const noSpaceText = 'Insufficient storage: ';
 
+/** A member has this tag while its disk is `low` or `full`. So every gateway can name the fullest ones. */
+export const diskTag = 'disk';
+
 export class Space {
   readonly quotas: readonly Quota[];
   readonly usedBy: (prefix: string) => number;

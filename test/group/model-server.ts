@@ -108,6 +108,7 @@ export class ModelServer {
         isEarly ? outside.send(to, message) : this.afterFlush(() => outside.send(to, message)),
       isReady: () => this.isReady,
       mayLead: () => this.mayLead,
+      prefers: () => false,
       hasBasis: ({ after }) => this.head >= after,
       merge: (slot) => {
         this.learn(slot.entries.flat(), slot.after);

@@ -19,7 +19,7 @@ import type { Replica } from '../replica/replica.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
 
 /** What the seats of one gateway share. */
-export interface SeatContext extends Pick<GroupPort, 'isReady' | 'mayLead' | 'lostSlot'> {
+export interface SeatContext extends Pick<GroupPort, 'isReady' | 'mayLead' | 'prefers' | 'lostSlot'> {
   readonly replica: Replica;
   readonly replication: Replication;
   readonly holdMs: number;
@@ -45,6 +45,8 @@ export class GroupSeat {
   /** Set while this server serves as the leader. */
   leadership: Leadership | undefined;
   readonly #context: SeatContext;
+  /** Whether this server has caught up with its group since it started. */
+  hasCaughtUp = false;
   #fetchedMs = -Infinity;
   #vouchedMs: number | undefined;
   /** The end of the slot that was on disk at the start. */
@@ -68,6 +70,7 @@ export class GroupSeat {
       isReady: context.isReady,
       // The founding slot may arrive before the group's register.
       mayLead: () => context.mayLead() && replica.groups.has(groupId),
+      prefers: context.prefers,
       lostSlot: context.lostSlot,
       hasBasis: (slot, leader) => this.#hasBasis(slot, leader),
       merge: (slot) => this.#merge(slot),
@@ -98,6 +101,7 @@ export class GroupSeat {
   advance(now: Instant): void {
     const { group } = this;
     group.advance(now.monoMs);
+    this.hasCaughtUp ||= group.keepsUp;
     const { leadership } = this;
     const atMs = group.confirmedAtMs;
     if (leadership === undefined || atMs === undefined || atMs === this.#vouchedMs) return;

@@ -13,6 +13,7 @@ import { foundingSlot } from '../../group/slot.ts';
 import { leaderlessMsMax, fellowWaits, type FellowWaits } from '../../group/timing.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
+import { diskTag } from '../../state/space.ts';
 import { isLive } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
 import { noSeat, seatIdOf, seatTag, spareServers } from './group-forming.ts';
@@ -61,6 +62,8 @@ const none: readonly never[] = [];
 const seatMeta = 'seat';
 /** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
 const [handoverMsMax, resignationMsMax] = [1500, 5000];
+/** A server with a full disk that gets the lead back keeps it so long, since its successor may be unable to win. */
+const handoverPauseMs = 10_000;
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;
 /** How long reads wait after a start for a merge that may have been lost. */
@@ -81,6 +84,8 @@ export class Groups {
   #seatId: string | undefined;
   #takesSeats: boolean;
   #mayLead = true;
+  /** When this server last stopped leading. */
+  #ledUntilMs = -Infinity;
   #withdrawals: { readonly token: number; readonly dueMs: number }[] = [];
   #registers: ReadonlyMap<string, GroupValue> | undefined;
   #hasFleetChanged = false;
@@ -103,8 +108,10 @@ export class Groups {
       multiplier: options.settings.multiplier,
       member: (nodeId) => swim.memberById(nodeId),
       mayLead: () => this.#mayLead,
+      prefers: ({ nodeId }) => this.#hasMoreRoom(nodeId),
       lostSlot: () => this.abandonSeats('it lacks a write that it had acknowledged to its group'),
       leadershipChanged: ({ groupId, ballot }, isLeader) => {
+        if (!isLeader) this.#ledUntilMs = options.now().monoMs;
         const text = isLeader ? 'this server now leads its group' : 'this server no longer leads its group';
         const facts = { group: replica.groups.get(groupId)?.name ?? groupId, ballot };
         emit({ kind: 'notice', level: 'info', text, facts });
@@ -169,6 +176,16 @@ export class Groups {
   leaderlessGroup(): string | undefined {
     const id = [...this.#seats].find(([each, { group }]) => group.isLeaderless && this.hasSeat(each))?.[0];
     return this.#active(id ?? '')?.name;
+  }
+
+  /** The name of a group for which this server can serve no default reads, since it has just started or waits for whole state. */
+  laggingGroup(): string | undefined {
+    const { replication, replica } = this.#options;
+    return [...replica.groups.values()].find(({ id }) => {
+      const seat = this.#seats.get(id);
+      const serves = seat?.hasCaughtUp === true && (seat.group.keepsUp || !replication.isTransferring);
+      return !serves && this.hasSeat(id);
+    })?.name;
   }
 
   /** The groups of this server's region, if it is a spare. A load balancer may send it their clients before it has a seat. */
@@ -433,6 +450,15 @@ export class Groups {
   #active(groupId: string): GroupValue | undefined {
     const group = this.#options.replica.groups.get(groupId);
     return group?.heirId === undefined ? group : undefined;
+  }
+
+  /** Whether this server's disk is down to its reserve, and that of another one is not. */
+  #hasMoreRoom(nodeId: string): boolean {
+    const { swim, now } = this.#options;
+    if (swim.self.facts.tags[diskTag] !== 'full' || now().monoMs < this.#ledUntilMs + handoverPauseMs)
+      return false;
+    const other = swim.memberById(nodeId);
+    return other?.state === 'alive' && other.facts.tags[diskTag] !== 'full';
   }
 
   #isLive(nodeId: string): boolean {
