@@ -9,7 +9,7 @@ import { Api } from '../../compat/cli/shared/api.ts';
 import { projectRoot } from '../support/agent-process.ts';
 import { inShell } from '../support/manual.ts';
 import { fleetFile } from '../support/reference/grapevine.ts';
-import { followManual, rebuild } from '../support/reference/recovery.ts';
+import { expectRecovered, followManual, rebuild } from '../support/reference/recovery.ts';
 import { startGateway } from '../support/gateway-process.ts';
 
 let fleet: ReferenceFleet;
@@ -49,6 +49,7 @@ describe('in the reference fleet', () => {
     const { AccessorID } = await at('eu-1').json<{ AccessorID: string }>('/v1/acl/token/self');
     const line = new RegExp(`delete a tree.*us/job/.*${AccessorID}.*from=127`, 'g');
     await eventually(async () => fleet.machine('eu-1').output().match(line)?.length === 2, 30_000);
+    await expectRecovered(fleet);
   });
 
   test('kv undo puts a tree back, and spares locks and newer keys', async () => {
@@ -64,6 +65,7 @@ describe('in the reference fleet', () => {
       'held',
       'later',
     ]);
+    await expectRecovered(fleet);
   });
 
   test('an undo over several owners leaves a concurrent write alone', async () => {
@@ -110,6 +112,7 @@ describe('in the reference fleet', () => {
     expect((await at('eu-1').get('/v1/acl/tokens?consistent')).text).not.toContain(AccessorID);
     expect(await at('eu-1').json('/v1/grapevine/status')).toMatchObject({ RestoreLeft: [] });
     expect(fleet.output(1000)).toMatch(/request to restore a snapshot.*accessor=/);
+    await expectRecovered(fleet);
   });
 
   test('status names the parts of an interrupted restore until it is repeated', async () => {
@@ -126,6 +129,7 @@ describe('in the reference fleet', () => {
     await eventually(isNamed);
     await followManual(fleet, 'snapshot restore', 'us-2');
     expect(await isNamed()).toBe(false);
+    await expectRecovered(fleet);
   });
 
   test("the timer's service saves an archive, and keeps the newest", async () => {
@@ -159,6 +163,21 @@ describe('in the reference fleet', () => {
     expect(await valuesOf('eu/1')).toEqual(['later']);
   });
 
+  test('after the recipe for a lost region nothing needs attention, and the region rejoins when it is started', async () => {
+    const lost = fleet.servers.filter(({ region }) => region === 'us');
+    await fleet.machine('us-3').kill();
+    await eventually(
+      async () => (await fleet.run(['members', '-status=failed'])).match(/us-\d/g)?.length === 3,
+    );
+    await fleet.run(['zone', 'takeover', '-all-of=us', '-reason=lost']);
+    for (const { name } of lost) await fleet.run(['force-leave', '-prune', name]);
+    await at('eu-1').putKey('us/after', 'taken over');
+    await expectRecovered(fleet);
+    await Promise.all(lost.map((server) => server.restart()));
+    await at('us-1').untilKey('us/after', 'taken over');
+    await expectRecovered(fleet, 'us-1');
+  }, 300_000);
+
   test('after the loss of all servers, the recipe brings back keys, tokens and hosts, and names the share', async () => {
     await Promise.all(fleet.servers.map((server) => server.wipe()));
     expect(await rebuild(fleet)).toContain('not restored: the share of the keys "global/"');
@@ -166,5 +185,6 @@ describe('in the reference fleet', () => {
       async () => (await at('web-2').json<unknown[]>('/v1/health/service/web?passing')).length === 2,
     );
     expect(await valuesOf('eu/1', 'us/1')).toEqual(['good', 'good']);
+    await expectRecovered(fleet);
   });
 });

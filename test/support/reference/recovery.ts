@@ -28,3 +28,11 @@ export async function rebuild(fleet: ReferenceFleet): Promise<string> {
     await eventually(async () => (await api.get('/v1/grapevine/ready')).status === 200);
   return followManual(fleet, 'acl bootstrap');
 }
+
+/** What must hold after every recipe: `status` exits with 0, a reload works, and a snapshot can be saved. */
+export async function expectRecovered(fleet: ReferenceFleet, at = 'eu-1'): Promise<void> {
+  const machine = fleet.machine(at);
+  await eventually(async () => (await fleet.run(['status'], machine)) !== '');
+  await fleet.run(['reload'], machine);
+  await fleet.run(['snapshot', 'save', join(machine.directory, 'recovered.tgz')], machine);
+}
