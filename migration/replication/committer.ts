@@ -99,7 +99,10 @@ export class Committer {
     if (paused() !== undefined) throw new Error('replication is paused');
     if (timeline !== this.#deps.timeline()) throw new Error("Consul's history was replaced");
     const counts = this.#countsAfter(records);
-    applying(records);
+    // Two readings may find one deletion. The second time, the key no longer shows the lock whose end has deleted it.
+    applying(
+      records.filter(({ kind, key, value }) => value !== null || gateway.view.get(kind, key)?.value !== null),
+    );
     const outcome = await gateway.propose({
       kind: 'mirror-apply',
       source: source().id,
