@@ -15,19 +15,24 @@ async function lasting(options: {
   const { clock } = rig.time;
   const startMs = clock.monoMs();
   serve(rig.gateway, calls.gateFacts, () => ({
-    ...{ repairs: { keys: 0, oldestMs: 0 }, highestIndex: 0, sourceIndex: 0 },
-    ...{ paused: undefined, rehearsal: undefined, reverse: undefined },
+    repairs: { keys: 0, oldestMs: 0 },
+    highestIndex: 0,
+    sourceIndex: 0,
+    paused: undefined,
+    rehearsal: undefined,
+    reverse: undefined,
     tail: {
-      ...{
-        backfilled: true,
-        items: 0,
-        bytes: 0,
-        itemsTotal: 0,
-        itemsPerSecond: 0,
-        etaMs: 0,
-        throttledBy: [],
-      },
-      ...{ breaker: undefined, verifiedThroughIndex: 0, lagMs: 300, problem: options.problem },
+      backfilled: true,
+      items: 0,
+      bytes: 0,
+      itemsTotal: 0,
+      itemsPerSecond: 0,
+      etaMs: 0,
+      throttledBy: [],
+      breaker: undefined,
+      verifiedThroughIndex: 0,
+      lagMs: 300,
+      problem: options.problem,
       auditAgeMs: clock.monoMs() - startMs < auditMs ? clock.monoMs() - startMs + 1000 : 0,
     },
   }));
