@@ -88,8 +88,12 @@ export interface SourceSettings {
   /** The gateway's own; '': none. A reload changes it and `tls`, so keep no copy of either. */
   readonly token: string;
   readonly tls: TlsSettings;
+  /** The header `Authorization` of the gateway's own requests, for a proxy. Clients' requests never get it. */
+  readonly authorization?: string | undefined;
   readonly requestsPerSecondMax: number;
   readonly connectionsMax: number;
+  /** The operator has not set `connectionsMax`, so clients' watches may use more connections if Consul allows them. */
+  readonly mayAddConnections?: boolean;
   readonly timeoutMs: number;
   /** Whether the gateway's own requests only read: it is a trial. Those of clients are forwarded all the same. */
   readonly isReadOnly?: boolean;

@@ -1,22 +1,16 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import tls from 'node:tls';
-import type { TlsSettings } from '../consul/http/address.ts';
-
-export type Environment = Readonly<Record<string, string | undefined>>;
+import type { ConsulEnvironment } from '../../compat/cli/shared/consul-environment.ts';
+import { parseAddress, type TlsSettings } from '../consul/http/address.ts';
 
 /**
  * The certificates that Consul's variables name. They serve both sides of a command, so the CAs are trusted beside the default
  * ones: one side may have a public certificate.
  * @throws when a file cannot be read
  */
-export function certificatesOf(env: Environment): TlsSettings {
-  const {
-    CONSUL_CACERT: file,
-    CONSUL_CAPATH: directory,
-    CONSUL_CLIENT_CERT: cert,
-    CONSUL_CLIENT_KEY: key,
-  } = env;
+export function certificatesOf(set: ConsulEnvironment): TlsSettings {
+  const { caFile: file, caPath: directory, clientCert: cert, clientKey: key } = set;
   const cas = [
     ...(file ? [file] : []),
     ...(directory ? readdirSync(directory).map((name) => join(directory, name)) : []),
@@ -28,28 +22,25 @@ export function certificatesOf(env: Environment): TlsSettings {
   };
 }
 
-/** How the certificate of the gateway is checked, as for every other command. */
-export function verificationOf(env: Environment): TlsSettings {
-  const { CONSUL_TLS_SERVER_NAME: servername, CONSUL_HTTP_SSL_VERIFY: verify = '' } = env;
+export function verificationOf({ serverName, verifiesCertificate }: ConsulEnvironment): TlsSettings {
   return {
-    ...(servername && { servername }),
-    ...(/^(0|f|false)$/i.test(verify) && { rejectUnauthorized: false }),
+    ...(serverName && { servername: serverName }),
+    ...(!verifiesCertificate && { rejectUnauthorized: false }),
   };
 }
 
-/** The address of the gateway from the environment, by HTTPS if `CONSUL_HTTP_SSL` asks for it. */
-export function gatewayAddressOf(env: Environment): string {
-  return withScheme(env['GRAPEVINE_HTTP_ADDR'] || env['CONSUL_HTTP_ADDR'] || '127.0.0.1:8500', env);
+/** The address with HTTPS, if `CONSUL_HTTP_SSL` asks for it. */
+export function withScheme(address: string, { isSecure }: ConsulEnvironment): string {
+  return isSecure && !address.startsWith('unix://')
+    ? `https://${address.replace(/^https?:\/\//, '')}`
+    : address;
 }
 
-/** The address of Consul as Consul's own commands find it: `-http-addr`, then the environment. */
-export function consulAddressOf(httpAddr: string | undefined, env: Environment): string {
-  return withScheme(httpAddr || env['CONSUL_HTTP_ADDR'] || '127.0.0.1:8500', env);
-}
-
-function withScheme(address: string, env: Environment): string {
-  const isSecure = /^(1|t|true)$/i.test(env['CONSUL_HTTP_SSL'] ?? '') && !address.startsWith('unix://');
-  return isSecure ? `https://${address.replace(/^https?:\/\//, '')}` : address;
+/** Whether `CONSUL_HTTP_ADDR` names this address. Undefined: that variable is not set. */
+export function namesAddress(set: ConsulEnvironment, address: string): boolean | undefined {
+  if (set.address === undefined) return undefined;
+  const [named, other] = [parseAddress(withScheme(set.address, set)), parseAddress(address)];
+  return named.ok && other.ok && named.value.shown === other.value.shown;
 }
 
 /** Node 22.14 can list only its own. */

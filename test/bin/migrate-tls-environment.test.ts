@@ -2,7 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
-import { readSettings } from '../../bin/cli/migrate/once/settings.ts';
+import { readSettings, readSourceSettings } from '../../bin/cli/migrate/once/settings.ts';
+import { must } from '../../src/kernel/assert.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-test-tls-'));
 afterAll(() => rmSync(place, { recursive: true }));
@@ -40,3 +41,39 @@ test('flags win over the environment', () => {
     value: { ...both({ ca: 'flag' }), sourceToken: 'given' },
   });
 });
+
+const login = {
+  CONSUL_HTTP_AUTH: 'me:secret',
+  CONSUL_TLS_SERVER_NAME: 'name',
+  CONSUL_HTTP_SSL_VERIFY: 'false',
+};
+const basic = `Basic ${btoa('me:secret')}`;
+
+test.each<[string, string | undefined, boolean]>([
+  ['no address', undefined, true],
+  ['the same address', sides.from, true],
+  ['another address', sides.to, false],
+])(
+  'assess and try use the login and the TLS variables of an environment with %s: %s, %s',
+  (_, address, isUsed) => {
+    const read = readSourceSettings({ from: sides.from }, { ...login, CONSUL_HTTP_ADDR: address }, true);
+    const { sourceAuthorization, sourceTls } = must(read.ok ? read.value : undefined);
+    expect([sourceAuthorization, sourceTls]).toEqual(
+      isUsed ? [basic, { servername: 'name', rejectUnauthorized: false }] : [undefined, {}],
+    );
+  },
+);
+
+test.each<[string | undefined, string | undefined, string | undefined]>([
+  [undefined, undefined, basic],
+  [sides.to, undefined, basic],
+  [sides.from, basic, undefined],
+  ['https://third:8501', undefined, undefined],
+])(
+  'a command with two sides sends the login only to the side that CONSUL_HTTP_ADDR=%s names',
+  (address, source, target) => {
+    expect(readSettings(sides, { ...login, CONSUL_HTTP_ADDR: address })).toMatchObject({
+      value: { sourceAuthorization: source, targetAuthorization: target },
+    });
+  },
+);

@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
+import { defaultAddress, readConsulEnvironment } from '../../../compat/cli/shared/consul-environment.ts';
 import { Connection, ConnectionError, type Requester } from '../../../migration/consul/http/connection.ts';
-import { consulAddressOf } from '../../../migration/terminal/tls-environment.ts';
+import { withScheme } from '../../../migration/terminal/tls-environment.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
 import type { ConsulFlags } from '../migrate/source-flags.ts';
@@ -21,9 +22,12 @@ export async function withReadOnlyConsul(
   host: Host,
   command: (consul: ReadOnlyConsul) => Promise<ExitCode>,
 ): Promise<ExitCode> {
-  const from = flags.from ?? consulAddressOf(flags.httpAddr, host.env);
+  // As for Consul's own commands, -http-addr stands in place of CONSUL_HTTP_ADDR, and the other variables belong to it.
+  const env = { ...host.env, ...(flags.httpAddr && { CONSUL_HTTP_ADDR: flags.httpAddr }) };
+  const set = readConsulEnvironment(env);
+  const from = flags.from ?? withScheme(set.address ?? defaultAddress, set);
   const fromTokenFile = flags.fromTokenFile ?? flags.tokenFile;
-  const read = readSourceSettings({ ...flags, from, ...(fromTokenFile && { fromTokenFile }) }, host.env);
+  const read = readSourceSettings({ ...flags, from, ...(fromTokenFile && { fromTokenFile }) }, env, true);
   if (!read.ok) {
     host.complain(read.error);
     return 2;
@@ -40,6 +44,7 @@ export async function withReadOnlyConsul(
       address,
       token,
       tls,
+      authorization: settings.sourceAuthorization,
       ...limits,
       clock,
       signal,

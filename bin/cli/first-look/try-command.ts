@@ -38,7 +38,14 @@ export function tryCommand(flags: TryFlags, host: Host): Promise<ExitCode> {
     const { from, sourceToken: token, sourceTls: tls, requestsPerSecondMax, timeoutMs } = consul.settings;
     const trial = await startTrial({
       datacenter,
-      source: { addresses: [from], token, tls, requestsPerSecondMax, timeoutMs },
+      source: {
+        addresses: [from],
+        token,
+        tls,
+        authorization: consul.settings.sourceAuthorization,
+        requestsPerSecondMax,
+        timeoutMs,
+      },
       client: flags.client ?? '127.0.0.1',
       port: flags.httpPort ?? 8510,
       version: host.version,

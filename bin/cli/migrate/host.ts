@@ -1,4 +1,4 @@
-import type { Environment } from '../../../migration/terminal/tls-environment.ts';
+import type { Environment } from '../../../compat/cli/shared/consul-environment.ts';
 import type { Clock } from '../../../src/kernel/clock.ts';
 
 export type ProgressStep = {

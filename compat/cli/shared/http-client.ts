@@ -9,8 +9,13 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { addressHint, connectionHint, filteredHint, tokenHint } from '../terminal/hints.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import { parseGoBool } from './argv.ts';
 import type { ClientFlags } from './client-flags.ts';
+import {
+  type ConsulEnvironment,
+  defaultAddress,
+  type Environment,
+  readConsulEnvironment,
+} from './consul-environment.ts';
 import { allowSlowAddresses } from './slow-addresses.ts';
 import { fileProblem } from './file-problem.ts';
 import { noteHint, type Hint } from './hints.ts';
@@ -53,8 +58,6 @@ export interface GatewayClient {
   ): Promise<Result<IncomingMessage, string>>;
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 /** Reads flags and environment (flags win). The error says what of them cannot be used. */
 export function openClient(
   flags: ClientFlags,
@@ -62,16 +65,16 @@ export function openClient(
 ): Result<GatewayClient, string> {
   const target = findTarget(flags, env);
   if (!target.ok) return err(`Error connecting to ${productName()} agent: ${target.error}`);
-  const tls = target.value.secure ? readTls(flags, env) : ok({});
+  const tls = target.value.secure ? readTls(flags, readConsulEnvironment(env)) : ok({});
   if (!tls.ok) return err(`Error connecting to ${productName()} agent: ${tls.error}`);
   return ok(clientOf(target.value, tls.value));
 }
 
 /** Where flags and environment point; nothing is connected. */
 export function findTarget(flags: ClientFlags, env: Environment): Result<Target, string> {
-  const address =
-    firstSet(flags.httpAddr, env['GRAPEVINE_HTTP_ADDR'], env['CONSUL_HTTP_ADDR']) ?? '127.0.0.1:8500';
-  const headers = readHeaders(flags, env);
+  const set = readConsulEnvironment(env);
+  const address = firstSet(flags.httpAddr, set.gatewayAddress) ?? defaultAddress;
+  const headers = readHeaders(flags, set);
   if (!headers.ok) return headers;
   const [, scheme, rest = ''] = /^(?:([A-Za-z][\w+.-]*):\/\/)?([\s\S]*)$/.exec(address) ?? [];
   if (scheme === 'unix') {
@@ -90,7 +93,7 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
     return err(`Unknown protocol scheme: ${scheme} (use http, https or unix)`);
   }
   // Who asks for TLS gets it, whatever the address says.
-  const secure = scheme === 'https' || parseGoBool(env['CONSUL_HTTP_SSL'] ?? '') === true;
+  const secure = scheme === 'https' || set.isSecure;
   const url = URL.parse(`${secure ? 'https' : 'http'}://${rest}`);
   if (url === null || url.hostname === '')
     return err(`cannot understand the address ${JSON.stringify(address)}`);
@@ -105,30 +108,33 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
   });
 }
 
-function readHeaders(flags: ClientFlags, env: Environment): Result<Readonly<Record<string, string>>, string> {
+function readHeaders(
+  flags: ClientFlags,
+  set: ConsulEnvironment,
+): Result<Readonly<Record<string, string>>, string> {
   // Flags count more than the environment. Within each, a file counts more than a token.
-  const tokenFile = firstSet(flags.tokenFile, flags.token ? undefined : env['CONSUL_HTTP_TOKEN_FILE']);
-  let token = firstSet(flags.token, env['CONSUL_HTTP_TOKEN']);
+  const tokenFile = firstSet(flags.tokenFile, flags.token ? undefined : set.tokenFile);
+  let token = firstSet(flags.token, set.token);
   if (tokenFile !== undefined) {
     const read = readText(`token file ${tokenFile} `, tokenFile);
     if (!read.ok) return read;
     token = read.value.trim() === '' ? token : read.value.trim();
   }
-  const login = firstSet(env['CONSUL_HTTP_AUTH']);
+
   return ok({
     ...(token === undefined ? {} : { 'X-Consul-Token': token }),
-    ...(login === undefined ? {} : { Authorization: `Basic ${Buffer.from(login).toString('base64')}` }),
+    ...(set.authorization === undefined ? {} : { Authorization: set.authorization }),
   });
 }
 
-function readTls(flags: ClientFlags, env: Environment): Result<RequestOptions, string> {
+function readTls(flags: ClientFlags, set: ConsulEnvironment): Result<RequestOptions, string> {
   const files = {
-    caFile: firstSet(flags.caFile, env['CONSUL_CACERT']),
-    caPath: firstSet(flags.caPath, env['CONSUL_CAPATH']),
-    cert: firstSet(flags.clientCert, env['CONSUL_CLIENT_CERT']),
-    key: firstSet(flags.clientKey, env['CONSUL_CLIENT_KEY']),
+    caFile: firstSet(flags.caFile, set.caFile),
+    caPath: firstSet(flags.caPath, set.caPath),
+    cert: firstSet(flags.clientCert, set.clientCert),
+    key: firstSet(flags.clientKey, set.clientKey),
   };
-  const servername = firstSet(flags.tlsServerName, env['CONSUL_TLS_SERVER_NAME']);
+  const servername = firstSet(flags.tlsServerName, set.serverName);
   const ca = readCas(files.caFile, files.caPath);
   const cert = readOptional('client certificate', files.cert);
   const key = readOptional('client key', files.key);
@@ -140,7 +146,7 @@ function readTls(flags: ClientFlags, env: Environment): Result<RequestOptions, s
     ...(cert.value === undefined ? {} : { cert: cert.value }),
     ...(key.value === undefined ? {} : { key: key.value }),
     ...(servername === undefined ? {} : { servername }),
-    rejectUnauthorized: parseGoBool(env['CONSUL_HTTP_SSL_VERIFY'] ?? 'true') !== false,
+    rejectUnauthorized: set.verifiesCertificate,
   } as RequestOptions);
 }
 

@@ -47,6 +47,8 @@ export type ConnectionOptions = {
   readonly address: string;
   readonly token?: string;
   readonly tls?: TlsSettings;
+  /** The header `Authorization`, for a proxy. */
+  readonly authorization?: string | undefined;
   readonly timeoutMs: number;
   readonly concurrencyMax: number;
   readonly requestsPerSecondMax: number;
@@ -158,6 +160,7 @@ export class Connection implements Requester {
       headers: {
         Accept: 'application/json',
         'User-Agent': 'grapevine-migrate',
+        ...(options.authorization && { Authorization: options.authorization }),
         ...(options.token === undefined || options.token === '' ? {} : { 'X-Consul-Token': options.token }),
       },
     };

@@ -1,5 +1,17 @@
 import { readFileSync } from 'node:fs';
+import {
+  type ConsulEnvironment,
+  defaultAddress,
+  type Environment,
+  readConsulEnvironment,
+} from '../../../../compat/cli/shared/consul-environment.ts';
 import { parseGoDuration } from '../../../../compat/wire/go-duration.ts';
+import {
+  certificatesOf,
+  namesAddress,
+  verificationOf,
+  withScheme,
+} from '../../../../migration/terminal/tls-environment.ts';
 import { errorText } from '../../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../../src/kernel/result.ts';
 import { normalisePrefixes } from '../../../../migration/consul/rules/leaves.ts';
@@ -9,12 +21,6 @@ import {
   type TlsSettings,
 } from '../../../../migration/consul/http/address.ts';
 import { Connection, type ConnectionOptions } from '../../../../migration/consul/http/connection.ts';
-import {
-  certificatesOf,
-  gatewayAddressOf,
-  verificationOf,
-  type Environment,
-} from '../../../../migration/terminal/tls-environment.ts';
 import { tokenHint } from '../../../../compat/cli/terminal/hints.ts';
 import type { SourceFlags } from '../source-flags.ts';
 import type { Clock } from '../../../../src/kernel/clock.ts';
@@ -33,6 +39,7 @@ export type SourceSettings = {
   readonly from: string;
   readonly sourceToken: string;
   readonly sourceTls: TlsSettings;
+  readonly sourceAuthorization: string | undefined;
   readonly timeoutMs: number;
   readonly requestsPerSecondMax: number;
   readonly concurrencyMax: number;
@@ -42,13 +49,24 @@ export type Settings = SourceSettings & {
   readonly to: string;
   readonly targetToken: string;
   readonly targetTls: TlsSettings;
+  readonly targetAuthorization: string | undefined;
   readonly prefixes: readonly string[];
   readonly kv: boolean;
   readonly catalog: boolean;
 };
 
-/** Checks the flags and fills in defaults. An error is one line that names the flag, its value and what is allowed. */
-export function readSourceSettings(flags: SourceFlags, env: Environment): Result<SourceSettings, string> {
+/**
+ * Checks the flags and fills in defaults. An error is one line that names the flag, its value and what is allowed.
+ *
+ * The login and the certificate's name in the environment belong to the address in `CONSUL_HTTP_ADDR`. Without that variable they
+ * belong to Consul if the command `hasOneSide`, and otherwise to the gateway.
+ */
+export function readSourceSettings(
+  flags: SourceFlags,
+  env: Environment,
+  hasOneSide = false,
+): Result<SourceSettings, string> {
+  const set = readConsulEnvironment(env);
   const from = flags.from ?? '';
   if (from === '') return err('-from is missing: the address of Consul, such as http://127.0.0.1:8500');
   const source = parseAddress(from);
@@ -60,17 +78,18 @@ export function readSourceSettings(flags: SourceFlags, env: Environment): Result
   if (rps < 1) return err(`-rps=${rps}: at least 1`);
   const concurrency = flags.concurrency ?? 8;
   if (concurrency < 1 || concurrency > 128) return err(`-concurrency=${concurrency}: from 1 to 128`);
-  const tokenFile =
-    flags.fromTokenFile ??
-    (firstSet(flags.token) === undefined ? firstSet(env['CONSUL_HTTP_TOKEN_FILE']) : undefined);
+  const tokenFile = flags.fromTokenFile ?? (firstSet(flags.token) === undefined ? set.tokenFile : undefined);
+  const isNamed = namesAddress(set, from) ?? hasOneSide;
   return withFiles(() => ({
     from,
     sourceToken:
       tokenFile === undefined
-        ? (firstSet(flags.token, env['CONSUL_HTTP_TOKEN']) ?? '')
+        ? (firstSet(flags.token, set.token) ?? '')
         : readFileSync(tokenFile, 'utf8').trim(),
+    sourceAuthorization: isNamed ? set.authorization : undefined,
     sourceTls: {
-      ...certificatesFor(source.value, env),
+      ...certificatesFor(source.value, set),
+      ...(isNamed && verificationOf(set)),
       ...fileSetting('ca', flags.caFile),
       ...fileSetting('cert', flags.clientCert),
       ...fileSetting('key', flags.clientKey),
@@ -87,7 +106,8 @@ export function readSourceSettings(flags: SourceFlags, env: Environment): Result
 export function readSettings(flags: CommonFlags, env: Environment): Result<Settings, string> {
   const source = readSourceSettings(flags, env);
   if (!source.ok) return source;
-  const to = firstSet(flags.to) ?? gatewayAddressOf(env);
+  const set = readConsulEnvironment(env);
+  const to = firstSet(flags.to) ?? withScheme(set.gatewayAddress ?? defaultAddress, set);
   const [from, target] = [parseAddress(source.value.from), parseAddress(to)];
   if (!target.ok) return err(`-to: ${target.error}`);
   if (from.ok && from.value.shown === target.value.shown) {
@@ -100,9 +120,10 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
     ...source.value,
     to,
     targetToken: firstSet(flags.toToken, env['GRAPEVINE_HTTP_TOKEN']) ?? '',
+    targetAuthorization: namesAddress(set, to) === false ? undefined : set.authorization,
     targetTls: {
-      ...certificatesFor(target.value, env),
-      ...verificationOf(env),
+      ...certificatesFor(target.value, set),
+      ...verificationOf(set),
       ...fileSetting('ca', flags.toCaFile),
     },
     prefixes: normalisePrefixes(flags.prefix ?? ['']),
@@ -120,8 +141,8 @@ function withFiles<T>(read: () => T): Result<T, string> {
   }
 }
 
-function certificatesFor({ baseUrl }: HttpAddress, env: Environment): TlsSettings {
-  return baseUrl.startsWith('https:') ? certificatesOf(env) : {};
+function certificatesFor({ baseUrl }: HttpAddress, set: ConsulEnvironment): TlsSettings {
+  return baseUrl.startsWith('https:') ? certificatesOf(set) : {};
 }
 
 export type OpenSides = {
@@ -148,6 +169,7 @@ export function openSides(
     address: settings.from,
     token: settings.sourceToken,
     tls: settings.sourceTls,
+    authorization: settings.sourceAuthorization,
     concurrencyMax: settings.concurrencyMax,
     requestsPerSecondMax: settings.requestsPerSecondMax,
     signal,
@@ -159,6 +181,7 @@ export function openSides(
     address: settings.to,
     token: settings.targetToken,
     tls: settings.targetTls,
+    authorization: settings.targetAuthorization,
     concurrencyMax: settings.concurrencyMax,
     requestsPerSecondMax: 100_000,
     ...told('target', settings.to),
