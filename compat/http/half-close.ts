@@ -1,4 +1,5 @@
 import type { ApiRequest, RouteResult } from '../wire/http.ts';
+import { parseIndex } from '../wire/read-options.ts';
 import type { ProxiedRequest } from './interceptor.ts';
 import { Pace } from './pace.ts';
 import type { Exchange } from './exchange.ts';
@@ -33,7 +34,7 @@ export function limitWaitOnHalfClose(
   result?: RouteResult | ProxiedRequest,
 ): void {
   const isStream = result?.kind === 'stream' || (result?.kind === 'download' && query.has('stream'));
-  const mayBlock = method === 'GET' && (Number(query.get('index')) > 0 || query.has('hash'));
+  const mayBlock = method === 'GET' && ((parseIndex(query.get('index')) ?? 0) > 0 || query.has('hash'));
   if (!isStream && !mayBlock) return;
   const { res } = exchange;
   onHalfClose(exchange, () => {

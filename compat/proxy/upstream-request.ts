@@ -2,6 +2,7 @@ import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
 import type { ApiRequest, Method } from '../wire/http.ts';
 import { encodeKeyPath } from '../wire/key-path.ts';
+import { parseIndex } from '../wire/read-options.ts';
 
 /** A request as it goes to the source. */
 export interface UpstreamRequest {
@@ -84,8 +85,7 @@ function blocks(request: ApiRequest): boolean {
 }
 
 function indexOf({ query }: ApiRequest): bigint {
-  const text = query.get('index');
-  return /^\d{1,20}$/.test(text) ? BigInt(text) : 0n;
+  return BigInt(parseIndex(query.get('index')) ?? 0);
 }
 
 /** The wait with the most that Consul may add. */

@@ -109,11 +109,11 @@ export function parseReadOptions(
   }
   const wait = parseWait(query.get('wait'), waits);
   if (wait === undefined) return err(failure(400, 'Invalid wait time'));
-  const rounded = parseRoundedIndex(query.get('index'));
-  const index = rounded ?? parseIndex(query.get('index'));
+  const index = parseIndex(query.get('index'));
   if (index === undefined) return err(failure(400, 'Invalid index'));
   const consistency = consistent ? 'consistent' : stale ? 'stale' : 'default';
-  return ok({ consistency, index, isRounded: rounded !== undefined, waitMs: wait, maxStaleMs, cached });
+  const isRounded = parseRoundedIndex(query.get('index')) !== undefined;
+  return ok({ consistency, index, isRounded, waitMs: wait, maxStaleMs, cached });
 }
 
 function parseWait(text: string, { defaultMs, maxMs }: WaitLimits): number | undefined {
@@ -124,9 +124,10 @@ function parseWait(text: string, { defaultMs, maxMs }: WaitLimits): number | und
   return Math.min(ms <= 0 ? defaultMs : ms, maxMs);
 }
 
-function parseIndex(text: string): number | bigint | undefined {
+/** The parameter `index`, also as a client in Lua writes it. Undefined: it is invalid. */
+export function parseIndex(text: string): number | bigint | undefined {
   if (text === '') return 0;
-  if (!/^\d{1,20}$/.test(text)) return undefined;
+  if (!/^\d{1,20}$/.test(text)) return parseRoundedIndex(text);
   const value = Number(text);
   if (Number.isSafeInteger(value)) return value;
   const exact = BigInt(text);

@@ -92,6 +92,13 @@ export function failuresOf(
   return answers.flatMap((each) => (each.ok ? [] : [{ nodeName: each.member.nodeName, why: each.why }]));
 }
 
+/** The gateways among these answers that do not know the call, because they run an earlier release. */
+export function olderAmong(answers: readonly Answer<unknown>[]): readonly string[] {
+  return failuresOf(answers)
+    .filter(({ why }) => why.includes('it does not know "'))
+    .map(({ nodeName }) => nodeName);
+}
+
 /** All live gateways, including this one. */
 export function liveGateways(gateway: Pick<GatewayPort, 'gateways'>): readonly GatewayMember[] {
   return gateway.gateways().filter(({ alive }) => alive);

@@ -51,6 +51,19 @@ const waitMs = z.number().min(0).max(600_000);
 const marginMs = 2000;
 const waitAndMargin = (request: { readonly waitMs: number }): number => request.waitMs + marginMs;
 
+const consulSettings = z.discriminatedUnion('kind', [
+  z.object({
+    kind: z.literal('read'),
+    departures: z.array(z.object({ key: label, value: z.string() })).readonly(),
+    /** The accessor id of the server's default token; '' if it has none. */
+    defaultToken: label,
+  }),
+  /** `hidden`: asking again does not help. */
+  z.object({ kind: z.enum(['hidden', 'silent']), why: z.string() }),
+]);
+
+export type ConsulSettings = z.infer<typeof consulSettings>;
+
 export const bypassBatchMax = 500;
 export const windowRestartsMax = 200;
 
@@ -176,6 +189,44 @@ export const calls = {
     limitMs: () => 2 * marginMs,
   }),
 
+  /** For each session: how long ago the gateway forwarded a renewal that Consul accepted. Null: it has not. */
+  renewals: call({
+    topic: 'renewals',
+    request: z.array(z.string().max(64)).readonly(),
+    reply: z.array(z.number().nullable()),
+    limitMs: () => marginMs,
+  }),
+  /** Which of the compared settings the gateway's configuration has. The copier adds Consul's, at most `ageMsMax` old. */
+  settings: call({
+    topic: 'settings',
+    request: z.object({ ageMsMax: z.number().min(0), waitMs }),
+    reply: z.object({
+      setKeys: z.array(label).readonly(),
+      /** Clients without a token have asked for data lately, and the gateway has no default token for them. */
+      servesAnonymous: z.boolean(),
+      consul: consulSettings.nullable(),
+    }),
+    limitMs: waitAndMargin,
+  }),
+  /** By endpoint of discovery: the most requests of the gateway that Consul can have finished between two times. */
+  sentReads: call({
+    topic: 'sent-reads',
+    request: z.object({ fromAgoMs: z.number(), toAgoMs: z.number() }),
+    reply: z.record(z.string(), z.number()),
+    limitMs: () => marginMs,
+  }),
+  /** What the copier has seen in the metrics of Consul's servers. */
+  consulClients: call({
+    topic: 'consul-clients',
+    request: nothing,
+    reply: z.object({
+      seen: z.array(z.object({ server: label, kind: label, count, agoMs: z.number() })).readonly(),
+      /** What could not be checked, in sentences. */
+      unseen: z.array(z.string()).readonly(),
+    }),
+    limitMs: () => 15_000,
+  }),
+
   // Clients' writes
 
   /** The term of a rule at the gateway. `isHeld`: its writes are paused. */
@@ -222,7 +273,7 @@ export const calls = {
   /** Consul's index for each index that the gateway has shown. 0: it does not show that index for the key. */
   consulIndexes: call({
     topic: 'consul-indexes',
-    request: z.array(z.object({ key: z.string(), index: z.number() })),
+    request: z.array(z.object({ kind: z.enum(Kind).default(Kind.kv), key: z.string(), index: z.number() })),
     reply: z.array(z.number()),
     // Without this reply a valid `?cas=` fails, which is worse than a slow one.
     limitMs: (_, { groupWaits }) => groupWaits?.().callMs ?? writtenMsMax,
@@ -249,6 +300,14 @@ export const calls = {
     reply: findingsForm,
     limitMs: () => 1.5 * checkMsMax,
     isLong: true,
+  }),
+
+  /** Replies once the gateway holds the writes of ACLs for this pause, and none is under way. An empty id only asks whether it can. */
+  aclsPaused: call({
+    topic: 'acls-paused',
+    request: z.object({ id: pauseId, waitMs }),
+    reply: nothing,
+    limitMs: waitAndMargin,
   }),
 
   // Operators

@@ -5,10 +5,9 @@ import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import { readSourceNode } from '../consul/read/read-node.ts';
-import { ownNodes } from '../consul/rules/gateway-nodes.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { relayNode } from './catalog-relay.ts';
 import {
   aboutGatewayEntry,
   movesGatewayNode,
@@ -16,7 +15,6 @@ import {
   type GatewayEntryRequest,
 } from './gateway-node-requests.ts';
 import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
-import { recordsOf, removalsOf } from './node-records.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
@@ -139,24 +137,15 @@ export class CatalogRouter {
 
   /** Stores here what Consul holds of the node that a request changed there. Undefined: it could not. */
   async #relay(request: ApiRequest): Promise<readonly MirrorRecord[] | undefined> {
-    const { gateway, phases, consul } = this.#context;
     const parsed = decodeJsonBody(request.body);
-    if (!parsed.ok || phases.source === undefined || consul === undefined) return undefined;
+    if (!parsed.ok) return undefined;
     const fields = new GoFields(parsed.value, 'Request');
-    const node = fields.string('Node');
-    const gatewayNodes = ownNodes(gateway);
-    if (node === '' || gatewayNodes.has(node.toLowerCase())) return [];
-    const found = await readSourceNode(consul.forClient, node);
-    if (found === undefined) return undefined;
-    const removed = { node, serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
-    const records = [
-      ...recordsOf(node, found, { gatewayNodes }),
-      ...(request.path.endsWith('/deregister') ? removalsOf(gateway.view, removed, found) : []),
-    ];
-    if (records.length === 0) return [];
-    const { id: source, timeline } = phases.source;
-    const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
-    return kind === 'refused' || kind === 'not-owned' ? undefined : records;
+    const removed = { serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
+    return relayNode(
+      this.#context,
+      fields.string('Node'),
+      request.path.endsWith('/deregister') ? [removed] : [],
+    );
   }
 }
 

@@ -1,13 +1,5 @@
-import { parseJson, renderJson } from '../../compat/wire/go-json.ts';
-import { withQuery, type ApiRequest } from '../../compat/wire/http.ts';
-import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { conditionsOf } from '../../src/state/kv/conditions.ts';
-import { getKv } from '../../src/state/kv/kv.ts';
 import { isCompared, clientRules, type PhaseRule } from '../../src/state/migration/phases.ts';
-import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
-import { readGrants, Zones } from '../../src/state/zones/zones.ts';
-import { withSourceIndexes } from '../dual-write/client-txn.ts';
 import { isTree, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
@@ -19,10 +11,6 @@ import { compareVersions } from '../../src/crdt/version.ts';
 
 type Written = Required<RequestOf<typeof calls.written>>;
 type Register = Pick<Row, 'kind' | 'key'>;
-type KeyIndex = RequestOf<typeof calls.consulIndexes>[number];
-
-/** A gateway's index is a time in microseconds, far above any index of Consul. */
-const consulIndexMax = 2n ** 50n;
 
 /** How long a server delays its answer for a write to arrive. After that Consul serves the key until the write is here. */
 const arrivalMsMax = 250;
@@ -37,7 +25,7 @@ const contactEveryMs = 200;
  * 1. A write is acknowledged only when the other servers have it, or know that they lack it and forward reads of the key,
  *    or of the catalog.
  * 2. Each server shows indexes of its own. A `?cas=` with another server's index is sent to Consul with the index that Consul
- *    gave that version, which only the other server can tell.
+ *    gave that version, which only the other server can tell (consul-indexes.ts).
  * 3. A server that is stalled or cut off delays a write by one second, and the write is then acknowledged without it. So a server
  *    trusts its copy only while all others have replied to a call that it made within the last second. Replies and announcements
  *    share one ordered stream, so it has then received the announcement of every write that was acknowledged without it.
@@ -61,7 +49,6 @@ export class GroupPeers {
     this.#context = context;
     const { gateway } = context;
     serve(gateway, calls.written, (written) => this.#expect(written));
-    serve(gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#consulIndex(each)));
     serve(gateway, calls.contact, () => null);
     this.#contact = new Task(gateway.clock, {
       round: () => this.#makeContact(),
@@ -154,30 +141,6 @@ export class GroupPeers {
     );
   }
 
-  /** Rule 2: the request with Consul's indexes. Undefined: it has no index of another server. */
-  withConsulIndexes(request: ApiRequest, command: Command): Promise<ApiRequest> | undefined {
-    const { gateway } = this.#context;
-    const foreign = conditionsOf(command)
-      .filter(({ index }) => index > consulIndexMax && index <= Number.MAX_SAFE_INTEGER)
-      .map(({ key, index }) => ({ key, index: Number(index) }))
-      .filter(({ key, index }) => getKv(gateway.view, key)?.modifyIndex !== index);
-    if (foreign.length === 0) return undefined;
-    const answers = this.names().map(async (name) => {
-      const told = await ask(gateway, name, calls.consulIndexes, foreign);
-      if (!told.some(Boolean)) throw new Error('this server has shown none of the indexes');
-      return told;
-    });
-    // A single index needs only the server that has shown it. A transaction may have indexes of several servers.
-    const asked = foreign.length === 1 ? [Promise.any(answers)] : answers;
-    return Promise.allSettled(asked).then((all) => {
-      const told = all.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
-      return replaceIndexes(request, command, (key, index) => {
-        const at = foreign.findIndex((each) => each.key === key && BigInt(each.index) === index);
-        return BigInt(told.map((indexes) => indexes[at]).find(Boolean) ?? index);
-      });
-    });
-  }
-
   /** The calls begin in `shadow`, where probes are served as in `local-reads`. */
   async #makeContact(): Promise<number> {
     const { gateway, phases } = this.#context;
@@ -244,14 +207,6 @@ export class GroupPeers {
     stop();
   }
 
-  /** 0: this server does not show the index for the key. */
-  #consulIndex({ key, index }: KeyIndex): number {
-    const { gateway, phases } = this.#context;
-    const row = getKv(gateway.view, key);
-    if (row?.modifyIndex !== index || row.timeline < (phases.source?.timeline ?? 0)) return 0;
-    return sourceIndexOf(new Zones(readGrants(gateway.view)), row) ?? 0;
-  }
-
   /** The names of the other live servers of this server's groups, with their spares. */
   names(): readonly string[] {
     return this.#context.gateway.fellowServers?.() ?? [];
@@ -260,19 +215,4 @@ export class GroupPeers {
 
 function stepOf({ of, prefix, phase, step }: PhaseRule): string {
   return `${of} ${phase} ${step} ${prefix}`;
-}
-
-function replaceIndexes(
-  request: ApiRequest,
-  command: Command,
-  replace: (key: string, index: bigint) => bigint,
-): ApiRequest {
-  const [single] = command.kind === 'txn' ? [] : conditionsOf(command);
-  if (single !== undefined) return withQuery(request, 'cas', String(replace(single.key, single.index)));
-  const body = parseJson(Buffer.from(request.body).toString());
-  if (!body.ok || !Array.isArray(body.value)) return request;
-  return {
-    ...withQuery(request, 'cas', undefined),
-    body: Buffer.from(renderJson(withSourceIndexes(body.value, replace))),
-  };
 }

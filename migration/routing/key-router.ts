@@ -32,7 +32,9 @@ import {
 } from '../consul/rules/write-target.ts';
 import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
 import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
+import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
+import { ConsulIndexes } from './consul-indexes.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
@@ -67,6 +69,7 @@ export interface KeyRouterParts {
 export class KeyRouter {
   readonly #context: PartContext;
   readonly #parts: KeyRouterParts;
+  readonly #indexes: ConsulIndexes;
   readonly #lockDelays: LentLockDelays;
   readonly #afterCutover: LocksAfterCutover;
   readonly #merged: MergedLists | undefined;
@@ -74,6 +77,7 @@ export class KeyRouter {
   constructor(context: PartContext, parts: KeyRouterParts) {
     this.#context = context;
     this.#parts = parts;
+    this.#indexes = new ConsulIndexes(context);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
     const isCopyInDoubt = (asked: Asked): boolean =>
@@ -176,9 +180,11 @@ export class KeyRouter {
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
       const newer = this.#parts.newerAtConsul(own.scopes ?? [], asked);
+      const pass = (): ProxiedRequest | Reply =>
+        this.#translated(asked, own.command, (now) => source.pass(now, rules)) ?? source.pass(asked, rules);
       if (reader === 'here' && !isConsistent(asked) && hasKnownRights(request) && newer !== 'yes')
-        return newer === 'no' ? undefined : source.orOwnCopy(asked, rules, source.pass(asked, rules));
-      const passed = source.pass(asked, rules);
+        return newer === 'no' ? undefined : source.orOwnCopy(asked, rules, pass());
+      const passed = pass();
       if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
       return whileSourceDecides(passed, {
@@ -203,8 +209,10 @@ export class KeyRouter {
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
-        const written = this.#writeAtConsul(asked, rules, changesOf(ops), own);
-        return changesCatalog ? this.#announcingCatalog(written) : written;
+        if (!changesCatalog) return this.#writeAtConsul(asked, rules, changesOf(ops), own);
+        const write = (now: Asked): RouteResult | ProxiedRequest =>
+          this.#writeAtConsul(now, rules, changesOf(ops));
+        return this.#announcingCatalog(this.#translated(asked, own.command, write) ?? write(asked), ops);
       },
     });
   }
@@ -247,10 +255,31 @@ export class KeyRouter {
     return this.#parts.source.pass(asked);
   }
 
-  /** Only replication brings what a transaction has changed in the catalog. */
-  #announcingCatalog(written: RouteResult | ProxiedRequest): RouteResult | ProxiedRequest {
+  /** Sends a transaction with Consul's indexes in place of a gateway's. Undefined: it has none of those. */
+  #translated(
+    asked: Asked,
+    command: Command,
+    send: (asked: Asked) => RouteResult | ProxiedRequest,
+  ): ProxiedRequest | undefined {
+    const reply = this.#indexes.translate(asked.request, command)?.then(async (request) => {
+      const sent = send({ ...asked, request });
+      if (sent.kind === 'proxied') return sent.reply;
+      if (sent.kind === 'deferred') return ownReply(await sent.reply);
+      return ownReply(sent.kind === 'reply' ? sent : failure(500, `unexpected result ${sent.kind}`));
+    });
+    return reply && { kind: 'proxied', reply, cancel: () => undefined };
+  }
+
+  /** Consul serves the catalog for some seconds after a transaction has changed it. Its nodes are read again meanwhile. */
+  #announcingCatalog(
+    written: RouteResult | ProxiedRequest,
+    ops: readonly TxnOp[],
+  ): RouteResult | ProxiedRequest {
     const announced = async <R extends Reply | ProxiedReply>(pending: Promise<R>): Promise<R> => {
-      if ((await pending).status === 200) await this.#parts.peers.announceCatalog(undefined);
+      const { status } = await pending;
+      // A refusal may mean that the copy is outdated. The client would then read the same index again.
+      if (status === 200 || status === 409) void relayTxn(this.#context, ops);
+      if (status === 200) await this.#parts.peers.announceCatalog(undefined);
       return pending;
     };
     if (written.kind === 'proxied') return { ...written, reply: announced(written.reply) };
@@ -381,7 +410,7 @@ export class KeyRouter {
     rules: readonly PhaseRule[],
   ): Promise<Reply> | undefined {
     const written =
-      this.#parts.peers.withConsulIndexes(asked.request, command)?.then((request) => {
+      this.#indexes.translate(asked.request, command)?.then((request) => {
         const parsed = answerHere({ ...asked, request });
         return must(dual.write(request, parsed.kind === 'write' ? parsed.command : command, rules));
       }) ?? dual.write(asked.request, command, rules);

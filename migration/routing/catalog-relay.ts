@@ -1,0 +1,61 @@
+import type { TxnOp } from '../../src/state/kv/txn.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
+import { readSourceNode } from '../consul/read/read-node.ts';
+import { ownNodes } from '../consul/rules/gateway-nodes.ts';
+import type { PartContext } from '../ports/parts.ts';
+import { someAtOnce } from '../ports/some-at-once.ts';
+import { recordsOf, removalsOf } from './node-records.ts';
+
+/** What a client has removed from a node. With two empty ids it is the whole node. */
+interface Removal {
+  readonly serviceId: string;
+  readonly checkId: string;
+}
+
+/** Stores what Consul has of a node that a client has changed there. Undefined: that was not possible. */
+export async function relayNode(
+  { gateway, phases, consul }: PartContext,
+  node: string,
+  removals: readonly Removal[],
+): Promise<readonly MirrorRecord[] | undefined> {
+  if (phases.source === undefined || consul === undefined) return undefined;
+  const gatewayNodes = ownNodes(gateway);
+  if (node === '' || gatewayNodes.has(node.toLowerCase())) return [];
+  const found = await readSourceNode(consul.forClient, node);
+  if (found === undefined) return undefined;
+  const records = [
+    ...recordsOf(node, found, { gatewayNodes }),
+    ...removals.flatMap((removal) => removalsOf(gateway.view, { node, ...removal }, found)),
+  ];
+  if (records.length === 0) return [];
+  const { id: source, timeline } = phases.source;
+  const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
+  return kind === 'refused' || kind === 'not-owned' ? undefined : records;
+}
+
+/**
+ * Relays the nodes that a transaction names, while clients may read them at the gateways. Replication finds a new output of a
+ * passing check only with its audit, and every compare-and-set of that check would fail until then. Never rejects.
+ */
+export async function relayTxn(context: PartContext, ops: readonly TxnOp[]): Promise<void> {
+  if (context.phases.catalog?.phase !== 'local-reads') return;
+  const byNode = new Map<string, Removal[]>();
+  for (const op of ops) {
+    if (op.kind === 'kv' || op.kind === 'unknown') continue;
+    const { node } = op.kind === 'node' ? op.node : op.kind === 'service' ? op.service : op.check;
+    const removals = byNode.get(node) ?? [];
+    byNode.set(node, removals);
+    if (!op.verb.startsWith('delete')) continue;
+    removals.push({
+      serviceId: op.kind === 'service' ? op.service.id : '',
+      checkId: op.kind === 'check' ? op.check.checkId : '',
+    });
+  }
+  await someAtOnce([...byNode], ([node, removals]) => relayNode(context, node, removals), 2).catch(
+    (error: unknown) =>
+      context.gateway.log.warn(
+        { why: String(error) },
+        'a change of the catalog was not relayed: replication will copy it',
+      ),
+  );
+}
