@@ -16,12 +16,14 @@ export type PollOutcome =
     }
   /** The response is too long to be shared. */
   | { readonly kind: 'large'; readonly status: number; readonly index: bigint | undefined }
-  | { readonly kind: 'failed'; readonly reply: ProxiedReply };
+  | { readonly kind: 'failed'; readonly reply: ProxiedReply }
+  /** Only the way in which it was sent has failed, and the next query takes another one. */
+  | { readonly kind: 'again' };
 
 export interface SharedWaitsOptions {
   readonly gateway: GatewayPort;
-  /** Blocking queries that may wait at Consul at once. */
-  readonly placesMax: number;
+  /** How many blocking queries may wait at Consul at once, if there are so many watches. It may change at any time. */
+  readonly placesMax: (watches: number) => number;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Forwards a request for one client. */
   readonly alone: (request: UpstreamRequest, signal: AbortSignal) => Promise<ProxiedReply>;
@@ -85,6 +87,7 @@ export class SharedWaits {
   readonly #polling = new Set<Watch>();
   readonly #count: Readonly<Record<'polls' | 'turns' | 'shared' | 'alone', (by?: number) => void>>;
   #watchers = 0;
+  #places = 0;
   #turn: NodeJS.Timeout | undefined;
   #closed = false;
 
@@ -108,6 +111,11 @@ export class SharedWaits {
 
   get watches(): number {
     return this.#watches.size;
+  }
+
+  /** Whether changes arrive late, because watches wait for a place. */
+  get takesTurns(): boolean {
+    return this.#watches.size > this.#options.placesMax(this.#watches.size);
   }
 
   get polling(): number {
@@ -194,12 +202,21 @@ export class SharedWaits {
   #pump(): void {
     clearTimeout(this.#turn);
     if (this.#closed) return;
+    this.#places = this.#options.placesMax(this.#watches.size);
     for (const watch of this.#queue) {
-      if (this.#polling.size >= this.#options.placesMax) break;
+      if (this.#polling.size >= this.#places) break;
       this.#queue.delete(watch);
       this.#begin(watch);
     }
-    if (this.#queue.size > 0) this.#takeTurns();
+    if (this.#queue.size > 0 && this.#canEndQueries()) this.#takeTurns();
+  }
+
+  /**
+   * A cancelled query keeps its place at Consul until its wait is over. So after the places have become fewer, and among thousands of
+   * queries, ending one gains nothing.
+   */
+  #canEndQueries(): boolean {
+    return this.#polling.size <= this.#places && this.#turnMs() <= waitMsMax;
   }
 
   /** Ends the oldest query whose turn is over. If there is none, sets a timer for the end of the oldest turn. */
@@ -222,7 +239,7 @@ export class SharedWaits {
   }
 
   #turnMs(): number {
-    const places = this.#options.placesMax;
+    const places = this.#places;
     const rounds = Math.max(1, this.#watches.size / places);
     return Math.max((places * 1000) / turnsPerSecondMax, Math.min(turnMsMax, roundMs / rounds));
   }
@@ -236,7 +253,7 @@ export class SharedWaits {
       if (waiter.dueMs > dueMs) dueMs = waiter.dueMs;
     }
     if (index === undefined) return;
-    const crowded = this.#queue.size > 0;
+    const crowded = this.#queue.size > 0 && this.#watches.size > this.#places;
     const wantedMs = Math.min(waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
     const waitMs = crowded ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
     const control = new AbortController();
@@ -263,6 +280,7 @@ export class SharedWaits {
     this.#queue.add(watch);
     const nowMs = this.#options.gateway.clock.monoMs();
     for (const waiter of [...watch.waiters]) {
+      if (outcome.kind === 'again') break;
       if (outcome.kind === 'failed') waiter.end(outcome.reply);
       else if (isAnswer(watch.question, poll, outcome, waiter, nowMs)) {
         waiter.end(outcome.kind === 'large' ? 'alone' : outcome.reply);
@@ -281,7 +299,7 @@ function latestEndMs({ startedMs, waitMs }: Poll): number {
 function isAnswer(
   question: WatchQuestion,
   poll: Poll,
-  { status, index }: Exclude<PollOutcome, { readonly kind: 'failed' }>,
+  { status, index }: Exclude<PollOutcome, { readonly kind: 'failed' | 'again' }>,
   waiter: Waiter,
   nowMs: number,
 ): boolean {

@@ -18,11 +18,15 @@ import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { backoffs, isRateLimit, limitedAttempts } from '../http/retry-policy.ts';
 import { beginning, wholeBody } from '../../../compat/proxy/bodies.ts';
 import { type WatchEvents, refusedAsReadOnly } from '../http/connection.ts';
+import { connectionLimitOf } from '../rules/agent-settings.ts';
 import { changesNothing } from '../rules/reads-only.ts';
 import { ownReply, passedHeaders, unreachable } from '../../../compat/proxy/replies.ts';
-import { SharedWaits, type PollOutcome } from './shared-waits.ts';
+import type { SentReads } from './sent-reads.ts';
+import { pollInStream, pollOnConnection } from './shared-poll.ts';
+import { SharedWaits } from './shared-waits.ts';
 import { codeOf, Transport, type Response } from './transport.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { WatchPlaces } from './watch-places.ts';
 import { watchesPerConnection, type WatchResponse } from './watch-streams.ts';
 
 /** Consul's response to a question of this gateway, with its whole body. */
@@ -62,6 +66,20 @@ export interface SourceQuestion {
   readonly isOwn?: boolean;
   /** See `Manner.staysAtAddress`. */
   readonly staysAtAddress?: boolean;
+  /** The place in `migration.source` of the only address that is asked. */
+  readonly at?: number;
+}
+
+export interface ProxyStatus {
+  readonly address: string | undefined;
+  readonly trouble: string | null;
+  readonly inTrouble: readonly string[];
+  readonly underWay: number;
+  readonly waiting: number;
+  readonly watchers: number;
+  readonly watches: number;
+  readonly takesTurns: boolean;
+  readonly highWater: number;
 }
 
 /** The connections over which `Consul` sends. */
@@ -79,9 +97,6 @@ const wholeBytesMax = observedBytesMax;
 
 /** No response to a question of this gateway is longer. Guess. */
 const answerBytesMax = 32 * 1024 * 1024;
-
-/** A response up to this size is shared by all clients that wait for it. Each client asks for a longer one itself. Guess. */
-const sharedBytesMax = 8 * 1024 * 1024;
 
 /** The share of the connections that blocking queries never take. */
 const shortShare = 1 / 4;
@@ -103,7 +118,7 @@ export function watchesAtBest(connectionsMax: number, isHttp2: boolean): number 
 /** How many requests may wait for a connection, and for how long. */
 const queue = { lengthMax: 4096, waitMsMax: 5000 };
 
-type Lane = Pick<SourceQuestion, 'isOwn' | 'staysAtAddress'>;
+type Lane = Pick<SourceQuestion, 'isOwn' | 'staysAtAddress' | 'at'>;
 
 type Sending =
   | { readonly kind: 'response'; readonly response: Response; readonly release: () => void }
@@ -125,37 +140,64 @@ export class SourceProxy {
   readonly #timeoutMs: number;
   readonly #watchConnections: number;
   readonly #waits: SharedWaits;
+  readonly #places: WatchPlaces;
   readonly #stopping = new AbortController();
   readonly #count: Readonly<Record<'requests' | 'crowded', (by?: number) => void>>;
   readonly #isReadOnly: boolean;
+  readonly #authorization: string | undefined;
   #highWater = 0;
   #onClientLimited = (): void => undefined;
 
   constructor(gateway: GatewayPort, settings: SourceSettings) {
     this.#gateway = gateway;
     this.#isReadOnly = settings.isReadOnly === true;
+    this.#authorization = settings.authorization;
     // Each request under way listens to it.
     setMaxListeners(0, this.#stopping.signal);
     const own = ownLanes(settings.connectionsMax);
     this.#watchConnections = watchesAtBest(settings.connectionsMax, false);
-    this.#transport = new Transport(
-      gateway,
-      settings,
-      this.#stopping.signal,
-      this.#sawHeader,
-      this.#watchConnections,
-    );
     const waitingMax = Math.max(1, Math.floor(settings.connectionsMax * (1 - shortShare)));
     const unsharedMax = Math.max(1, Math.floor(waitingMax * unsharedShare));
 
+    const connections = Math.max(1, waitingMax - unsharedMax);
+    this.#transport = new Transport(gateway, settings, this.#stopping.signal, this.#sawHeader, {
+      gateway: this.#watchConnections,
+      clients: connections,
+    });
+    const streams = (): number => this.#transport.streams('clients')?.capacity() ?? 0;
+    const readLimit = async (): Promise<number | undefined> => {
+      const self = await this.ask({
+        method: 'GET',
+        path: '/v1/agent/self',
+        token: settings.token,
+        isOwn: true,
+      });
+      return self.kind === 'answer' && self.status === 200
+        ? connectionLimitOf(self.body.toString())
+        : undefined;
+    };
+    const places = new WatchPlaces({
+      gateway,
+      connections,
+      streams,
+      readLimit: settings.mayAddConnections === true ? readLimit : undefined,
+    });
+    this.#places = places;
     this.#own = { short: new Slots(own.short), waiting: new Slots(own.waiting) };
     this.#timeoutMs = settings.timeoutMs;
     this.#blocking = new Slots(unsharedMax);
     this.#short = new Slots(Math.max(1, settings.connectionsMax - waitingMax));
     this.#waits = new SharedWaits({
       gateway,
-      placesMax: Math.max(1, waitingMax - unsharedMax),
-      poll: (request, signal) => this.#poll(request, signal),
+      placesMax: (watches) => places.count(watches),
+      poll: (request, signal) => {
+        this.#count.requests();
+        const isCrowded = this.#waits.watches > connections && streams() > 0;
+        return (
+          (isCrowded ? pollInStream(this.#transport, request, signal) : undefined) ??
+          pollOnConnection(this.#transport, request, signal, () => places.refused(this.#waits.polling))
+        );
+      },
       alone: (request, signal) => this.#passAlone(request, signal),
     });
     const { metrics } = gateway;
@@ -175,6 +217,15 @@ export class SourceProxy {
     return this.#transport.address;
   }
 
+  /** All addresses of `migration.source`, for messages. */
+  get addresses(): readonly string[] {
+    return this.#transport.addresses;
+  }
+
+  get sent(): SentReads {
+    return this.#transport.sent;
+  }
+
   /** The highest X-Consul-Index or ModifyIndex that Consul has shown. */
   get highWater(): number {
     return this.#highWater;
@@ -190,10 +241,10 @@ export class SourceProxy {
   };
 
   get watchesMax(): number {
-    return Math.max(this.#watchConnections, this.#transport.streams?.capacity() ?? 0);
+    return Math.max(this.#watchConnections, this.#transport.streams('gateway')?.capacity() ?? 0);
   }
 
-  get status(): object {
+  get status(): ProxyStatus {
     return {
       address: this.#transport.address,
       trouble: this.#transport.trouble ?? null,
@@ -202,6 +253,7 @@ export class SourceProxy {
       waiting: this.#short.waiting + this.#blocking.waiting,
       watchers: this.#waits.watchers,
       watches: this.#waits.watches,
+      takesTurns: this.#waits.takesTurns,
       highWater: this.#highWater,
     };
   }
@@ -234,6 +286,7 @@ export class SourceProxy {
     for (let attempt = 0; ; attempt += 1) {
       const answer = await send();
       if (!isLimitedByConsul(answer)) return answer;
+      if (isOverConnectionLimit(answer)) this.#places.refused(this.#waits.polling);
       this.#onClientLimited();
       if (attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted) return answer;
       await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);
@@ -257,33 +310,13 @@ export class SourceProxy {
     }
   }
 
-  /** One blocking query for all clients that wait for the same thing. SharedWaits counts its connection. */
-  async #poll(request: UpstreamRequest, signal: AbortSignal): Promise<PollOutcome> {
-    this.#count.requests();
-    const sent = await this.#transport.send(request, signal);
-    if (sent.kind === 'failed') return { kind: 'failed', reply: ownReply(unreachable(sent.code)) };
-    const { status, stream } = sent.response;
-    const text = stream.headers['x-consul-index'];
-    const index = typeof text === 'string' && /^\d{1,20}$/.test(text) ? BigInt(text) : undefined;
-    try {
-      const body = await beginning(stream, sharedBytesMax);
-      if (!(body instanceof Uint8Array)) {
-        stream.destroy();
-        return { kind: 'large', status, index };
-      }
-      const reply = { status, headers: passedHeaders(stream.rawHeaders), body };
-      return { kind: 'answer', status, index, reply };
-    } catch (error) {
-      return { kind: 'failed', reply: ownReply(unreachable(codeOf(error))) };
-    }
-  }
-
   /** Asks a question of this gateway. Never rejects. */
   async ask(question: SourceQuestion): Promise<SourceAnswer | NoAnswer> {
     if (this.#isReadOnly && !changesNothing(question)) return refusedAsReadOnly;
     const { method, path, token, body, clientIp, blocksMs, signal = this.#stopping.signal } = question;
     const headers: Record<string, string> = { Accept: 'application/json', 'User-Agent': 'grapevine' };
     if (token !== '') headers['X-Consul-Token'] = token;
+    if (this.#authorization !== undefined) headers['Authorization'] = this.#authorization;
     if (body !== undefined) headers['Content-Type'] = 'application/json';
     if (clientIp !== undefined) headers['X-Forwarded-For'] = clientIp;
     const data = typeof body === 'string' ? Buffer.from(body) : body;
@@ -294,7 +327,7 @@ export class SourceProxy {
       question.watch?.onAnswer();
       return this.#ownBody(stream, bytesMax);
     };
-    const streamed = question.watch && this.#transport.watch(path, headers, blocksMs ?? 0, signal);
+    const streamed = question.watch && this.#transport.watch('gateway', path, headers, blocksMs ?? 0, signal);
     return streamed ? this.#answerOf(streamed, read) : this.#passOnce(request, signal, read, question);
   }
 
@@ -309,7 +342,7 @@ export class SourceProxy {
       const status = Number(headers[':status']);
       this.#sawHeader(headers['x-consul-index']);
       const isCrowded = status === 502 || (status === 429 && body.includes('connections'));
-      if (isCrowded && this.#transport.streams?.refused() === true) {
+      if (isCrowded && this.#transport.streams('gateway')?.refused() === true) {
         this.#gateway.log.warn(
           { status },
           'a proxy before Consul refuses blocking queries, so replication polls for an hour: point migration.source at Consul itself',
@@ -401,7 +434,9 @@ export class SourceProxy {
     }
     let keep = false;
     try {
-      const sent = await this.#transport.send(request, signal, lane.staysAtAddress);
+      const sent = await (lane.at === undefined
+        ? this.#transport.send(request, signal, lane.staysAtAddress)
+        : this.#transport.sendTo(lane.at, request, signal));
       if (sent.kind !== 'response') return sent;
       keep = true;
       return { ...sent, release };
@@ -421,4 +456,8 @@ function isLimitedByConsul(answer: ProxiedReply | SourceAnswer | NoAnswer): bool
   if (!('status' in answer) || answer.status < 400 || !(answer.body instanceof Uint8Array)) return false;
   const text = Buffer.from(answer.body.subarray(0, 200)).toString();
   return isRateLimit(answer.status, text) && !text.startsWith(tooMany);
+}
+
+function isOverConnectionLimit(answer: ProxiedReply | SourceAnswer | NoAnswer): boolean {
+  return 'body' in answer && Buffer.isBuffer(answer.body) && answer.body.includes('concurrent connections');
 }

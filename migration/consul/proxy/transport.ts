@@ -10,6 +10,7 @@ import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { wholeBody } from '../../../compat/proxy/bodies.ts';
 import { neverConnected } from '../http/retry-policy.ts';
 import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
 
@@ -40,6 +41,9 @@ interface Target {
   readonly tls: SourceSettings['tls'];
 }
 
+/** Whose blocking queries share connections. */
+export type Watcher = 'gateway' | 'clients';
+
 export interface Response {
   readonly status: number;
   readonly stream: http.IncomingMessage;
@@ -49,13 +53,15 @@ export interface Response {
 export class Transport {
   /** Which addresses respond. */
   readonly health: AddressHealth;
+  readonly sent: SentReads;
   readonly #gateway: GatewayPort;
   readonly #settings: SourceSettings;
   readonly #targets: Target[];
   /** By address. Undefined: it is not HTTPS. */
-  readonly #streams: readonly (WatchStreams | undefined)[];
+  readonly #streams: Readonly<Record<Watcher, readonly (WatchStreams | undefined)[]>>;
   readonly #stopping: AbortSignal;
-  readonly #onIndex: (header: string | string[] | undefined) => void;
+  /** To be called with the X-Consul-Index of each response. */
+  readonly sawIndex: (header: string | string[] | undefined) => void;
   readonly #countUnreachable: (by?: number) => void;
   readonly #tookMs: (value: number) => void;
   readonly #countMoved: (by?: number) => void;
@@ -67,27 +73,30 @@ export class Transport {
     stopping: AbortSignal,
     /** Called with the X-Consul-Index of each response. */
     onIndex: (header: string | string[] | undefined) => void,
-    watchConnectionsMax: number,
+    watchConnectionsMax: Readonly<Record<Watcher, number>>,
   ) {
     this.#gateway = gateway;
     this.#settings = settings;
     this.#stopping = stopping;
-    this.#onIndex = onIndex;
+    this.sawIndex = onIndex;
     this.#countUnreachable = gateway.metrics.counter('proxy.unreachable');
     this.#tookMs = gateway.metrics.histogram('proxy.time');
     this.#countMoved = gateway.metrics.counter('proxy.moved_on');
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
-    this.#streams = this.#targets.map(({ agent, options: { host, port } }) =>
-      agent instanceof https.Agent
-        ? new WatchStreams({
-            clock: gateway.clock,
-            host: host ?? '',
-            port: Number(port ?? 443),
-            tls: () => settings.tls,
-            connectionsMax: watchConnectionsMax,
-          })
-        : undefined,
-    );
+    this.sent = new SentReads(gateway.clock.monoMs);
+    const streamsOf = (watcher: Watcher): readonly (WatchStreams | undefined)[] =>
+      this.#targets.map(({ agent, options: { host, port } }) =>
+        agent instanceof https.Agent
+          ? new WatchStreams({
+              clock: gateway.clock,
+              host: host ?? '',
+              port: Number(port ?? 443),
+              tls: () => settings.tls,
+              connectionsMax: watchConnectionsMax[watcher],
+            })
+          : undefined,
+      );
+    this.#streams = { gateway: streamsOf('gateway'), clients: streamsOf('clients') };
     this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.clock.monoMs,
@@ -113,27 +122,38 @@ export class Transport {
 
   close(): void {
     this.health.close();
-    for (const streams of this.#streams) streams?.reset();
+    for (const streams of Object.values(this.#streams).flat()) streams?.reset();
     for (const { agent } of this.#targets) agent.destroy();
   }
 
   /** The HTTP/2 connections to the address in use. */
-  get streams(): WatchStreams | undefined {
-    return this.#streams[this.health.current];
+  streams(watcher: Watcher): WatchStreams | undefined {
+    return this.#streams[watcher][this.health.current];
   }
 
   /** Sends a blocking query over HTTP/2. Undefined: that is not possible, and `send` must be used. */
   watch(
+    watcher: Watcher,
     path: string,
     headers: Readonly<Record<string, string>>,
     blocksMs: number,
     signal: AbortSignal,
   ): Promise<WatchResponse> | undefined {
     const { basePath } = this.#target(this.health.current);
-    return this.streams?.send(
-      { path: `${basePath}${path}`, headers, limitMs: blocksMs + blockSlackMs },
-      signal,
-    );
+    const limitMs = blocksMs + blockSlackMs;
+    const response = this.streams(watcher)?.send({ path: `${basePath}${path}`, headers, limitMs }, signal);
+    response?.then(this.sent.begin('GET', path, limitMs), () => undefined);
+    return response;
+  }
+
+  /** The addresses in their order, for messages. */
+  get addresses(): readonly string[] {
+    return this.#targets.map(({ shown }) => shown);
+  }
+
+  /** Sends a request to one address, which need not be the one in use. A failure there is no trouble of other requests. */
+  sendTo(at: number, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
+    return this.#once(at, request, signal);
   }
 
   /**
@@ -197,11 +217,13 @@ export class Transport {
     };
     try {
       if (signal.aborted || this.#stopping.aborted) throw new Error(aborted);
+      const count = this.sent.begin(request.method, request.path, limitMs);
       const sent = (underWay = begin(target, request));
       const stream = await answered(sent, request.body, () => (isSent = true));
       underWay = stream.once('close', done);
+      count?.();
       this.health.heard(at);
-      this.#onIndex(stream.headers['x-consul-index']);
+      this.sawIndex(stream.headers['x-consul-index']);
       return { kind: 'response', response: { status: stream.statusCode ?? 0, stream } };
     } catch (error) {
       done();
@@ -238,7 +260,7 @@ export class Transport {
       return;
     }
     this.#gateway.log.warn(fields, 'an address of Consul does not respond: trying the others');
-    this.#streams[at]?.reset();
+    for (const streams of Object.values(this.#streams)) streams[at]?.reset();
     // The address is silent, so its kept connections are closed. A request over them would get no response.
     closeIdle(agent);
   }

@@ -40,6 +40,7 @@ export const watchesPerConnection = streamsMax - spareStreams;
 const [pingMs, silentPingsMax] = [1000, 5];
 /** How soon an address is asked again whether it speaks HTTP/2, after it could not be reached. */
 const retryMs = 5000;
+const othersFailMs = 250;
 const [crowdedStreams, crowdedMs] = [100, 3_600_000];
 
 /** Blocking queries to one HTTPS address of Consul, over HTTP/2. Ten thousand of them take about forty connections. */
@@ -49,6 +50,7 @@ export class WatchStreams {
   /** 0: the address does not speak HTTP/2. Undefined: that is not known yet. */
   #perConnection: number | undefined;
   #askedMs = -Infinity;
+  #failing: Promise<void> | undefined;
 
   constructor(options: WatchStreamsOptions) {
     this.#options = options;
@@ -101,10 +103,25 @@ export class WatchStreams {
    */
   refused(): boolean {
     if ([...this.#connections].reduce((sum, { open }) => sum + open, 0) < crowdedStreams) return false;
+    this.#rest(crowdedMs);
+    return true;
+  }
+
+  /**
+   * To be called when a watch has failed. If all others fail too, the address has no capacity for some seconds. Its watches then use
+   * plain connections, which also try the other addresses.
+   */
+  failed(): Promise<void> {
+    return (this.#failing ??= this.#options.clock.sleep(othersFailMs).then(() => {
+      this.#failing = undefined;
+      if (![...this.#connections].some(({ open }) => open > 0)) this.#rest(0);
+    }));
+  }
+
+  #rest(forMs: number): void {
     this.reset();
     this.#perConnection = undefined;
-    this.#askedMs = this.#options.clock.monoMs() + crowdedMs;
-    return true;
+    this.#askedMs = Math.max(this.#askedMs, this.#options.clock.monoMs() + forMs);
   }
 
   /** Fails all watches. Later ones make new connections. */
