@@ -34,6 +34,7 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
   'migration-step': 'grapevine.migration.apply',
   'migration-forget': 'grapevine.migration.apply',
   'migration-source': 'grapevine.migration.apply',
+  'migration-acl-pause': 'grapevine.migration.apply',
   share: 'grapevine.sharing.apply',
   follow: 'grapevine.sharing.apply',
   unfollow: 'grapevine.sharing.apply',

@@ -18,6 +18,14 @@ import type { Route } from '../route.ts';
 /** Room for a thousand tokens with long descriptions. */
 const partBytesMax = 8 * 1024 * 1024;
 
+const removable = [
+  ['Policies', 'policy'],
+  ['Roles', 'role'],
+  ['Tokens', 'token'],
+  ['AuthMethods', 'auth-method'],
+  ['BindingRules', 'binding-rule'],
+] as const;
+
 /**
  * PUT /v1/grapevine/acl/take-over — one part of a Consul's access control lists, as that one answers them. With `DryRun` it only
  * says whether they can be taken over.
@@ -26,10 +34,16 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
   const decoded = decodeJsonBody(request.body);
   if (!decoded.ok) return failure(400, `Request decode failed: ${decoded.error}`);
   const fields = new GoFields(decoded.value, 'TakeOver');
+  const pauseId = fields.string('Pause');
+  const removed = removable.flatMap(([list, table]) =>
+    fields.strings(`Removed${list}`).map((id) => ({ table, id })),
+  );
   const part: AclTakeOver = {
     kind: 'acl-take-over',
     isFirst: fields.bool('First'),
     isLast: fields.bool('Last'),
+    ...(pauseId !== '' && { pauseId }),
+    ...(removed.length > 0 && { removed }),
     policies: itemsOf(fields, 'Policies', (item) => ({
       ...named(item),
       rules: item.string('Rules'),

@@ -96,6 +96,7 @@ export function decide(
     case 'migration-step':
     case 'migration-forget':
     case 'migration-source':
+    case 'migration-acl-pause':
       return applyMigrationCommand(scope, grantContext(writer), command);
     case 'acl-token-put':
     case 'acl-policy-put':

@@ -124,6 +124,7 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
     case 'copy-sweep':
       return [owned(claimOf(writer, zones.get(''), 'sharing between datacenters'))];
     case 'migration-source':
+    case 'migration-acl-pause':
       return [owned(claimOf(writer, zones.get(''), 'the source of the migration'))];
     case 'catalog-register':
       return claimsOfNode(writer, command.node.node, 'write');

@@ -8,7 +8,7 @@ import type {
   AclRole,
   AclToken,
 } from '../../state/acl/values.ts';
-import { flag, list, oneOf, struct, text, uint, type Schema } from '../../wire/schema.ts';
+import { extended, flag, list, oneOf, type Schema, struct, text, uint } from '../../wire/schema.ts';
 
 // The encoding of commands on access control lists, for the gateway that decides them.
 
@@ -73,6 +73,11 @@ const secret = struct<AclSeal['secrets'][number]>({
 type Of<K extends AclCommand['kind']> = Omit<Extract<AclCommand, { readonly kind: K }>, 'kind'>;
 type Variants = { readonly [K in AclCommand['kind']]: readonly [number, Schema<Of<K>>] };
 
+const deletion = struct<Of<'acl-delete'>>({
+  table: oneOf('token', 'policy', 'role', 'auth-method', 'binding-rule'),
+  id: name,
+});
+
 export const aclVariants: Variants = {
   'acl-token-put': [
     20,
@@ -91,13 +96,7 @@ export const aclVariants: Variants = {
   ],
   'acl-auth-method-put': [23, struct<Of<'acl-auth-method-put'>>({ method })],
   'acl-binding-rule-put': [24, struct<Of<'acl-binding-rule-put'>>({ isNew: flag, rule })],
-  'acl-delete': [
-    25,
-    struct<Of<'acl-delete'>>({
-      table: oneOf('token', 'policy', 'role', 'auth-method', 'binding-rule'),
-      id: name,
-    }),
-  ],
+  'acl-delete': [25, deletion],
   'acl-bootstrap': [
     26,
     struct<Of<'acl-bootstrap'>>({
@@ -111,18 +110,21 @@ export const aclVariants: Variants = {
   'acl-expire': [27, struct<object>({})],
   'acl-take-over': [
     28,
-    struct<Of<'acl-take-over'>>({
-      isFirst: flag,
-      isLast: flag,
-      policies: list(policy, many),
-      roles: list(struct<AclRole>({ ...roleFields, ...grantsById }), many),
-      tokens: list(
-        struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...grantsById, roles: names }),
-        many,
-      ),
-      methods: list(method, many),
-      rules: list(rule, many),
-    }),
+    extended<Of<'acl-take-over'>>(
+      {
+        isFirst: flag,
+        isLast: flag,
+        policies: list(policy, many),
+        roles: list(struct<AclRole>({ ...roleFields, ...grantsById }), many),
+        tokens: list(
+          struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...grantsById, roles: names }),
+          many,
+        ),
+        methods: list(method, many),
+        rules: list(rule, many),
+      },
+      { removed: list(deletion, many), pauseId: text(128) },
+    ),
   ],
   'acl-seal': [29, struct<Of<'acl-seal'>>({ secrets: list(secret, many) })],
 };

@@ -286,6 +286,7 @@ const variants = {
   'prepared-query-put': [14, struct({ query: preparedQuery, isNew: flag })],
   'prepared-query-delete': [15, struct({ id: text(64) })],
   'migration-forget': [12, struct({ of: migrationKind, prefix: key, expectStep: uint() })],
+  'migration-acl-pause': [70, struct({ id: remark, isOn: flag })],
   'migration-source': [
     13,
     struct({

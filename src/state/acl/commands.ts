@@ -1,4 +1,6 @@
 import { Kind } from '../kinds.ts';
+import { pauseOverText } from '../migration/phases.ts';
+import { migrationSource } from '../migration/rules.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import type { ReadView } from '../store.ts';
 import { encodeValue } from '../values.ts';
@@ -100,6 +102,10 @@ export interface AclTakeOver {
   readonly tokens: readonly Omit<AclToken, 'authMethodTerm'>[];
   readonly methods: readonly AclAuthMethod[];
   readonly rules: readonly AclBindingRule[];
+  /** What earlier parts have brought, and Consul has deleted since. */
+  readonly removed?: readonly Pick<AclDelete, 'table' | 'id'>[];
+  /** Of the last part: the write pause in which Consul's lists were read. The part is refused if that pause is over. */
+  readonly pauseId?: string;
 }
 
 /** Removes tokens that are over: see `isOver`. */
@@ -375,6 +381,12 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   if (getAcl(view, 'bootstrap', '') !== undefined) {
     return refused('this fleet has access control lists of its own already', 409);
   }
+  const pause = migrationSource(view)?.aclPause;
+  if (part.pauseId !== undefined && (pause?.id !== part.pauseId || scope.nowMs >= pause.untilMs))
+    return refused(pauseOverText, 409);
+  // That would empty the lists which another import is about to put in force.
+  if (part.isFirst && pause !== undefined)
+    return refused('another import of the ACLs is under way: try again in 30 s', 409);
   const copy = followOfAcls(view);
   if (part.isLast && copy?.facts === null) {
     return refused(`the copy of the ACLs from datacenter ${copy.home} is not complete yet`, 409);
@@ -382,6 +394,10 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   if (part.isFirst) {
     const left = [...view.live(Kind.acl)].filter((row) => !isInCopy(view, row));
     for (const { key } of left) scope.delete(Kind.acl, key);
+  }
+  for (const { table, id } of part.removed ?? []) {
+    const row = getAcl(view, table, id)?.row;
+    if (row !== undefined && !isInCopy(view, row)) scope.delete(Kind.acl, row.key);
   }
   for (const policy of part.policies) {
     // Those that every fleet has keep their rules of today.

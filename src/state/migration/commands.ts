@@ -1,12 +1,14 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
 import { getAcl } from '../acl/values.ts';
 import { Kind } from '../kinds.ts';
+import type { ReadView } from '../store.ts';
 import { migrationSource, phaseRules, PhaseTable, ruleKey, sourceKey } from './rules.ts';
 import {
+  aclPauseMsMax,
   authorityOf,
   clientRules,
   isRehearsalRule,
-  phases,
+  type MigrationAclPause,
   type MigrationCommand,
   type MigrationForget,
   type MigrationOutcome,
@@ -15,6 +17,7 @@ import {
   type PastStep,
   type Phase,
   type PhaseRule,
+  phases,
 } from './phases.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import { encodeValue } from '../values.ts';
@@ -46,6 +49,8 @@ export function applyMigrationCommand(
       return forget(scope, context, command);
     case 'migration-source':
       return setSource(scope, command);
+    case 'migration-acl-pause':
+      return pauseAcls(scope, command);
   }
 }
 
@@ -58,9 +63,11 @@ function makeStep(scope: WriteScope, context: MigrationContext, command: Migrati
   const table = new PhaseTable(phaseRules(scope.view));
   const held = table.get(of, prefix);
   const before = held ?? (of === 'kv' && !isRehearsalRule(command) ? table.enclosing(prefix) : undefined);
+  const imported = importedProblem(scope.view, command, before?.phase);
   const problem =
     stale(command, held) ??
     finishedProblem(scope, table, command) ??
+    (imported === undefined ? undefined : refused(imported, 409)) ??
     orderProblem(command, held, before?.phase) ??
     fenceProblem(scope, context, command, before?.phase);
   if (problem !== undefined) return problem;
@@ -114,6 +121,26 @@ function finishedProblem(
   return isFinished && command.phase !== 'final' && !isRehearsalRule(command)
     ? refused(finishedText, 409)
     : undefined;
+}
+
+/** Why there is no step back from the gateways once they import Consul's ACLs; undefined: this step is possible. */
+export function importedProblem(
+  view: ReadView,
+  step: Pick<MigrationStep, 'of' | 'prefix' | 'phase'>,
+  before: Phase | undefined,
+): string | undefined {
+  const { acl = 'off', aclPause } = migrationSource(view) ?? {};
+  const isBack =
+    before !== undefined &&
+    authorityOf(before) === 'here' &&
+    phases.indexOf(step.phase) < phases.indexOf(before);
+  if (!isBack || acl === 'off' || isRehearsalRule(step)) return undefined;
+  if (getAcl(view, 'bootstrap', '') === undefined)
+    return aclPause && '"grapevine migrate finish" is importing the ACLs: try again in 30 s';
+  return (
+    'the ACLs are imported, so there is no step back: Consul lacks new tokens, and accepts revoked ones. Nothing was changed. ' +
+    'Complete the migration with "grapevine migrate finish"'
+  );
 }
 
 /** `before`: the present phase of the prefix; undefined when no migration covers it. */
@@ -265,7 +292,27 @@ function setSource(scope: WriteScope, { source }: MigrationSourceSet): Migration
   }
   // A gateway that only reports a new timeline says nothing of ACLs and servers: what is known of them stands.
   const known = held?.id === source.id ? held : {};
-  scope.put(Kind.migration, sourceKey, encodeValue({ ...known, ...source }));
+  const { aclPause: _, ...told } = source;
+  scope.put(Kind.migration, sourceKey, encodeValue({ ...known, ...told }));
+  return { kind: 'migration' };
+}
+
+function pauseAcls(scope: WriteScope, { id, isOn }: MigrationAclPause): MigrationOutcome {
+  const held = migrationSource(scope.view);
+  if (held === undefined) return refused('no Consul is being migrated', 409);
+  // The pause stays after the import. Its end could otherwise reach a gateway first, which would then write to Consul again.
+  if (getAcl(scope.view, 'bootstrap', '') !== undefined)
+    return isOn
+      ? refused('this fleet has access control lists of its own already', 409)
+      : { kind: 'migration' };
+  const { aclPause, ...source } = held;
+  if (isOn)
+    scope.put(
+      Kind.migration,
+      sourceKey,
+      encodeValue({ ...source, aclPause: { id, untilMs: scope.nowMs + aclPauseMsMax } }),
+    );
+  else if (aclPause?.id === id) scope.put(Kind.migration, sourceKey, encodeValue(source));
   return { kind: 'migration' };
 }
 

@@ -63,6 +63,11 @@ export interface MigrationSource {
    * by one of them. Undefined: no gateway has told them yet.
    */
   readonly servers?: readonly string[];
+  /**
+   * Set while the gateways hold writes of ACLs for their import. The import may end only before `untilMs`, by the clock of the
+   * root zone's owner. Only `MigrationAclPause` changes it.
+   */
+  readonly aclPause?: { readonly id: string; readonly untilMs: number };
 }
 
 export const sourceAcls = ['off', 'allow', 'deny'] as const;
@@ -106,7 +111,17 @@ export interface MigrationSourceSet {
   readonly source: MigrationSource;
 }
 
-export type MigrationCommand = MigrationStep | MigrationForget | MigrationSourceSet;
+/** Begins or ends the write pause of the ACLs. The same owner decides the import, so it can never follow the end of its pause. */
+export interface MigrationAclPause {
+  readonly kind: 'migration-acl-pause';
+  readonly id: string;
+  readonly isOn: boolean;
+}
+
+export const aclPauseMsMax = 30_000;
+export const pauseOverText = 'the write pause of the ACLs has ended before their import';
+
+export type MigrationCommand = MigrationStep | MigrationForget | MigrationSourceSet | MigrationAclPause;
 
 /** `rule`: the rule after a step; left out by the other commands. */
 export type MigrationOutcome = { readonly kind: 'migration'; readonly rule?: PhaseRule } | Refusal;
