@@ -1,3 +1,4 @@
+import { immortalLocks, judgeLostLocks } from '../locks/lost-locks.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { judgeAclReplication } from '../steps/federation.ts';
 import type { Gate } from '../gates/gates.ts';
@@ -28,6 +29,8 @@ export async function checkTakeOver(
       { name: 'source-datacenter', passedBy: 'nothing', ...judgeDatacenter(fit) },
       { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
       { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
+      // Consul cannot check new tokens, so the sessions leave it with the import.
+      { name: 'no-held-locks', ...judgeLostLocks(immortalLocks(context), 'final') },
     ],
     // This is asked after the comparison, during which any token may have revealed the setting.
     keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),

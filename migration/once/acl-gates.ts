@@ -1,10 +1,20 @@
 import { z } from 'zod';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
 import type { Requester } from '../consul/http/connection.ts';
-import { answerBytesMax, answerTo, type Target } from './acl-lists.ts';
+import { answerBytesMax, answerTo, type Reading, type Target } from './acl-lists.ts';
+
+export const [writePauseGate, authMethodsGate] = ['acl-write-pause', 'acl-auth-methods'];
+
+/** The gates that no step has. */
+export const importGates: readonly string[] = [writePauseGate, authMethodsGate];
 
 /** The gates of `migrate acl` that `-skip` takes. */
-export const skippableGates: readonly string[] = ['acl-verdicts', 'no-other-datacenters'];
+export const skippableGates: readonly string[] = [
+  'acl-verdicts',
+  'no-other-datacenters',
+  'no-held-locks',
+  ...importGates,
+];
 
 const checkPath = '/v1/grapevine/migration/acl-check';
 /** The gateways ask Consul about every token that they have seen. */
@@ -67,4 +77,13 @@ export async function passAclGates(
           ),
     unchecked: gates.flatMap(({ unchecked }) => unchecked),
   };
+}
+
+/** Throws if clients have logged in with an auth method that the gateways lack. They could not log in again. */
+export function passAuthMethods({ usedMethodsLeft }: Reading, skip: readonly string[]): void {
+  if (usedMethodsLeft.length === 0 || skip.includes(authMethodsGate)) return;
+  throw new Error(
+    `the gate ${authMethodsGate} is red: clients have logged in with ${usedMethodsLeft.join(', ')}, and the gateways have no such auth ` +
+      `method. Move them to a method of the type jwt or kubernetes, and delete the old one. To continue anyway: -skip ${authMethodsGate}`,
+  );
 }

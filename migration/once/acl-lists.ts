@@ -1,4 +1,10 @@
-import { isJsonObject, parseJson, type JsonObject, type JsonValue } from '../../compat/wire/go-json.ts';
+import {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+  parseJson,
+  renderJson,
+} from '../../compat/wire/go-json.ts';
 import type { Requester, WireRequest } from '../consul/http/connection.ts';
 
 // Reads the access control lists of a Consul, and tells what of them a fleet cannot take over.
@@ -29,11 +35,18 @@ export interface Reading {
   readonly primary: string | undefined;
   /** The other datacenters, in the primary. */
   readonly others: readonly string[];
-  /** Changes with every change of the lists. */
-  readonly state: string;
+  /** The auth methods in `left` that have tokens. */
+  readonly usedMethodsLeft: readonly string[];
 }
 
-export async function readLists(source: Requester, { datacenter, keyListPolicy }: Target): Promise<Reading> {
+/** Entries that were read one by one, by their text in the list. That text has their index, so it changes when they do. */
+export type KnownEntries = Map<string, JsonObject>;
+
+export async function readLists(
+  source: Requester,
+  { datacenter, keyListPolicy }: Target,
+  known: KnownEntries,
+): Promise<Reading> {
   const left: string[] = [];
   const replication = await ask(source, '/v1/acl/replication');
   const status = isJsonObject(replication) && replication['Enabled'] === true ? replication : undefined;
@@ -41,10 +54,20 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
   // Without replication of tokens a secondary has nothing local, and would list what is local to the primary.
   const hasOwn = status === undefined || textOf(status, 'ReplicationType') === 'tokens';
   // Lists have neither rules nor, before Consul 1.10.1, secrets.
-  const policies = status ? [] : await readEach(source, '/v1/acl/policies', 'ID', '/v1/acl/policy/');
+  const policies = status
+    ? []
+    : await readEach(source, '/v1/acl/policies', 'ID', '/v1/acl/policy/', { known });
   const roles = status ? [] : await readList(source, '/v1/acl/roles');
   const isOwn = (token: JsonObject): boolean => status === undefined || token['Local'] === true;
-  const all = hasOwn ? await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/', isOwn) : [];
+  const isWhole = (token: JsonObject): boolean =>
+    textOf(token, 'SecretID') !== '' && token['Legacy'] !== true;
+  const all = hasOwn
+    ? await readEach(source, '/v1/acl/tokens', 'AccessorID', '/v1/acl/token/', {
+        known,
+        isWanted: isOwn,
+        isWhole,
+      })
+    : [];
   if (all.some((token) => ['', '<hidden>'].includes(textOf(token, 'SecretID')))) {
     throw new Error('Consul hides the secrets of its tokens: name a token with acl:write there');
   }
@@ -72,7 +95,7 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
     );
   }
   const allMethods = hasOwn
-    ? await readEach(source, '/v1/acl/auth-methods', 'Name', '/v1/acl/auth-method/')
+    ? await readEach(source, '/v1/acl/auth-methods', 'Name', '/v1/acl/auth-method/', { known })
     : [];
   const methods = allMethods.filter((method) => {
     const isKnown = methodTypes.includes(textOf(method, 'Type'));
@@ -91,34 +114,69 @@ export async function readLists(source: Requester, { datacenter, keyListPolicy }
     AuthMethods: methods,
     BindingRules: rules,
   };
-  const state = tables.flatMap((name) =>
-    lists[name].map(
-      (entry) =>
-        `${name} ${textOf(entry, 'ID', 'AccessorID', 'Name')} ${String(entry['ModifyIndex'] as number)}`,
-    ),
-  );
+  const used = new Set(tokens.map((token) => textOf(token, 'AuthMethod')));
   return {
     lists,
     left,
     primary,
     others: status === undefined && own === datacenter ? others : [],
-    state: state.toSorted().join('\n'),
+    usedMethodsLeft: allMethods
+      .filter((method) => !methods.includes(method) && used.has(textOf(method, 'Name')))
+      .map((method) => `${JSON.stringify(textOf(method, 'Name'))} (${textOf(method, 'Type')})`),
   };
 }
 
-/** The entries of a list, each read by itself. One that was deleted meanwhile is left out. */
+interface ReadEachOptions {
+  readonly known?: KnownEntries;
+  readonly isWanted?: (entry: JsonObject) => boolean;
+  /** Whether the list has all of an entry. */
+  readonly isWhole?: (entry: JsonObject) => boolean;
+}
+
+/** The entries of a list, each read by itself where the list has only a part. One that was deleted meanwhile is left out. */
 export async function readEach(
   source: Requester,
   list: string,
   id: string,
   one: string,
-  isWanted: (entry: JsonObject) => boolean = () => true,
+  { known = new Map(), isWanted = () => true, isWhole = () => false }: ReadEachOptions = {},
 ): Promise<readonly JsonObject[]> {
+  const readOne = async (listed: JsonObject): Promise<JsonValue | undefined> => {
+    if (isWhole(listed)) return listed;
+    const text = renderJson(listed);
+    const entry =
+      known.get(text) ?? (await ask(source, `${one}${encodeURIComponent(textOf(listed, id))}`, missing));
+    if (isJsonObject(entry) && typeof listed['ModifyIndex'] === 'number') known.set(text, entry);
+    return entry;
+  };
   const entries = (await readList(source, list)).filter(isWanted);
-  const read = await Promise.all(
-    entries.map((entry) => ask(source, `${one}${encodeURIComponent(textOf(entry, id))}`, missing)),
-  );
-  return read.filter(isJsonObject);
+  return (await Promise.all(entries.map(readOne))).filter(isJsonObject);
+}
+
+export interface ListChanges {
+  readonly name: (typeof tables)[number];
+  /** New entries too. */
+  readonly changed: readonly JsonObject[];
+  readonly removed: readonly JsonObject[];
+}
+
+/** What has become of each list between two readings. */
+export function changesOf(before: Lists, after: Lists): readonly ListChanges[] {
+  return tables.map((name) => {
+    const indexes = new Map(before[name].map((entry) => [idOf(entry), entry['ModifyIndex']]));
+    const ids = new Set(after[name].map(idOf));
+    return {
+      name,
+      changed: after[name].filter(
+        (entry) => !indexes.has(idOf(entry)) || indexes.get(idOf(entry)) !== entry['ModifyIndex'],
+      ),
+      removed: before[name].filter((entry) => !ids.has(idOf(entry))),
+    };
+  });
+}
+
+export function idOf(entry: JsonObject): string {
+  return textOf(entry, 'ID', 'AccessorID', 'Name');
 }
 
 export async function readList(source: Requester, path: string): Promise<readonly JsonObject[]> {

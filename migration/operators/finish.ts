@@ -17,16 +17,19 @@ const dependents: ReadonlySet<string> = new Set([
   'no-client-agents',
   'no-service-mesh',
   'no-other-datacenters',
+  'consul-servers',
 ]);
 
 /**
- * `migrate finish`: checks everything, asks the operator, and then takes all rules to `final`, imports the ACLs, waits for the
- * sessions, and removes Consul's servers from the catalog. Each part skips what is done, so the command can be repeated.
- * Resolves only if Consul can be turned off.
+ * `migrate finish`: checks everything, asks the operator, and then imports the ACLs, takes all rules to `final`, waits for the
+ * sessions, and removes Consul's servers from the catalog. The import comes first, so that its failure leaves the rollback possible.
+ * Each part skips what is done, so the command can be repeated. Resolves only if Consul can be turned off.
+ *
+ * `importAcls` resolves to the changes that were made directly at Consul during the import.
  */
 export async function finish(
   runner: StepRunner,
-  importAcls: (dryRun: boolean) => Promise<void>,
+  importAcls: (dryRun: boolean) => Promise<readonly string[]>,
 ): Promise<void> {
   const before = await runner.status();
   const rules = before.rules.filter(({ rehearsal }) => rehearsal !== true);
@@ -46,11 +49,17 @@ export async function finish(
 
   const subjects = subjectsOf(rules, [], undefined);
   if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
+  const missed = hasAcls ? await importAcls(false) : [];
   await runner.all(subjects, 'final');
-  if (hasAcls) await importAcls(false);
   const after = await untilSessionsMoved(runner);
   await removeServers(runner, after.source?.servers ?? []);
 
+  if (missed.length > 0) {
+    throw new CommandFailure(
+      `The gateways no longer need Consul, but their ACLs lack what was changed directly at Consul during the import: ${missed.join('; ')}. ` +
+        'Repeat those changes at a gateway, and run this command again',
+    );
+  }
   const skipped = new Set(
     after.rules.flatMap(({ overridden }) => overridden).filter((name) => dependents.has(name)),
   );

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { addClientFlags } from '../../../compat/cli/shared/client-flags.ts';
 import { CommandFailure } from '../../../compat/cli/shared/failure.ts';
 import { boolFlag, listFlag, textFlag } from '../../../compat/cli/shared/flags.ts';
+import type { ImportState } from './once/acl-command.ts';
 import { runOn } from './run-on.ts';
 import { runSteps, type StepFlags } from './step-command.ts';
 import type { StepRunner } from '../../../migration/operators/step-runner.ts';
@@ -18,7 +19,7 @@ export function registerFinish(migrate: Command): void {
       .command('finish')
       .summary('End a migration, so that Consul can be turned off')
       .description(
-        'Takes all keys and the catalog from cutover to final, imports the ACLs, waits until the sessions have moved, and\n' +
+        'Imports the ACLs, takes all keys and the catalog from cutover to final, waits until the sessions have moved, and\n' +
           "removes Consul's servers from the catalog. It checks everything first, and then asks. You can run it again.",
       )
       .addOption(textFlag('from', 'address', 'A server of Consul. Required if Consul has ACLs.'))
@@ -41,9 +42,17 @@ export function registerFinish(migrate: Command): void {
       'after',
       '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage.',
     )
-    .action((flags: FinishFlags) => {
+    .action(async (flags: FinishFlags) => {
+      const { importGates } = await import('../../../migration/once/acl-gates.ts');
       const said = new Set<string>();
-      return runSteps(flags, (runner) => finish(runner, (dryRun) => importAcls(runner, flags, dryRun, said)));
+      const state: ImportState = { known: new Map(), without: flags.without ?? [] };
+      const skip = (flags.skip ?? []).filter((name) => !importGates.includes(name));
+      return runSteps({ ...flags, skip }, (runner) =>
+        finish(runner, async (dryRun) => {
+          await importAcls(runner, flags, dryRun, said, state);
+          return state.directChanges ?? [];
+        }),
+      );
     });
 }
 
@@ -53,6 +62,7 @@ async function importAcls(
   flags: FinishFlags,
   dryRun: boolean,
   said: Set<string>,
+  state: ImportState,
 ): Promise<void> {
   const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
   if (from === undefined)
@@ -83,6 +93,7 @@ async function importAcls(
         complain: once(host.complain),
         progress: { ...host.progress, line: once(host.progress.line) },
       },
+      state,
     ),
   );
   // With 1 the command has named what it leaves out, and imports the rest.

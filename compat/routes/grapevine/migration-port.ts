@@ -26,6 +26,7 @@ export type MigrationOrder =
   | 'report-probe'
   | 'quarantine-drop'
   | 'accept-source'
+  | 'acl-pause'
   | 'host';
 
 /** `body`: JSON, or with a status of 400 or higher a message. */

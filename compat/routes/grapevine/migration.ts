@@ -89,6 +89,7 @@ export const migrationRoutes: readonly Route[] = [
   { path: `${base}/usage`, methods: { GET: question('usage') }, ...own, note },
   { path: `${base}/samples`, methods: { GET: question('samples') }, ...own, note },
   { path: `${base}/acl-check`, methods: { GET: question('acl-check') }, ...own, guard: needsAclWrite, note },
+  { path: `${base}/acl-pause`, methods: { PUT: order('acl-pause') }, ...own, guard: needsAclWrite, note },
   { path: `${base}/quarantine`, methods: { GET: question('quarantine') }, ...own, note },
   { path: `${base}/quarantine/drop`, methods: { PUT: order('quarantine-drop') }, ...own, note },
   { path: `${base}/accept-source`, methods: { PUT: order('accept-source') }, ...own, note },

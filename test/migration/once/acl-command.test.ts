@@ -31,7 +31,7 @@ async function serve(answer: (path: string, body: string) => string | undefined)
 /** Runs the command against a source without any ACLs, and a gateway that answers until a request that has `word`. */
 async function complaintsWhenLost(word: string): Promise<string> {
   const from = await serve((path) => (path.endsWith('/replication') ? '{"Enabled":false}' : '[]'));
-  const to = await serve((_, body) => (body.includes(word) ? undefined : '{}'));
+  const to = await serve((_, body) => (body.includes(word) ? undefined : '{"id":null}'));
   const host = testHost(jumpingClock());
   expect(await aclCommand({ from, to }, host)).toBe(2);
   return host.complained.join('\n');
@@ -54,6 +54,7 @@ async function takeOver(
   let sent = '';
   const to = await serve((path, body) => {
     if (path.endsWith('/acl-check')) return JSON.stringify(check);
+    if (path.endsWith('/acl-pause')) return '{"id":null}';
     sent += body;
     return '{"Datacenter":"eu","KeyListPolicy":false}';
   });
@@ -72,8 +73,18 @@ const federated = {
   '/v1/acl/auth-method/sso': { Name: 'sso', Type: 'oidc' },
 };
 
+const lossAccepted = { skip: ['acl-auth-methods'] };
+
+test('an auth method that the gateways lack refuses the import only if it has tokens', async () => {
+  const { code, said, sent } = await takeOver(federated);
+  expect([code, sent]).toEqual([2, '{"DryRun":true}']);
+  expect(said).toMatch(/acl-auth-methods is red: clients have logged in with "cloud" \(aws-iam\), and/);
+  const unused = { ...federated, '/v1/acl/tokens': [] };
+  expect(await takeOver(unused)).toMatchObject({ code: 1, sent: expect.stringContaining('"Last"') });
+});
+
 test('a dry run names what cannot be taken over and what could not return, and sends nothing', async () => {
-  const { code, said, sent } = await takeOver(federated, true);
+  const { code, said, sent } = await takeOver(federated, true, lossAccepted);
   expect([code, sent]).toEqual([1, '{"DryRun":true}']);
   expect(said.split('\n').slice(1)).toEqual([
     'Not imported:',
@@ -86,8 +97,14 @@ test('a dry run names what cannot be taken over and what could not return, and s
 });
 
 test('a local token is taken over into its own datacenter only', async () => {
-  expect((await takeOver(federated)).sent.match(/\w+-secret/g)).toEqual(['global-secret']);
-  const { sent } = await takeOver({ ...federated, '/v1/catalog/datacenters': ['eu', 'us'] });
+  expect((await takeOver(federated, false, lossAccepted)).sent.match(/\w+-secret/g)).toEqual([
+    'global-secret',
+  ]);
+  const { sent } = await takeOver(
+    { ...federated, '/v1/catalog/datacenters': ['eu', 'us'] },
+    false,
+    lossAccepted,
+  );
   expect(sent.match(/\w+-secret/g)).toEqual(['local-secret', 'global-secret']);
 });
 

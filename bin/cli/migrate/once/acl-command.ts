@@ -1,17 +1,22 @@
-import { renderJson, type JsonObject } from '../../../../compat/wire/go-json.ts';
-import type { Requester } from '../../../../migration/consul/http/connection.ts';
+import { renderJson } from '../../../../compat/wire/go-json.ts';
 import { count } from '../../../../compat/cli/terminal/format.ts';
+import {
+  askPause,
+  directChanges,
+  sendPart,
+  switchAcls,
+  SwitchInDoubt,
+} from '../../../../migration/once/acl-switch.ts';
 import { errorText } from '../../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { passAclGates, skippableGates } from '../../../../migration/once/acl-gates.ts';
+import { passAclGates, passAuthMethods, skippableGates } from '../../../../migration/once/acl-gates.ts';
 import {
-  answerBytesMax,
-  answerTo,
-  readLists,
-  tables,
+  type KnownEntries,
   type Lists,
   type Reading,
+  readLists,
+  tables,
 } from '../../../../migration/once/acl-lists.ts';
 import { aclWarnings } from '../../../../migration/once/acl-warnings.ts';
 import { followPrimary, untilPrimaryMigrated } from '../../../../migration/once/acl-primary.ts';
@@ -22,14 +27,21 @@ export type AclFlags = CommonFlags & {
   readonly skip?: readonly string[];
 };
 
-const takeOverPath = '/v1/grapevine/acl/take-over';
-/** Entries that go to the gateway at once. */
-const entriesPerPart = 100;
-/** How often everything is read again where somebody changes it meanwhile. */
-const attemptsMax = 5;
+/** What the calls of one `migrate finish` share. */
+export interface ImportState {
+  readonly known: KnownEntries;
+  /** Names of gateways that are not waited for. */
+  readonly without: readonly string[];
+  /** Set after the import: what was changed directly at Consul meanwhile. */
+  directChanges?: readonly string[];
+}
 
 /** `grapevine migrate acl`: the last step of a move, after which the fleet's own access control lists count. */
-export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode> {
+export async function aclCommand(
+  flags: AclFlags,
+  host: Host,
+  state: ImportState = { known: new Map(), without: [] },
+): Promise<ExitCode> {
   const settings = readSettings(flags, host.env);
   if (!settings.ok) {
     host.complain(settings.error);
@@ -39,22 +51,24 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
   const mistyped = skip.find((name) => !skippableGates.includes(name));
   if (mistyped !== undefined) {
     host.complain(
-      `cannot skip ${JSON.stringify(mistyped)}: this command can skip only ${skippableGates.join(' and ')}`,
+      `cannot skip ${JSON.stringify(mistyped)}: this command can skip only ${skippableGates.join(', ')}`,
     );
     return 2;
   }
   const { sourceToken, targetToken } = settings.value;
   // The gateways accept Consul's tokens for as long as they enforce Consul's ACLs.
   const tokens = { ...settings.value, targetToken: targetToken || sourceToken };
-  let isLastSent = false;
   const sides = openSides(tokens, host.clock, host.signal, (_side, text) => host.progress.line(text));
   try {
-    const said = JSON.parse(await send(sides.target, { DryRun: true })) as {
+    const said = JSON.parse(await sendPart(sides.target, { DryRun: true })) as {
       Datacenter?: string;
       KeyListPolicy?: boolean;
     };
     const target = { datacenter: said.Datacenter ?? '', keyListPolicy: said.KeyListPolicy === true };
-    let reading = await readLists(sides.source, target);
+    const read = (): Promise<Reading> => readLists(sides.source, target, state.known);
+    const say = (line: string): void => host.progress.line(line);
+    const how = { gateway: sides.target, read, clock: host.clock, skip, without: state.without, say };
+    let reading = await read();
     const following =
       reading.primary === undefined
         ? undefined
@@ -62,38 +76,37 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
             gateway: sides.target,
             primary: reading.primary,
             sleep: (ms: number) => host.clock.sleep(ms, host.signal),
-            say: (line: string) => host.progress.line(line),
+            say,
           };
     if (following !== undefined) await untilPrimaryMigrated(following);
     // Before the gates, because such a policy may be why one of them is red.
     for (const line of aclWarnings(reading.lists)) host.complain(`Warning: ${line}.`);
     const { lines, unchecked } = await passAclGates(sides, target, skip);
     for (const line of lines) host.progress.line(line);
+    passAuthMethods(reading, skip);
+    await askPause(how, true);
     if (flags.dryRun !== true) {
       for (const each of reading.left) host.progress.line(`Will not import ${each}`);
       host.progress.line(noWayBack(reading.lists));
       if (following !== undefined) await followPrimary(following);
-      for (let attempt = 1; ; attempt++) {
-        await sendLists(sides.target, reading.lists);
-        const again = await readLists(sides.source, target);
-        if (again.state === reading.state) break;
-        if (attempt === attemptsMax)
-          throw new Error("Consul's ACLs keep changing: stop what changes them, and run the command again");
-        reading = again;
-      }
-      isLastSent = true;
-      await send(sides.target, { Last: true });
+      const switched = await switchAcls(how, reading);
+      ({ reading } = switched);
+      if (switched.pausedMs !== undefined)
+        say(`Writes of ACLs were paused for ${Math.round(switched.pausedMs)} ms`);
+      state.directChanges = await directChanges(how, reading);
     }
     host.progress.end();
     const isDryRun = flags.dryRun === true;
     host.print(
       flags.json === true ? reportJson(reading, isDryRun, unchecked) : reportText(reading, isDryRun),
     );
-    return reading.left.length > 0 ? 1 : 0;
+    const direct = state.directChanges ?? [];
+    if (direct.length > 0) host.complain(directChangesText(direct));
+    return reading.left.length + direct.length > 0 ? 1 : 0;
   } catch (error) {
     host.progress.end();
     host.complain(withTokenHint(errorText(error), tokens));
-    host.complain(isLastSent ? unknownEnd : 'Nothing was imported.');
+    host.complain(error instanceof SwitchInDoubt ? unknownEnd : 'Nothing was imported.');
     return 2;
   } finally {
     sides.close();
@@ -103,6 +116,13 @@ export async function aclCommand(flags: AclFlags, host: Host): Promise<ExitCode>
 const unknownEnd =
   'Everything was sent, but the gateway did not confirm it. Run the command again: it either imports the ACLs, ' +
   'or says that this fleet has some of its own already, which means that the import succeeded.';
+
+function directChangesText(changes: readonly string[]): string {
+  return [
+    'These changes were made directly at Consul during the import, and the gateways lack them. Repeat each at a gateway, and point its client at a gateway:',
+    ...changes.map((each) => `  ${each}`),
+  ].join('\n');
+}
 
 function reportJson(
   { lists, left, primary }: Reading,
@@ -153,26 +173,3 @@ const words: Readonly<Record<(typeof tables)[number], string>> = {
   AuthMethods: 'auth methods',
   BindingRules: 'binding rules',
 };
-
-async function sendLists(target: Requester, lists: Lists): Promise<void> {
-  await send(target, { First: true });
-  for (const name of tables) {
-    for (let at = 0; at < lists[name].length; at += entriesPerPart) {
-      await send(target, { [name]: lists[name].slice(at, at + entriesPerPart) });
-    }
-  }
-}
-
-async function send(target: Requester, part: JsonObject): Promise<string> {
-  const request = {
-    method: 'PUT',
-    path: takeOverPath,
-    body: renderJson(part),
-    bytesMax: answerBytesMax,
-  } as const;
-  const { status, text: why } = await answerTo(target, request);
-  // The last part was taken, and its answer lost: it was sent again.
-  const isDone = part['Last'] === true && why.includes('of its own already');
-  if (status !== 200 && !isDone) throw new Error(`${target.address}: ${status} ${why.slice(0, 500)}`);
-  return why;
-}

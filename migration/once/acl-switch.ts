@@ -1,0 +1,185 @@
+import { z } from 'zod';
+import { renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
+import { pauseOverText } from '../../src/state/migration/phases.ts';
+import type { Requester } from '../consul/http/connection.ts';
+import { writePauseGate } from './acl-gates.ts';
+import {
+  answerBytesMax,
+  answerTo,
+  changesOf,
+  idOf,
+  tables,
+  textOf,
+  type ListChanges,
+  type Lists,
+  type Reading,
+} from './acl-lists.ts';
+
+// The switch from Consul's ACLs to the gateways' own. The command sends all lists while clients still change them. Then the gateways
+// pause writes of ACLs (../acl/acl-pause.ts), and the command reads Consul again, sends what has changed, and puts the lists in force.
+
+export interface Switch {
+  readonly gateway: Requester;
+  readonly read: () => Promise<Reading>;
+  readonly clock: Clock;
+  readonly skip: readonly string[];
+  /** Names of gateways that are not waited for. */
+  readonly without: readonly string[];
+  readonly say: (line: string) => void;
+}
+
+export interface Switched {
+  /** What is in force now. */
+  readonly reading: Reading;
+  /** Undefined: writes were not paused. */
+  readonly pausedMs: number | undefined;
+}
+
+/** The last part was sent, and nobody knows whether it has arrived. */
+export class SwitchInDoubt extends Error {}
+
+const takeOverPath = '/v1/grapevine/acl/take-over';
+const pausePath = '/v1/grapevine/migration/acl-pause';
+/** Entries that go to the gateway at once. */
+const entriesPerPart = 100;
+const attemptsMax = 5;
+/** Between two pauses, the writes that were held get this time. */
+const restMs = 2000;
+
+export async function switchAcls(how: Switch, first: Reading): Promise<Switched> {
+  const { gateway, read, clock, say } = how;
+  await sendAll(gateway, first.lists);
+  let sent = first;
+  for (let attempt = 1; ; attempt++) {
+    const startMs = clock.monoMs();
+    const pause = await askPause(how, false);
+    if (pause === undefined) return { reading: await switchWhenQuiet(how, sent), pausedMs: undefined };
+    try {
+      const last = await read();
+      await sendChanges(gateway, changesOf(sent.lists, last.lists));
+      sent = last;
+      await sendLast(gateway, { Pause: pause });
+      return { reading: last, pausedMs: clock.monoMs() - startMs };
+    } catch (error) {
+      // If this fails too, the gateways end the pause themselves.
+      await put(gateway, pausePath, { end: pause }).catch(() => undefined);
+      if (!errorText(error).includes(pauseOverText) || attempt === attemptsMax) throw error;
+      say('The import took longer than the 30 s for which writes of ACLs may wait. Trying again');
+      await clock.sleep(restMs);
+    }
+  }
+}
+
+/** The id of a new write pause. Undefined: no gateway forwards writes to Consul, or the operator has skipped the gate. */
+export async function askPause(
+  { gateway, skip, without }: Switch,
+  dryRun: boolean,
+): Promise<string | undefined> {
+  if (skip.includes(writePauseGate)) return undefined;
+  const { status, text } = await put(gateway, pausePath, { dryRun, without });
+  if (status === 200) return z.object({ id: z.string().nullable() }).parse(JSON.parse(text)).id ?? undefined;
+  const isOlder = status === 404 || status === 501;
+  if (isOlder && !(await isMigrating(gateway))) return undefined;
+  const why = isOlder
+    ? `${gateway.address} cannot hold writes of ACLs: upgrade every gateway first`
+    : text.slice(0, 1000);
+  throw new Error(
+    `the gate ${writePauseGate} is red: ${why}. To continue anyway, if nothing changes ACLs meanwhile: -skip ${writePauseGate}`,
+  );
+}
+
+async function isMigrating(gateway: Requester): Promise<boolean> {
+  const { status, text } = await answerTo(gateway, {
+    method: 'GET',
+    path: '/v1/grapevine/migration/status',
+    bytesMax: answerBytesMax,
+  });
+  return status !== 404 && !/"rules":\s*\[\]/.test(text);
+}
+
+/** Without a pause, the lists are put in force once two readings agree. Earlier releases take only whole lists. */
+async function switchWhenQuiet({ gateway, read }: Switch, first: Reading): Promise<Reading> {
+  for (let attempt = 1, sent = first; ; attempt++) {
+    const again = await read();
+    if (
+      changesOf(sent.lists, again.lists).every(
+        ({ changed, removed }) => changed.length + removed.length === 0,
+      )
+    ) {
+      await sendLast(gateway, {});
+      return sent;
+    }
+    if (attempt === attemptsMax)
+      throw new Error("Consul's ACLs keep changing: stop what changes them, and run the command again");
+    await sendAll(gateway, again.lists);
+    sent = again;
+  }
+}
+
+const singular: Readonly<Record<ListChanges['name'], string>> = {
+  Policies: 'policy',
+  Roles: 'role',
+  Tokens: 'token',
+  AuthMethods: 'auth method',
+  BindingRules: 'binding rule',
+};
+
+/** What clients have changed directly at Consul since the last reading, which the gateways lack. Never rejects. */
+export async function directChanges({ read, clock }: Switch, imported: Reading): Promise<readonly string[]> {
+  try {
+    // Consul deletes expired tokens itself, and the gateways end them too. Its clock may be a little ahead.
+    const hasExpired = (entry: JsonObject): boolean =>
+      Date.parse(textOf(entry, 'ExpirationTime')) <= clock.fleetMs() + 5000;
+    return changesOf(imported.lists, (await read()).lists).flatMap(({ name, changed, removed }) => [
+      ...changed.map((entry) => `${singular[name]} ${idOf(entry)} was created or changed`),
+      ...removed
+        .filter((entry) => !hasExpired(entry))
+        .map((entry) => `${singular[name]} ${idOf(entry)} was deleted`),
+    ]);
+  } catch (error) {
+    return [`Consul could not be read again, so anything may have changed: ${errorText(error)}`];
+  }
+}
+
+async function sendAll(gateway: Requester, lists: Lists): Promise<void> {
+  await sendPart(gateway, { First: true });
+  await sendChanges(
+    gateway,
+    tables.map((name) => ({ name, changed: lists[name], removed: [] })),
+  );
+}
+
+/** Deletions come first, because a new entry may have the name of a deleted one. */
+async function sendChanges(gateway: Requester, changes: readonly ListChanges[]): Promise<void> {
+  const inParts = async (field: string, entries: readonly (JsonObject | string)[]): Promise<void> => {
+    for (let at = 0; at < entries.length; at += entriesPerPart)
+      await sendPart(gateway, { [field]: entries.slice(at, at + entriesPerPart) });
+  };
+  for (const { name, removed } of changes) await inParts(`Removed${name}`, removed.map(idOf));
+  for (const { name, changed } of changes) await inParts(name, changed);
+}
+
+async function sendLast(gateway: Requester, part: JsonObject): Promise<void> {
+  const { status, text } = await put(gateway, takeOverPath, { ...part, Last: true }).catch(
+    (error: unknown) => {
+      throw new SwitchInDoubt(errorText(error));
+    },
+  );
+  // The part was taken, its response was lost, and it was sent again.
+  if (status === 200 || text.includes('of its own already')) return;
+  const why = `${gateway.address}: ${status} ${text.slice(0, 500)}`;
+  throw status >= 500 ? new SwitchInDoubt(why) : new Error(why);
+}
+
+/** Returns the gateway's response. */
+export async function sendPart(gateway: Requester, part: JsonObject): Promise<string> {
+  const { status, text } = await put(gateway, takeOverPath, part);
+  if (status !== 200) throw new Error(`${gateway.address}: ${status} ${text.slice(0, 500)}`);
+  return text;
+}
+
+function put(gateway: Requester, path: string, body: JsonObject): ReturnType<typeof answerTo> {
+  return answerTo(gateway, { method: 'PUT', path, body: renderJson(body), bytesMax: answerBytesMax });
+}
