@@ -1,4 +1,5 @@
 import type { Zones } from '../src/state/zones/zones.ts';
+import { serveSettings } from './fleet/fleet-settings.ts';
 import type { SessionStrategy } from './locks/session-pairs.ts';
 import { UsageCounts } from './report/usage/usage-counts.ts';
 import { isFinished } from './ports/is-over.ts';
@@ -8,6 +9,10 @@ import { serveRuleTerms } from './dual-write/fleet-term.ts';
 import { IntentLog } from './dual-write/intent-log.ts';
 import { PhaseInterceptor } from './routing/phase-interceptor.ts';
 import type { WritePauses } from './routing/write-pauses.ts';
+import type { PartsStatus } from './status.ts';
+
+/** For so long after a request without a token, the status counts on more of them. */
+const anonymousMs = 60_000;
 
 export interface ClientRequestsParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -30,6 +35,7 @@ export class ClientRequests implements MigrationPart {
     const { gateway } = context;
     this.#context = context;
     this.intents = new IntentLog(gateway);
+    serveSettings(context, () => gateway.clock.monoMs() - this.interceptor.lastTokenlessMs < anonymousMs);
     serveRuleTerms(gateway, context.phases, pauses);
     this.dual = writesToConsul(context) ? new DualWriter(context, this.intents, zones) : undefined;
     this.interceptor = new PhaseInterceptor(context, {
@@ -52,7 +58,7 @@ export class ClientRequests implements MigrationPart {
     await this.dual?.settled();
   }
 
-  status(): object {
+  status(): PartsStatus['dual'] & Readonly<Record<string, unknown>> {
     const { proxy } = this.#context;
     // A late request, such as that of a report, fails once Consul is turned off. No later success would clear that error.
     const untroubled = isFinished(this.#context) ? { trouble: null, inTrouble: [] } : {};

@@ -64,6 +64,7 @@ import { checkTakeOver } from './acl/take-over-check.ts';
 import { VerdictCheck } from './acl/verdict-check.ts';
 import { askSourceForDns } from './routing/dns-at-source.ts';
 import { WritePauses } from './routing/write-pauses.ts';
+import { openConsulClients } from './steps/consul-clients.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
 import { serveStepCalls } from './steps/step-participant.ts';
 import { openTermKeyRestore } from './steps/term-key-restore.ts';
@@ -189,6 +190,7 @@ export function openMigrator(
 
   const rehearsals = new LastRehearsal(gateway);
   const cleanup = openRehearsalCleanup(context, rehearsals);
+  const consulClients = openConsulClients(context, writing);
   const pause = new CopyingPause(gateway, tail);
   const report = openFleetReport(context, {
     shadow,
@@ -214,7 +216,12 @@ export function openMigrator(
   });
   const askVerdicts = openFleetVerdicts(
     context,
-    new VerdictCheck(access, origin, gateway.clock.monoMs, () => requests.interceptor.hasTokenlessClients),
+    new VerdictCheck(
+      access,
+      origin,
+      gateway.clock.monoMs,
+      () => requests.interceptor.lastTokenlessMs > -Infinity,
+    ),
   );
   const coordinatorParts: StepCoordinatorParts = {
     peers,
@@ -225,6 +232,7 @@ export function openMigrator(
     exported,
     zones,
     evidence: (...step) => report.gates(...step),
+    directWrites: (prefix) => bypass.inWindow(prefix),
     askVerdicts,
     sessionsReady: async (waitMs) => sessions?.ready(waitMs),
     pairHolders: async (prefix) => sessions?.pairHolders(prefix) ?? true,
@@ -302,10 +310,12 @@ export function openMigrator(
       report.start();
       rehearsals.start();
       cleanup.start();
+      consulClients.start();
     },
     stop: async () => {
       pauses.releaseAll();
       await cleanup.stop();
+      await consulClients.stop();
       rehearsals.stop();
       pause.stop();
       await report.stop();

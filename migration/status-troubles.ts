@@ -1,15 +1,58 @@
 import { count, printable } from '../compat/cli/shared/table.ts';
 import { uncopiedText } from './consul/rules/uncopied-keys.ts';
-import type { RuleStatus, StatusBody } from './status.ts';
+import type { RuleStatus, SettingsStatus, StatusBody } from './status.ts';
 
 // What needs attention in a migration. `grapevine status` and the UI's overview both add this list to `statusProblems`.
+
+const namesShown = 5;
 
 export function unreadMigration(why: string): readonly string[] {
   return [`the state of the migration could not be read: ${why}`];
 }
 
 /** What of a migration needs a person, a line each. */
-export function migrationTroubles({ rules, gateways }: StatusBody): readonly string[] {
+export function migrationTroubles(status: StatusBody): readonly string[] {
+  return [...ruleTroubles(status), ...clientTroubles(status)];
+}
+
+/** What harms clients although replication works. */
+export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody): readonly string[] {
+  const isCatalogCutOver = rules.some(
+    ({ kind, phase }) => kind === 'catalog' && (phase === 'cutover' || phase === 'final'),
+  );
+  const late = isCatalogCutOver ? (hosts?.left ?? undefined) : undefined;
+  const crowded = gateways.flatMap(({ name, status }) =>
+    status?.parts?.dual?.source?.takesTurns === true ? [name] : [],
+  );
+  return [
+    late !== undefined &&
+      late.count > 0 &&
+      `Consul's agent runs on ${count(late.count, 'host')} after the catalog's cutover${late.names.length === 0 ? '' : ` (${some(late.names)})`}, ` +
+        'so the gateways do not see the instances there. Replace it with `grapevine swap`, and change the image that such hosts start from',
+    settings && settings.missing.length > 0 && missingSettingsText(settings.missing),
+    settings?.lostDefaultToken &&
+      `clients without a token no longer get the default token of Consul's server (${settings.lostDefaultToken}), and may get 403 or empty ` +
+        'lists. Give them a token, or set acl.tokens.default at the gateways if every client may have it',
+    crowded.length > 0 &&
+      `blocking queries take turns on the connections to Consul at ${some(crowded)}, so watchers get changes seconds late. Give ` +
+        "migration.source an https:// address, or raise Consul's limits.http_max_conns_per_client and leave migration.limits.connections unset",
+  ].flatMap((line) => (line ? [printable(line)] : []));
+}
+
+export function missingSettingsText(missing: SettingsStatus['missing']): string {
+  const names = [...new Set(missing.flatMap(({ gateways }) => gateways))];
+  return (
+    `Consul's servers have ${missing.map(({ key, value }) => `${key} = ${value}`).join(', ')}, which the configuration of ${some(names)} ` +
+    "does not set. Set each key there, to Consul's value or to another one on purpose, and restart those gateways one at a time. " +
+    '`grapevine migrate plan` prints the block to paste'
+  );
+}
+
+function some(names: readonly string[]): string {
+  return `${names.slice(0, namesShown).join(', ')}${names.length > namesShown ? ` and ${names.length - namesShown} more` : ''}`;
+}
+
+function ruleTroubles({ rules, gateways }: StatusBody): readonly string[] {
   return rules.flatMap(({ kind, prefix, phase }) => {
     const name = kind === 'catalog' ? 'the catalog' : `keys below ${shownPrefix(prefix)}`;
     const told = gateways.flatMap(({ status }) =>

@@ -18,6 +18,7 @@ export interface StatusBody {
   /** Gateways that enforce no ACLs although Consul has them. */
   readonly openGateways?: readonly string[];
   readonly hosts?: HostCounts | null;
+  readonly settings?: SettingsStatus | null;
   /** The copier's node name. */
   readonly runner: string | null;
   readonly rehearsal?: {
@@ -60,6 +61,22 @@ export interface StoredRule {
   readonly overridden: readonly string[];
   /** Set for the rule of a rehearsal. */
   readonly rehearsal?: boolean;
+}
+
+/** How the gateways' configuration compares with that of Consul's servers. */
+export interface SettingsStatus {
+  /** Consul departs from its default, and these gateways have not set the key. `value` is Consul's, in HCL. */
+  readonly missing: readonly {
+    readonly key: string;
+    readonly value: string;
+    readonly gateways: readonly string[];
+  }[];
+  /** Why the comparison is incomplete. */
+  readonly unchecked: readonly string[];
+  /** Whether asking again may complete it. */
+  readonly isPending: boolean;
+  /** The accessor id of the default token of Consul's server, if clients of the gateways now lack its permissions. */
+  readonly lostDefaultToken: string | null;
 }
 
 /** How far the hosts are swapped. */
@@ -151,6 +168,8 @@ export interface PartsStatus {
     readonly complete: boolean;
     readonly problem: string | null;
   };
+  /** `source` is null without `migration.source`. */
+  readonly dual: { readonly source?: { readonly takesTurns?: boolean } | null };
   readonly founding: { readonly seenId: string | null; readonly problem: string | null };
   readonly bypass: {
     readonly looksAt: readonly string[];

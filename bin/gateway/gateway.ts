@@ -52,11 +52,12 @@ import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { openPreparedQueries } from './prepared-queries.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
 import {
+  isGiven,
+  type Migration,
   migrationSettings,
   openMigration,
   sourceOnReload,
   withCredentials,
-  type Migration,
 } from './open-migration.ts';
 import { logDefect } from './log-defect.ts';
 import { SessionRenewals } from '../../compat/fleet/session-renewals.ts';
@@ -266,7 +267,10 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   });
 
   const migration = openMigration({
-    settings: withCredentials(settingsOfMigration, () => source),
+    settings: {
+      ...withCredentials(settingsOfMigration, () => source),
+      isSet: (key) => isGiven(config.given, key),
+    },
     gateway,
     replica,
     fleet,

@@ -115,7 +115,7 @@ export function openMigration(parts: MigrationOptions): Migration {
  * What the configuration says of the migration, with the files that it names.
  * @throws StartupError when one cannot be read
  */
-export function migrationSettings({ acl, migration: config }: AgentConfig): MigrationSettings {
+export function migrationSettings({ acl, migration: config, given }: AgentConfig): MigrationSettings {
   const { sources, requestsPerSecondMax, connectionsMax, timeoutMs } = config;
   for (const address of sources) {
     const parsed = parseAddress(address);
@@ -125,6 +125,7 @@ export function migrationSettings({ acl, migration: config }: AgentConfig): Migr
   const { shadowPercent, shadowRequestsPerSecondMax } = config;
   return {
     acl,
+    isSet: (key) => isGiven(given, key),
     sourceId,
     holdMsMax,
     lagMsMax,
@@ -139,12 +140,21 @@ export function migrationSettings({ acl, migration: config }: AgentConfig): Migr
             addresses: sources,
             requestsPerSecondMax,
             connectionsMax,
+            mayAddConnections: !isGiven(given, 'migration.limits.connections'),
             timeoutMs,
             token:
               config.tokenFile === undefined ? config.token : fileText('token_file', config.tokenFile).trim(),
             tls: tlsOf(config),
           },
   };
+}
+
+/** Whether the configuration sets a dotted key. An older spelling has an underscore for the dot, as in `acl_down_policy`. */
+export function isGiven(given: object, key: string): boolean {
+  const value = key
+    .split('.')
+    .reduce<unknown>((block, name) => (block as Record<string, unknown> | undefined)?.[name], given);
+  return value !== undefined || key.replaceAll('.', '_') in given;
 }
 
 /** The same settings with the token and the certificates that `present` has at each time. */

@@ -56,7 +56,10 @@ export async function startTrial({
     config,
     logging,
     version,
-    migration: { ...migrationSettings(config), source: { ...source, connectionsMax, isReadOnly: true } },
+    migration: {
+      ...migrationSettings(config),
+      source: { ...source, connectionsMax, mayAddConnections: true, isReadOnly: true },
+    },
     onFatal: (reason) => failed.abort(new Error(reason)),
     onLeave: () => undefined,
   }).catch((error: unknown) => {

@@ -99,6 +99,11 @@ export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
       tlsServerName,
       tlsSkipVerify,
     },
+    given: {
+      ...running.given,
+      ...(read.given.dns_config && { dns_config: read.given.dns_config }),
+      ...(read.given.recursors && { recursors: read.given.recursors }),
+    },
     nodeMeta: read.nodeMeta,
     services: read.services,
     watches: read.watches,

@@ -72,6 +72,19 @@ tests:
             exp_annotations:
               summary: 'The clock of us-1 is wrong by 10m 0s'
               description: 'The gateways do not use it. Correct it; no restart is needed.'
+  - name: a host that joins Consul after the cutover
+    interval: 30s
+    input_series:
+      - { series: 'grapevine_migration_late_hosts{instance="eu:8500"}', values: '0x10 2x10' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GrapevineHostsAtConsul }
+      - eval_time: 8m
+        alertname: GrapevineHostsAtConsul
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: 'eu:8500' }
+            exp_annotations:
+              summary: 'The gateways do not see the instances of 2 hosts that still report to Consul'
+              description: '`grapevine status` names them. Swap them, and change the image that they start from.'
   - name: a migration that nobody copies for
     interval: 30s
     input_series:

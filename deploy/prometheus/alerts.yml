@@ -141,6 +141,13 @@ groups:
         annotations:
           summary: 'Keys below "{{ $labels.prefix }}" have waited for their repair for more than a minute'
           description: 'Consul does not answer about them. `grapevine migrate repair` asks again.'
+      - alert: GrapevineHostsAtConsul
+        expr: grapevine_migration_late_hosts > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The gateways do not see the instances of {{ $value }} hosts that still report to Consul'
+          description: '`grapevine status` names them. Swap them, and change the image that they start from.'
       - alert: GrapevineContestedKeys
         expr: grapevine_migration_reverse_quarantined > 0
         labels: { severity: warning }

@@ -107,6 +107,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
         what: `Consul is federated, and ${state}. Each datacenter needs gateways of its own`,
       })),
     ],
+    settings: plan.settings ?? [],
     watchedMs: options.watchMs,
     prefixes: prefixes.slice(0, prefixesShown),
     prefixesOmitted: Math.max(0, prefixes.length - prefixesShown),

@@ -11,12 +11,14 @@ const textRowsMax = 10;
 export function assessmentText(found: Assessment): string {
   const { answer, reasons } = found.verdict;
   const head = [`${answer.replace('-', ' ').toUpperCase()}: ${headlines[answer]}`, ...reasons.map(indented)];
-  const sections = outline(found).flatMap(({ title, lines, table: rows, note }) => [
+  const sections = outline(found).flatMap(({ title, lines, code = [], table: rows, note }) => [
     '',
     title,
-    ...[...lines, ...(hasRows(rows) ? [...tableLines(rows), ...(note === undefined ? [] : [note])] : [])].map(
-      indented,
-    ),
+    ...[
+      ...lines,
+      ...code.map((line) => `  ${line}`),
+      ...(hasRows(rows) ? [...tableLines(rows), ...(note === undefined ? [] : [note])] : []),
+    ].map(indented),
   ]);
   return [oneLine(consulText(found)), '', ...head, ...sections].join('\n');
 }
@@ -76,9 +78,10 @@ function list(lines: readonly string[]): Child {
   );
 }
 
-function sectionHtml({ id, title, lines, table: rows, note }: Section): Child {
+function sectionHtml({ id, title, lines, code = [], table: rows, note }: Section): Child {
   return section(id, title, [
     list(lines),
+    code.length > 0 && html`<pre>${code.join('\n')}</pre>`,
     hasRows(rows) && [
       table(
         rows.rows,

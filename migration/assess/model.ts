@@ -33,6 +33,8 @@ export interface Assessment {
   /** By the first segment of the keys: those that change most, then the largest. */
   readonly prefixes: readonly PrefixUse[];
   readonly prefixesOmitted: number;
+  /** Lines of HCL that give the gateways the settings of Consul's servers. They hold no token. */
+  readonly settings: readonly string[];
   readonly locks: { readonly count: number; readonly some: readonly PlannedLock[] };
   readonly distances: Distances;
   /** What the token could not see, and what could not be read. */

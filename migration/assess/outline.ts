@@ -11,6 +11,8 @@ export interface Section {
   readonly title: string;
   readonly lines: readonly string[];
   readonly table?: Table;
+  /** Lines to paste, which are shown unchanged. */
+  readonly code?: readonly string[];
   /** How to read the table. */
   readonly note?: string;
 }
@@ -43,6 +45,15 @@ export function outline(found: Assessment): readonly Section[] {
     writes(found),
     prefixes(found),
     locks(found),
+    {
+      id: 'settings',
+      title: 'Settings for the gateways',
+      lines:
+        found.settings.length === 0
+          ? []
+          : ["Consul's servers depart from the defaults. Add this to the configuration of every gateway:"],
+      code: found.settings,
+    },
     {
       id: 'needs',
       title: 'Before the steps',

@@ -1,4 +1,8 @@
+import { ok } from '../../src/kernel/result.ts';
 import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { compareSettings } from '../fleet/fleet-settings.ts';
+import { type HeldLock, locksOfRule } from '../locks/held-locks.ts';
+import { readUnmovedHolders, type UnmovedHolders } from '../locks/unmoved-holders.ts';
 import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
 import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
 import {
@@ -10,6 +14,7 @@ import {
 } from '../ports/parts.ts';
 import { sumUncopied } from '../consul/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
+import { askConsulClients, judgeConsulClients } from '../steps/consul-clients.ts';
 import { readSourceFit, readUnreadable } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
@@ -17,7 +22,7 @@ import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
 import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
 import { readFederation } from '../steps/federation.ts';
-import { isDnsTokenless, readLeftBehind } from '../steps/left-behind.ts';
+import { isDnsTokenless, readLeftBehind, readUnswapped } from '../steps/left-behind.ts';
 import { lostLocks } from '../locks/lost-locks.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
@@ -44,6 +49,7 @@ export interface GateFactParts {
     evidenceMs?: number | 'running',
   ) => Promise<readonly Gate[]>;
   readonly askVerdicts: AskVerdicts;
+  readonly directWrites: (prefix: string) => NonNullable<GateFacts['directWrites']>;
 }
 
 /** The state of a rule before a step. */
@@ -110,6 +116,13 @@ export async function gatherGateFacts(
   const probes = to === 'cutover' && typeof evidenceMs === 'number';
   const isEarly = isDryRun && probes && (await isCopying(context, of, prefix));
   const evidence = startsServing && !isEarly ? await parts.evidence(of, prefix, to, evidenceMs) : [];
+  const [settingsNow, consulClients, holders] = await Promise.all([
+    startsServing ? compareSettings(context, { ageMsMax: 5000, waitMs: 5000 }, without) : undefined,
+    to === 'final' && of === 'catalog' ? askConsulClients(context) : undefined,
+    startsServing && to === 'cutover' && of === 'kv' && hasConsul(context)
+      ? readHolders(context, locksOfRule(context, prefix))
+      : undefined,
+  ]);
   await parts.peers.ask();
   const peers = parts.peers.list();
   const asked = peers
@@ -168,6 +181,10 @@ export async function gatherGateFacts(
     }),
     ...(hasConsul(context) ? await askConsul(context) : withoutConsul),
     verdicts,
+    settings: settingsNow,
+    consulClients: consulClients && judgeConsulClients(consulClients, gateway.clock.fleetMs()),
+    holders,
+    directWrites: to === 'cutover' && of === 'kv' ? parts.directWrites(prefix) : undefined,
     tail: ofCopier?.tail && {
       ...ofCopier.tail,
       problem: ofCopier.tail.problem ?? (of === 'catalog' ? uncopiedQueries(peers, copier) : undefined),
@@ -193,6 +210,16 @@ export async function gatherGateFacts(
     dnsTokenless: [...told].filter(([, facts]) => facts.dnsTokenless === true).map(([name]) => name),
     evidence,
   };
+}
+
+export function readHolders(context: ConsulContext, locks: readonly HeldLock[]): Promise<UnmovedHolders> {
+  return readUnmovedHolders(context, locks, async () => {
+    const agents = await readUnswapped(
+      { consul: context.consul.with({ priority: 'step' }) },
+      context.gateway.view,
+    );
+    return agents.ok ? ok(agents.value.clients) : agents;
+  });
 }
 
 async function isCopying(

@@ -12,7 +12,8 @@ interface GateText {
 export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
   'gateways-act-on-this-step': {
     requires: 'Every gateway is reachable, and has applied the last step.',
-    remedy: 'Start the gateway, remove it with `force-leave`, or leave it out with `-without`.',
+    remedy:
+      'Start the gateway, remove it with `force-leave`, or leave it out with `-without`. A forward step of the catalog leaves out only a gateway that has failed.',
   },
   'source-reachable': {
     requires: 'Consul responds.',
@@ -61,17 +62,25 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
     requires: 'The migration token may read the whole catalog.',
     remedy: 'Give it `read` on all nodes and services.',
   },
+  'consul-settings': {
+    requires:
+      "Every gateway sets each [compared key](migration.md#settings) in which Consul's servers depart from the default.",
+    remedy: 'Add the block that `migrate plan` prints, and restart the gateways one at a time.',
+  },
   'way-back': {
     requires: 'Reverse replication runs, and has no problem.',
     remedy: 'Fix the problem that the gate names. If too many keys waited, Consul needs a new copy.',
   },
   'no-writes-past-the-gateways': {
-    requires: 'No key is contested, that is, written directly at Consul since the cutover.',
+    requires:
+      'No key is contested, that is, written directly at Consul since the cutover. Before a cutover it only warns, of earlier direct writes.',
     remedy: 'List the keys with `migrate quarantine`, and decide for each which value stays.',
   },
   'no-held-locks': {
-    requires: 'The step would harm no [held lock](migration.md#held-locks).',
-    remedy: 'Have the holders release the locks that the gate names.',
+    requires:
+      'The step would harm no [held lock](migration.md#held-locks). For a cutover, every holder is known to use a gateway.',
+    remedy:
+      'Swap the hosts that the gate names, point the holders at a gateway, or have them release the locks.',
   },
   'indexes-grow': {
     requires: "Every gateway's index is above Consul's, so that blocking queries see no index fall.",
@@ -104,8 +113,9 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
     remedy: 'Follow [the order for a federation](datacenters.md#migrate-a-federation).',
   },
   'consul-servers': {
-    requires: "Only a warning: Consul's servers are still in the catalog.",
-    remedy: '`migrate finish` removes them.',
+    requires:
+      "For a minute, Consul's servers have had no DNS query, and no read of discovery but the gateways'.",
+    remedy: 'Point name servers, proxies and monitors at the gateways.',
   },
 };
 

@@ -10,7 +10,15 @@
 import { phases, type MigrationKind, type Phase, type SourceAcl } from '../../src/state/migration/phases.ts';
 import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
 import { judgeVerdicts } from '../acl/verdicts-gate.ts';
-import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, type SourceFit } from './source-gates.ts';
+import { judgeUnmovedHolders, type UnmovedHolders } from '../locks/unmoved-holders.ts';
+import type { SettingsStatus } from '../status.ts';
+import {
+  judgeCatalogPermissions,
+  judgeDatacenter,
+  judgeEdition,
+  judgeSettings,
+  type SourceFit,
+} from './source-gates.ts';
 import { reportGateRules, type Remedy } from '../report/gate-names.ts';
 import type { TailProgress } from '../ports/parts.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
@@ -58,6 +66,14 @@ export interface GateFacts {
   readonly repairs: { readonly keys: number; readonly oldestMs: number };
   /** The locks that the step would harm. */
   readonly locked: LostLocks;
+  /** Read only for a cutover of keys. */
+  readonly holders?: UnmovedHolders | undefined;
+  /** The keys that were written directly at Consul in the report's window, the oldest first. Read for the same step. */
+  readonly directWrites?: readonly { readonly key: string; readonly atMs: number }[] | undefined;
+  /** Read only for a forward step into `local-reads` or `cutover`. */
+  readonly settings?: SettingsStatus | undefined;
+  /** Who still asks Consul's servers. Read only for the catalog's step to `final`. */
+  readonly consulClients?: GateFinding | undefined;
   /** The last rehearsal. `current`: there has been no cutover or rollback since. */
   readonly rehearsal: { readonly atMs: number; readonly ok: boolean; readonly current: boolean } | undefined;
   /** Reverse replication; undefined: no gateway does it. */
@@ -124,6 +140,8 @@ type GateRule = {
   // `-override` must always allow a rollback. So a gate that it does not skip does not apply to a rollback.
   | { readonly passedBy: 'skip' | 'nothing'; readonly rollback?: undefined }
 );
+
+const directWritesShown = 20;
 
 const always = (): boolean => true;
 const never = (): boolean => false;
@@ -195,11 +213,17 @@ const gateRules = [
     forward: (step) => step.of === 'catalog' && upToCutover('local-reads')(step),
     judge: ({ unreadable }) => judgeCatalogPermissions(unreadable),
   },
+  {
+    name: 'consul-settings',
+    remedy: 'operator',
+    forward: upToCutover('local-reads'),
+    judge: ({ settings }) => judgeSettings(settings),
+  },
   { name: 'way-back', remedy: 'operator', forward: never, rollback: outOfCutover, judge: wayBackGate },
   {
     name: writesPastGateways,
     remedy: 'operator',
-    forward: into('final'),
+    forward: (step) => step.to === 'final' || (step.of === 'kv' && step.to === 'cutover'),
     rollback: outOfCutover,
     judge: bypassGate,
   },
@@ -208,7 +232,8 @@ const gateRules = [
     remedy: 'operator',
     forward: into('local-reads', 'cutover', 'final'),
     rollback: outOfCutover,
-    judge: ({ locked, to }) => judgeLostLocks(locked, to),
+    judge: ({ locked, holders, to }) =>
+      (locked.count === 0 && holders && judgeUnmovedHolders(holders)) || judgeLostLocks(locked, to),
   },
   { name: indexesGrow, remedy: 'operator', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', remedy: 'operator', forward: into('cutover'), judge: rightsGate },
@@ -241,7 +266,7 @@ const gateRules = [
     name: 'consul-servers',
     remedy: 'operator',
     forward: ofKind('catalog', into('final')),
-    judge: ({ leftBehind }) => judgeServers(leftBehind),
+    judge: serversGate,
   },
 ] as const satisfies readonly GateRule[];
 
@@ -292,7 +317,14 @@ const green = (detail: string): GateFinding => ({ state: 'green', detail });
 const red = (detail: string): GateFinding => ({ state: 'red', detail });
 const unknown = (detail: string): GateFinding => ({ state: 'unknown', detail });
 
-function gatewaysGate({ gateways, step }: GateFacts): GateFinding {
+function gatewaysGate({ gateways, step, of, from, to }: GateFacts): GateFinding {
+  const alive = gateways.filter((one) => one.without && one.alive).map(({ name }) => name);
+  // The catalog has no term key by which Consul could refuse a gateway that misses the step.
+  if (of === 'catalog' && phases.indexOf(to) > phases.indexOf(from) && alive.length > 0) {
+    return red(
+      `${alive.join(', ')} is alive, and registrations there would reach only one side: repeat the command without -without, or stop that gateway first`,
+    );
+  }
   const missing = gateways
     .filter(({ without }) => !without)
     .map((one) => {
@@ -417,7 +449,29 @@ function wayBackGate({ reverse }: GateFacts): GateFinding {
   return green(`${reverse.pending} keys wait for reverse replication`);
 }
 
-function bypassGate({ reverse }: GateFacts): GateFinding {
+function serversGate({ leftBehind, consulClients }: GateFacts): GateFinding {
+  if (consulClients?.state === 'red') return consulClients;
+  const servers = judgeServers(leftBehind);
+  return consulClients === undefined
+    ? servers
+    : { ...servers, detail: `${consulClients.detail}. ${servers.detail}` };
+}
+
+/** A job that runs once a night has been quiet for longer than the report's gate looks back. */
+function earlierWritersGate(writes: NonNullable<GateFacts['directWrites']>): GateFinding {
+  if (writes.length === 0) return green("no key was written directly at Consul in the report's window");
+  const shown = writes.slice(0, directWritesShown);
+  const named = shown
+    .map(({ key, atMs }) => `${JSON.stringify(key)} (${new Date(atMs).toISOString()})`)
+    .join(', ');
+  const detail =
+    `${plural(writes.length, 'key was', 'keys were')} written directly at Consul in the report's window, the oldest being ${named}. ` +
+    'Make sure that those writers use a gateway now, also jobs that run rarely: the gateways will not apply their writes or honour their locks';
+  return { ...green(detail), warns: true, keys: shown.map(({ key }) => key) };
+}
+
+function bypassGate({ reverse, to, directWrites = [] }: GateFacts): GateFinding {
+  if (to === 'cutover') return earlierWritersGate(directWrites);
   if (reverse === undefined || reverse.quarantined === 0)
     return green('no key was written directly at Consul since the cutover');
   return red(

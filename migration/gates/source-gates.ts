@@ -3,6 +3,8 @@ import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/c
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
+import { missingSettingsText } from '../status-troubles.ts';
+import type { SettingsStatus } from '../status.ts';
 import type { GateFinding } from './gate.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
@@ -88,4 +90,17 @@ export function judgeCatalogPermissions(unreadable: readonly string[] | undefine
       `the migration token may not read ${unreadable.slice(0, 5).join(', ')}, and this Consul does not say when it leaves ` +
       'entries out, so the gateways may lack them: give the token read on all nodes and services',
   };
+}
+
+export function judgeSettings(settings: SettingsStatus | undefined): GateFinding {
+  if (settings === undefined) return { state: 'unknown', detail: 'the settings were not compared' };
+  const { missing, unchecked, isPending } = settings;
+  if (missing.length > 0) return { state: 'red', detail: missingSettingsText(missing) };
+  if (unchecked.length === 0)
+    return {
+      state: 'green',
+      detail: "the gateways set every key in which Consul's servers depart from the default",
+    };
+  const detail = `the settings of Consul's servers were not compared with those of every gateway: ${unchecked.join('; ')}`;
+  return isPending ? { state: 'unknown', detail } : { state: 'green', warns: true, detail };
 }

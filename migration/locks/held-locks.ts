@@ -2,6 +2,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import type { PartContext } from '../ports/parts.ts';
 
 /** A key whose lock a session holds. */
 export interface HeldLock {
@@ -17,6 +18,16 @@ export function locksBelow(view: ReadView, prefix: string): readonly HeldLock[] 
       locks.push({ key, session: ix });
   }
   return locks;
+}
+
+/** The locks that a step of a prefix moves. Rules below the prefix are not part of it. */
+export function locksOfRule(
+  { gateway, phases }: Pick<PartContext, 'gateway' | 'phases'>,
+  prefix: string,
+): readonly HeldLock[] {
+  return locksBelow(gateway.view, prefix).filter(
+    ({ key }) => (phases.ofKey(key)?.prefix.length ?? 0) <= prefix.length,
+  );
 }
 
 /** Whether the session is the twin of a session at Consul, and so ends when Consul's session ends. */

@@ -2,7 +2,7 @@ import { authorityOf, clientRules, type Phase } from '../../src/state/migration/
 import { sessionCheckIds, sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../src/state/values.ts';
-import { isAtSource, locksBelow, type HeldLock } from './held-locks.ts';
+import { type HeldLock, isAtSource, locksBelow, locksOfRule } from './held-locks.ts';
 import { movedSession } from './rules/moved-session.ts';
 import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
@@ -33,15 +33,18 @@ export function lostLocks(
     const isLast = clientRules(phases.rules).every(
       (rule) => rule.of !== 'kv' || rule.prefix === prefix || rule.phase === 'final',
     );
-    return named(isLast ? locksBelow(view, '').filter(({ session }) => isImmortal(context, session)) : []);
+    return isLast ? immortalLocks(context) : named([]);
   }
   if (authorityOf(from) === authorityOf(to)) return named([]);
-  const held = locksBelow(view, prefix).filter(
-    ({ key }) => (phases.ofKey(key)?.prefix.length ?? 0) <= prefix.length,
-  );
+  const held = locksOfRule(context, prefix);
   if (to !== 'cutover') return named(held.filter(({ session }) => !isAtSource(view, session)));
   const older = peers.filter(({ facts }) => facts?.keepsLocks === false).map(({ member }) => member.nodeName);
   return { ...named(older.length === 0 ? [] : held), older };
+}
+
+/** The locks that nothing would release once their sessions have left Consul. */
+export function immortalLocks(context: PartContext): LostLocks {
+  return named(locksBelow(context.gateway.view, '').filter(({ session }) => isImmortal(context, session)));
 }
 
 export function judgeLostLocks({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {

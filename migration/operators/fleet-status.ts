@@ -1,5 +1,6 @@
 import { isRehearsalRule } from '../../src/state/migration/phases.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
+import { compareSettings } from '../fleet/fleet-settings.ts';
 import { isOver } from '../ports/is-over.ts';
 import { hasConsul, type MigrationPart, type PartContext } from '../ports/parts.ts';
 import { ownGateFacts, type GateFactParts } from '../gates/gate-facts.ts';
@@ -49,6 +50,7 @@ export function openFleetStatus(
 
   return async () => {
     const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
+    const settings = hosts === null ? null : compareSettings(context, { ageMsMax: 60_000, waitMs: 1000 });
     const gateways = (await askAll(gateway, gateway.gateways(), calls.status, {})).map((answer) => ({
       name: answer.member.nodeName,
       alive: answer.member.alive,
@@ -67,6 +69,7 @@ export function openFleetStatus(
       })),
       rehearsal: parts.rehearsals.last() ?? null,
       hosts: await hosts,
+      settings: await settings,
       gateways,
     };
   };

@@ -1,10 +1,10 @@
 import { lightAgentNames } from '../ports/names-here.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { readAgents } from '../consul/read/inventory.ts';
 import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { HostCounts } from '../status.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import { readUnswapped } from '../steps/left-behind.ts';
 
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
@@ -17,7 +17,7 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
   const { gateway, copier, consul } = context;
 
   const readLeft = async (): Promise<ReplyOf<typeof calls.hostsLeft>> => {
-    const agents = consul && (await readAgents(consul));
+    const agents = consul && (await readUnswapped({ consul }, gateway.view));
     if (agents?.ok !== true) return null;
     return { count: agents.value.clients.length, names: agents.value.clients.slice(0, namesMax) };
   };

@@ -20,6 +20,8 @@ import type {
 } from '../../compat/routes/grapevine/migration-port.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
+import { aclPauseOrder } from '../acl/acl-pause.ts';
+import { compareSettings } from '../fleet/fleet-settings.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import { hasConsul, type PartContext, type ConsulContext } from '../ports/parts.ts';
 import { keyTarget } from '../consul/rules/write-target.ts';
@@ -50,7 +52,7 @@ import {
   verifyOrder,
 } from './orders.ts';
 import { panic, panicHere } from './panic.ts';
-import { planMigration, type PlanProgress } from './plan.ts';
+import { planMigration, type PlanProgress, withMissingSettings } from './plan.ts';
 import { showRules } from '../report/fleet/rule-metrics.ts';
 import { rehearse } from './rehearse.ts';
 import { verify, type SweepRule } from '../report/fleet/verify.ts';
@@ -215,6 +217,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         withConsul((own) => readHostFacts(own, order)),
       ),
     ),
+    'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
     'report-probe': checked(probeOrder, (order) => report.probe(order)),
     'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
@@ -248,7 +251,10 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         if (!hasConsul(context)) return noSource;
         const endpoints = await unsupportedEndpoints();
         const plan = planMigration(context, endpoints, (progress) => (planned = progress));
-        return done(await plan.finally(() => (planned = undefined)));
+        const whole = await plan.finally(() => (planned = undefined));
+        return done(
+          withMissingSettings(whole, await compareSettings(context, { ageMsMax: 0, waitMs: 5000 })),
+        );
       });
       if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
       return done({ ...(answer.body as object), usage: await report.usage(caller, 'short') });

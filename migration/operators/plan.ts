@@ -2,6 +2,10 @@ import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { forEach } from '../../src/kernel/steps.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
+import { defaultTokenAdvice } from '../acl/verdicts-gate.ts';
+import type { ConsulSettings } from '../calls/table.ts';
+import { readConsulSettings } from '../consul/read/read-settings.ts';
+import { settingsBlock } from '../consul/rules/agent-settings.ts';
 import { keyOddities } from '../consul/rules/key-rules.ts';
 import { readAclWarnings } from '../once/acl-warnings.ts';
 import { screenKv } from '../replication/rules/screening.ts';
@@ -21,6 +25,7 @@ import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
+import type { SettingsStatus } from '../status.ts';
 import { datacenterText, readFederation } from '../steps/federation.ts';
 import { leftBehindLines } from '../steps/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
@@ -58,6 +63,8 @@ export interface Plan {
   readonly locks?: { readonly count: number; readonly some: readonly PlannedLock[] };
   /** What steps need that is not so yet, in the order of the steps. Gateways of earlier releases do not say it. */
   readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
+  /** Lines of HCL that give the gateways the settings of Consul's servers. Left out by earlier releases. */
+  readonly settings?: readonly string[];
   /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
   readonly leftBehind?: readonly string[];
   /** The other datacenters of Consul's federation and their state, a line each. Left out by earlier releases. */
@@ -189,6 +196,7 @@ export async function planMigration(
     (await context.consul.requests.getWhole('/v1/health/state/any?stale', defaultBounds.other)).body.length;
   const checksBytes = await tried('checks', readChecks, 0);
   const federation = await readFederation(context);
+  const settings = await readConsulSettings(context.consul);
   const share = sample.keys === 0 ? 0 : keys / sample.keys;
   return {
     source: { address: reader.address, datacenter: self.datacenter, version: self.version },
@@ -205,11 +213,15 @@ export async function planMigration(
     sessions: sessions.length,
     preparedQueries: queries.length,
     locks: { count: locks.length, some: await describeLocks(context, locks, sessions) },
-    needs: await needsOf(context, {
-      locks: locks.length,
-      prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
-      acl: self.aclsEnabled,
-    }),
+    needs: [
+      ...settingsNeeds(settings),
+      ...(await needsOf(context, {
+        locks: locks.length,
+        prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
+        acl: self.aclsEnabled,
+      })),
+    ],
+    settings: settings.kind === 'read' ? settingsBlock(settings.departures) : [],
     leftBehind: await leftBehindLines(context, federation),
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
@@ -252,6 +264,27 @@ async function describeLocks(
     })
     .toSorted((a, b) => Number(b.endsInSwap) - Number(a.endsInSwap))
     .slice(0, locksShown);
+}
+
+/** Clients notice these as soon as they use a gateway. */
+function settingsNeeds(settings: ConsulSettings): NonNullable<Plan['needs']> {
+  const phase = 'passthrough';
+  if (settings.kind !== 'read')
+    return [
+      {
+        phase,
+        what: `compare the settings of Consul's servers yourself, because they could not be read: ${settings.why}`,
+      },
+    ];
+  if (settings.defaultToken === '') return [];
+  return [
+    { phase, what: `Consul's server has the default token ${settings.defaultToken}. ${defaultTokenAdvice}` },
+  ];
+}
+
+/** The plan with only those settings that the gateways lack. */
+export function withMissingSettings(plan: Plan, { missing, unchecked }: SettingsStatus): Plan {
+  return unchecked.length > 0 ? plan : { ...plan, settings: settingsBlock(missing) };
 }
 
 /** What is to be done before a step, beside what its gates tell when it is there. */

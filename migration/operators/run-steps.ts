@@ -85,7 +85,7 @@ export function nextStep(
 }
 
 /** A prefix without a rule is in the phase of the rule around it. */
-function phaseOf(rules: readonly RuleAt[], { kind, prefix }: Subject): Phase {
+export function phaseOf(rules: readonly RuleAt[], { kind, prefix }: Subject): Phase {
   const around = rules.filter((rule) => rule.kind === kind && prefix.startsWith(rule.prefix));
   return around.toSorted((a, b) => b.prefix.length - a.prefix.length)[0]?.phase ?? 'passthrough';
 }

@@ -1,17 +1,18 @@
 import type { RehearsalReport } from './rehearse.ts';
 import {
+  isFinishedStatus,
   nextStep,
-  subjectText,
-  withZones,
+  phaseOf,
   type RuleAt,
   type Subject,
-  isFinishedStatus,
   subjectsOf,
+  subjectText,
+  withZones,
 } from './run-steps.ts';
 import { isEqual, type Verification } from '../report/fleet/verification.ts';
 import { type Gate, remedyOf } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
-import { indexFallsText } from '../steps/phase-order.ts';
+import { closeConnectionsText, indexFallsText, keepConsulText } from '../steps/phase-order.ts';
 import { duration, terminalText } from '../../compat/cli/terminal/format.ts';
 import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
 import { CommandFailure } from '../../compat/cli/shared/failure.ts';
@@ -61,6 +62,10 @@ const passingTrouble =
 /** A cutover that is called off changes nothing, and the cause is often gone a moment later. */
 const attemptsMax = 3;
 
+const backupsText =
+  "backup jobs and alerts that use Consul's servers end with them. Point `snapshot save` at a gateway, and load the alert rules of " +
+  'deploy/prometheus';
+
 /** Makes steps through a gateway's HTTP API, and tells the operator what happens. */
 export class StepRunner {
   /** The steps that were made. */
@@ -72,6 +77,7 @@ export class StepRunner {
   /** How often in a row the step of each subject was refused. */
   readonly #refusals = new Map<string, number>();
   #hasReachedGateway = false;
+  #hasJudgedCutovers = false;
 
   constructor(host: RunHost, flags: RunOptions) {
     this.#host = host;
@@ -91,6 +97,7 @@ export class StepRunner {
     const status = await this.status();
     if (isFinishedStatus(status) && to !== 'final') throw new CommandFailure(`Refused: ${finishedText}`);
     await this.all(subjectsOf(status.rules, prefixes, kind), to);
+    if (to === 'cutover') this.say(keepConsulText);
   }
 
   async all(subjects: readonly Subject[], to: Phase): Promise<void> {
@@ -123,19 +130,36 @@ export class StepRunner {
     const zones = (await this.ask<readonly ZoneRow[]>('GET', '/v1/grapevine/zones'))
       .filter(({ ExternalNodes }) => !ExternalNodes)
       .map(({ Prefix, OwnerID }) => ({ prefix: Prefix, owner: OwnerID }));
-    const next = nextStep((await this.status()).rules, withZones(subjects, zones), to);
+    const [{ rules }, all] = [await this.status(), withZones(subjects, zones)];
+    const next = nextStep(rules, all, to);
     if (!next.ok) throw new Stopped(next.error);
     if (next.value === undefined) {
       await this.#untilLastApplied();
       return false;
     }
-    const { from, gates } = await this.untilGreen(next.value);
+    await this.#untilAllMayCutOver(rules, all, next.value);
+    const { from, gates, actions } = await this.untilGreen(next.value);
+    if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
     if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects, gates);
     // These steps compare all data first, which takes minutes in a large store.
     if (authorityOf(from) !== authorityOf(next.value.phase))
       this.say(`${subjectText(next.value)}: comparing both sides, and then pausing writes for the step`);
     await this.#make(next.value);
     return true;
+  }
+
+  /** Judges the other cutovers before the first one, so that a run does not stop with only a part cut over. */
+  async #untilAllMayCutOver(
+    rules: readonly RuleAt[],
+    subjects: readonly Subject[],
+    first: RuleAt,
+  ): Promise<void> {
+    const isWaiting = (subject: Subject): boolean => phaseOf(rules, subject) === 'local-reads';
+    if (first.phase !== 'cutover' || !isWaiting(first) || this.#hasJudgedCutovers) return;
+    const others = subjects.filter((each) => isWaiting(each) && subjectText(each) !== subjectText(first));
+    // The catalog is the last subject, and most often the one with a red gate.
+    for (const subject of others.toReversed()) await this.untilGreen({ ...subject, phase: 'cutover' });
+    this.#hasJudgedCutovers = true;
   }
 
   /** A later step has a gate for this. The last step asks that gate in a dry run of its reverse. */
@@ -150,7 +174,7 @@ export class StepRunner {
   /** After a refusal the next step is chosen anew, because the cause may be a zone that was placed a moment ago. */
   async #make(step: RuleAt): Promise<void> {
     const report = await this.#step(step, false);
-    const { result, from, to, heldMs, message, actions } = report;
+    const { result, from, to, heldMs, message } = report;
     if (result === 'done' || result === 'waiting') {
       this.#refusals.delete(subjectText(step));
       this.steps.push(report);
@@ -158,7 +182,6 @@ export class StepRunner {
         `${subjectText(step)}: ${from} -> ${to}${heldMs === null ? '' : `, writes paused for ${heldMs} ms`}`,
       );
       if (report.directWrites !== undefined) this.#warnOnce(report.directWrites);
-      if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
       return;
     }
     if (passingTrouble.test(message) && !heldMs) throw new CommandFailure(message);
@@ -174,6 +197,7 @@ export class StepRunner {
     const tried = new Set<string>();
     let last = { text: '', sinceMs: 0 };
     const firstPassesAtMs = new Map<string, number>();
+    const firstRedMs = new Map<string, number>();
     let told = { names: '', atMs: 0, againMs: 0 };
     for (;;) {
       const cancel = systemClock.after(longCheckMs, () =>
@@ -187,8 +211,14 @@ export class StepRunner {
         this.#warn(report.gates);
         return report;
       }
+      const isAwaited = ({ name, waitMs }: Gate): boolean => {
+        if (waitMs === undefined) return false;
+        if (!firstRedMs.has(name)) firstRedMs.set(name, performance.now());
+        return performance.now() - (firstRedMs.get(name) ?? 0) < waitMs;
+      };
+      const awaited = blocking.filter(isAwaited);
       const needs = (remedy: ReturnType<typeof remedyOf>): readonly Gate[] =>
-        blocking.filter((gate) => remedyOf(gate) === remedy);
+        blocking.filter((gate) => (awaited.includes(gate) ? 'wait' : remedyOf(gate)) === remedy);
       // A verification is valid for an hour, so it comes after all waiting.
       const command =
         needs('rehearse').length > 0 ? 'rehearse' : needs('wait').length > 0 ? undefined : 'verify';
@@ -199,7 +229,7 @@ export class StepRunner {
         continue;
       }
       const [text, nowMs] = [blocking.map(gateLine).join('\n'), performance.now()];
-      if (text !== last.text) last = { text, sinceMs: nowMs };
+      if (text !== last.text || awaited.length > 0) last = { text, sinceMs: nowMs };
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
       if (nowMs - last.sinceMs > patienceMs)
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
@@ -215,9 +245,12 @@ export class StepRunner {
         const againMs = names === told.names ? Math.min(2 * told.againMs, retellMsMax) : retellMsFirst;
         told = { names, atMs: nowMs, againMs };
         // A gate that counts down makes progress by itself.
-        const limit = blocking.some(({ passesAtMs }) => passesAtMs !== undefined)
-          ? ''
-          : `; stops if nothing changes for ${duration(patienceMs)}`;
+        const limit =
+          awaited.length > 0
+            ? `, for up to ${duration(Math.max(...awaited.map(({ waitMs = 0 }) => waitMs)))}`
+            : blocking.some(({ passesAtMs }) => passesAtMs !== undefined)
+              ? ''
+              : `; stops if nothing changes for ${duration(patienceMs)}`;
         this.say(`${subjectText(step)}: waiting before ${step.phase}${limit}\n${text}`);
       }
       await systemClock.sleep(pollMs);
@@ -248,6 +281,9 @@ export class StepRunner {
 
   /** Asks once for each of the two phases that are hard to undo. `gates`: of the step, for how little evidence it has. */
   async confirm(phase: Phase, subjects: readonly Subject[], gates: readonly Gate[] = []): Promise<void> {
+    if (phase === 'cutover' && subjects.some(({ kind }) => kind === 'kv'))
+      this.#warnOnce(closeConnectionsText);
+    if (phase === 'final') this.#warnOnce(backupsText);
     if ((phase !== 'cutover' && phase !== 'final') || this.#flags.yes === true || this.#confirmed.has(phase))
       return;
     const what = subjects.map(subjectText).join(', ');

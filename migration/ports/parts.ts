@@ -46,6 +46,8 @@ export interface MigrationSettings {
   readonly acl: AclSettings;
   /** How much time the evidence for a cutover must cover. */
   readonly reportWindowMs: number;
+  /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
+  readonly isSet: (key: string) => boolean;
 }
 
 /** The gateway that copies from Consul, and copies the catalog back. */

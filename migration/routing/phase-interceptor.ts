@@ -15,6 +15,7 @@
 import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
+import { renewed } from '../../compat/routes/rights.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import {
@@ -24,6 +25,8 @@ import {
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
+import { AclPause } from '../acl/acl-pause.ts';
+import { ForwardedRenewals } from '../locks/forwarded-renewals.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
 import type { UsageCounts } from '../report/usage/usage-counts.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
@@ -58,9 +61,14 @@ export interface PhaseInterceptorParts {
 const notHeard =
   'No cluster leader: this gateway just started, and does not know the phases of the migration yet: try again';
 
+const aclsInDoubt =
+  'No cluster leader: this gateway does not know whether the ACLs were imported, because it cannot reach the owner of the root zone';
+
 /** Says of each request which side answers it, by the phases of the rules. */
 export class PhaseInterceptor implements Interceptor {
   readonly keys: KeyRouter;
+  readonly aclPause: AclPause;
+  readonly #renewals: ForwardedRenewals;
   readonly #context: PartContext;
   readonly #parts: PhaseInterceptorParts;
   readonly #peers: GroupPeers;
@@ -70,8 +78,8 @@ export class PhaseInterceptor implements Interceptor {
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
   readonly #datacenters: DatacenterRouter;
-  /** Whether a client has asked for data without a token, since this process started. */
-  hasTokenlessClients = false;
+  /** When a client last asked for data without a token, by the monotonic clock. */
+  lastTokenlessMs = -Infinity;
   #stopSource = (): void => undefined;
 
   constructor(context: PartContext, parts: PhaseInterceptorParts) {
@@ -81,6 +89,8 @@ export class PhaseInterceptor implements Interceptor {
     const source = new SourcePass(context, underWay);
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
+    this.aclPause = new AclPause(context.gateway);
+    this.#renewals = new ForwardedRenewals(context.gateway);
     const peers = (this.#peers = new GroupPeers(context));
     this.#locked = new LockedKeys(context.gateway);
     const shared = {
@@ -98,6 +108,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   start(): void {
+    this.aclPause.start();
     this.#peers.start();
     this.#locked.start();
     this.keys.start();
@@ -105,6 +116,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   stop(): void {
+    void this.aclPause.stop();
     this.#peers.stop();
     this.#locked.stop();
     this.keys.stop();
@@ -162,7 +174,8 @@ export class PhaseInterceptor implements Interceptor {
       return this.#source.pass(asked, this.#rulesOfRead(request, route));
     if (family === 'own') return undefined;
     if (!phases.known) return failure(500, notHeard);
-    if (request.token === '' && family !== 'rest') this.hasTokenlessClients = true;
+    if (request.token === '' && family !== 'rest')
+      this.lastTokenlessMs = this.#context.gateway.clock.monoMs();
     if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
     if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
     switch (family) {
@@ -192,6 +205,10 @@ export class PhaseInterceptor implements Interceptor {
     const { sessions } = this.#parts;
     if (sessions === undefined) return this.#source.passUnruled(asked);
     const passed = sessions.intercept(asked.request);
+    if (asked.route.path === '/v1/session/renew/')
+      passed?.reply
+        .then(({ status }) => status === 200 && this.#renewals.note(asked.request.rest))
+        .catch(() => undefined);
     if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
     const ownsAllKeys = (): boolean =>
       clientRules(this.#context.phases.rules).every(
@@ -207,7 +224,21 @@ export class PhaseInterceptor implements Interceptor {
   #acl(asked: Asked): Routed {
     if (asked.context.acl?.isOn === true) return undefined;
     const acl = this.#context.phases.source?.acl;
-    return acl === 'allow' || acl === 'deny' ? this.#source.pass(asked) : this.#source.passUnruled(asked);
+    if (acl !== 'allow' && acl !== 'deny') return this.#source.passUnruled(asked);
+    if (asked.request.method === 'GET') return this.#source.pass(asked);
+    const paused = this.aclPause.wait();
+    if (paused !== undefined) return { kind: 'deferred', reply: this.#afterAclPause(asked, paused) };
+    const passed = this.#source.pass(asked);
+    // The request goes on when its client leaves. Consul might otherwise apply it after a pause has been confirmed.
+    return passed.kind === 'proxied'
+      ? { ...passed, reply: this.aclPause.forwarded(passed.reply), cancel: () => undefined }
+      : passed;
+  }
+
+  /** The token is resolved again, because the gateways' own ACLs may be in force by then. */
+  async #afterAclPause(asked: Asked, paused: Promise<boolean>): Promise<Reply> {
+    if (!(await paused)) return failure(500, aclsInDoubt);
+    return this.#answer({ ...asked, request: await renewed(asked.request) });
   }
 
   /** An archive is whole only where one side decides everything. */

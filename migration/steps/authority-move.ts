@@ -16,6 +16,7 @@ import type { LogPosition, PauseReply } from '../calls/schemas.ts';
 // S2. The step is made only after every participant has confirmed that its pause was never interrupted.
 // S3. In a cutover of keys the term key rises before the step, so Consul refuses a gateway that misses the step.
 // S4. An aborted move is undone, unless a new leader of the group may still make its step.
+// S5. After a cutover no holder of a lock reads that lock at Consul, where it would see the keeper.
 
 export interface Move {
   readonly of: MigrationKind;
@@ -62,6 +63,10 @@ export interface MoveActions {
     waitMs: number,
     isPaused: boolean,
   ): Promise<{ readonly drained: boolean; readonly contested: number }>;
+  /** Ends the blocking queries for locked keys that still wait at Consul (rule S5). */
+  wakeWatchers(): Promise<void>;
+  /** Rejects if a client that is not known to use a gateway has taken a lock since the gates were judged (rule S5). */
+  checkHolders(): Promise<void>;
   /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. */
   pairHolders(): Promise<boolean>;
   /** After an aborted rollback, gives the keeper the locks that Consul had taken over. */
@@ -184,6 +189,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     enter('prepare');
     if (!isRollback && (copier === undefined || !participants.includes(copier)))
       throw new CalledOff('no gateway compares with Consul');
+    if (!isRollback) await actions.wakeWatchers();
     await (isRollback ? drainReverse(prepareMs, false) : actions.compare(prepareMs, false));
 
     enter('hold');
@@ -235,7 +241,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
       await untilAllSee([...heads.values()], leftMs());
       await pairHolders();
     };
-    if (!isRollback) await pairHolders();
+    if (!isRollback) await pairHolders().then(() => actions.checkHolders());
 
     if (!isRollback && !isTermKeyRaised) await raiseTermKey();
     await provePauses();

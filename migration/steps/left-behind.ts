@@ -21,18 +21,26 @@ export interface LeftBehind {
 
 const namesShown = 5;
 
-/** With the gateway's `view`, swapped hosts are left out: Consul may count their old agents as alive for some more seconds. */
-export async function readLeftBehind({ consul }: SourceContext, view?: RowView): Promise<LeftBehind> {
-  const [agents, mesh] = await Promise.all([readAgents(consul), readMesh(consul)]);
-  if (!agents.ok) return { agents, serverServices: agents, mesh };
-  const { servers, clients } = agents.value;
-  const isSwapped = (node: string): boolean =>
-    view !== undefined && isAttachedNode(view, node) && serfHealth(view, node)?.status === 'passing';
+export async function readLeftBehind(context: SourceContext, view?: RowView): Promise<LeftBehind> {
+  const { consul } = context;
+  const [agents, mesh] = await Promise.all([readUnswapped(context, view), readMesh(consul)]);
   return {
-    agents: ok({ servers, clients: clients.filter((node) => !isSwapped(node)) }),
-    serverServices: await readServerServices(consul, servers),
+    agents,
+    serverServices: agents.ok ? await readServerServices(consul, agents.value.servers) : agents,
     mesh,
   };
+}
+
+/** With the gateway's `view`, swapped hosts are left out: Consul may count their old agents as alive for some more seconds. */
+export async function readUnswapped(
+  { consul }: Pick<SourceContext, 'consul'>,
+  view?: RowView,
+): Promise<LeftBehind['agents']> {
+  const agents = await readAgents(consul);
+  if (!agents.ok || view === undefined) return agents;
+  const isSwapped = (node: string): boolean =>
+    isAttachedNode(view, node) && serfHealth(view, node)?.status === 'passing';
+  return ok({ ...agents.value, clients: agents.value.clients.filter((node) => !isSwapped(node)) });
 }
 
 export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {

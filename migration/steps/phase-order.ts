@@ -26,11 +26,20 @@ export const indexFallsText =
   "indexes fall back to Consul's. Blocking queries return at once and continue. Clients that store the highest index, such as " +
   'consul-replicate, skip all later changes until you reset their stored index';
 
+/** Before every cutover of keys. No gate can see such a connection. */
+export const closeConnectionsText =
+  'if clients use a TCP load balancer, close its connections to Consul before the cutover. A holder that still watches its lock over ' +
+  'such a connection steps down';
+
+export const keepConsulText =
+  'Keep Consul running until `grapevine migrate finish`: it still renews sessions and owns the ACLs.';
+
 /** What a step does, in words. */
 export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly string[] {
   const actions: string[] = [];
   if (authorityOf(from) === 'source' && authorityOf(to) === 'here') {
     actions.push(
+      ...(of === 'kv' ? ['wake the blocking queries that wait at Consul for a locked key'] : []),
       'compare everything with Consul, and apply what differs',
       'pause writes at every gateway, for limits.hold at most; finish those in progress',
       'compare once more; every gateway waits until it has what all others have',

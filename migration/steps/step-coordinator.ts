@@ -1,5 +1,5 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import { ruleText } from '../../src/state/migration/commands.ts';
+import { finishedText, importedProblem, ruleText } from '../../src/state/migration/commands.ts';
 import {
   authorityOf,
   isRehearsalRule,
@@ -8,9 +8,12 @@ import {
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
+import { judgeUnmovedHolders, locksFromConsul } from '../locks/unmoved-holders.ts';
+import { wakeWatchers } from '../locks/wake-watchers.ts';
 import type { Leadership } from '../ports/gateway-port.ts';
+import { isFinished } from '../ports/is-over.ts';
 import { leadershipOf } from '../ports/leadership.ts';
-import type { PartContext } from '../ports/parts.ts';
+import { hasConsul, type PartContext } from '../ports/parts.ts';
 import { leaseMs } from '../dual-write/leased-writes.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import {
@@ -20,7 +23,7 @@ import {
   type MoveStage,
   type StepRefusal,
 } from './authority-move.ts';
-import { gatherGateFacts, type GateFactParts, type RuleBefore } from '../gates/gate-facts.ts';
+import { type GateFactParts, gatherGateFacts, readHolders, type RuleBefore } from '../gates/gate-facts.ts';
 import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '../gates/gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
@@ -150,6 +153,14 @@ export class StepCoordinator {
     }
     const wrong = orderProblem(what, before, order.phase);
     if (wrong !== undefined) return { refused: wrong, status: 409 };
+    // The step checks this too, but a rollback would have given Consul the locks by then.
+    const imported = importedProblem(
+      this.#context.gateway.view,
+      { of, prefix, phase: order.phase },
+      before.phase,
+    );
+    if (imported !== undefined)
+      return { refused: isFinished(this.#context) ? finishedText : imported, status: 409 };
     this.#busy = `${what} to ${order.phase}`;
     try {
       return await this.#make(order, before, isPassedOver);
@@ -204,12 +215,14 @@ export class StepCoordinator {
       return { ...report, result: 'would', message: isBlocked ? blocked : 'the step could be made' };
     }
     if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
+    const isUnchecked = order.override || order.skip.includes(heldLocks) || isRehearsalRule({ of, prefix });
+    const judged = isUnchecked ? undefined : facts.holders?.sessions;
     const untilKept = async (): Promise<void> => {
       if (of === 'kv') await this.#parts.reverse.untilKept({ prefix }, keeperMs);
     };
     // Nothing is written at Consul after `final`.
     if (to === 'final') await untilKept();
-    const change = await this.#change(order, before, report.overridden);
+    const change = await this.#change(order, before, report.overridden, judged);
     const { log } = this.#context.gateway;
     const logged = {
       of,
@@ -275,8 +288,13 @@ export class StepCoordinator {
     }
   }
 
-  /** Makes the step. A cutover or rollback runs in a write pause. */
-  async #change(order: StepOrder, before: RuleBefore, overridden: readonly string[]): Promise<Change> {
+  /** Makes the step. A cutover or rollback runs in a write pause. `judged`: the holders of locks that the gate has accepted. */
+  async #change(
+    order: StepOrder,
+    before: RuleBefore,
+    overridden: readonly string[],
+    judged: ReadonlySet<string> | undefined,
+  ): Promise<Change> {
     const { phase: to, without } = order;
     const step = before.rule?.step ?? 0;
     if (authorityOf(before.phase) === authorityOf(to)) {
@@ -294,7 +312,7 @@ export class StepCoordinator {
       const [late] = await untilApplied(this.#context.gateway, rule, without);
       if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, pausedMs: null };
     }
-    const outcome = await this.#move(order, rule, overridden);
+    const outcome = await this.#move(order, rule, overridden, judged);
     const pausedMs = Math.round(outcome.pausedMs);
     if (outcome.kind === 'in-doubt') {
       this.#lastMove = `in doubt: ${outcome.why}`;
@@ -309,7 +327,12 @@ export class StepCoordinator {
     return { rule: outcome.rule, pausedMs, needsClosing: !outcome.isWhole };
   }
 
-  async #move(order: StepOrder, from: PhaseRule, overridden: readonly string[]): Promise<MoveOutcome> {
+  async #move(
+    order: StepOrder,
+    from: PhaseRule,
+    overridden: readonly string[],
+    judged: ReadonlySet<string> | undefined,
+  ): Promise<MoveOutcome> {
     const { gateway, settings, copier, proxy } = this.#context;
     const { kind: of, prefix, phase: to } = order;
     const isKv = of === 'kv';
@@ -369,6 +392,20 @@ export class StepCoordinator {
         const mayLoseLocks = overridden.includes(heldLocks);
         const body = { of, prefix, waitMs, heads, isHeld: isPaused, mayLoseLocks };
         return ask(gateway, name, calls.drainReverse, body);
+      },
+      wakeWatchers: async () => {
+        const { dual } = this.#parts.requests;
+        if (isKv && dual !== undefined && hasConsul(this.#context))
+          await wakeWatchers(this.#context, dual.ownWrites, prefix);
+      },
+      checkHolders: async () => {
+        if (judged === undefined || !hasConsul(this.#context)) return;
+        const locks = locksFromConsul(this.#context, prefix).filter(({ session }) => !judged.has(session));
+        const state = judgeUnmovedHolders(await readHolders(this.#context, locks))?.state ?? 'green';
+        if (state !== 'green')
+          throw new Error(
+            `a client that may not use a gateway has just taken a lock: see the gate ${heldLocks}`,
+          );
       },
       pairHolders: async () => !isKv || this.#parts.pairHolders(prefix),
       keepLocks: async () => {

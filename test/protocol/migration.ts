@@ -130,6 +130,7 @@ export class Migration {
         shadowPercent: 0,
         shadowRequestsPerSecondMax: 0,
         reportWindowMs: 0,
+        isSet: () => false,
       },
       copier: { isHere: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },
       evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },

@@ -1,7 +1,11 @@
 import { isFinishedStatus } from '../../../migration/operators/run-steps.ts';
 import { defaultTokenAdvice } from '../../../migration/acl/verdicts-gate.ts';
 import { nodeNameText, swapOrderText } from '../../../migration/swap/swap-order.ts';
-import { indexFallsText } from '../../../migration/steps/phase-order.ts';
+import {
+  closeConnectionsText,
+  indexFallsText,
+  keepConsulText,
+} from '../../../migration/steps/phase-order.ts';
 import type { Plan } from '../../../migration/operators/plan.ts';
 import type { RehearsalReport } from '../../../migration/operators/rehearse.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
@@ -17,11 +21,12 @@ import { bytes, duration, shellWord } from '../../../compat/cli/terminal/format.
 import { phases } from '../../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../../compat/cli/shared/table.ts';
 import type { RuleStatus, StatusBody } from '../../../migration/status.ts';
-import { isSet, shownPrefix, uncopiedLines } from '../../../migration/status-troubles.ts';
+import { clientTroubles, isSet, shownPrefix, uncopiedLines } from '../../../migration/status-troubles.ts';
 
 // The texts that the commands of a live migration print.
 
 export function renderStep(report: StepReport): string {
+  const isCutover = report.from === 'local-reads' && report.to === 'cutover';
   const lines = [
     `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,
     // What blocks the step comes first.
@@ -33,9 +38,13 @@ export function renderStep(report: StepReport): string {
     ...(report.result === 'done' && report.actions.includes(indexFallsText)
       ? [`  note: ${indexFallsText}`]
       : []),
+    ...(isCutover && report.kind === 'kv' && report.result !== 'done'
+      ? [`  note: ${closeConnectionsText}`]
+      : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
     ...(report.heldMs === null ? [] : [`  writes were paused for ${report.heldMs} ms`]),
     report.message,
+    ...(isCutover && report.result === 'done' ? [keepConsulText] : []),
     ...nextCommand(report),
   ];
   return lines.join('\n');
@@ -84,6 +93,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
+    ...clientTroubles(body).map((line) => `TROUBLE: ${line}`),
   ];
   const rules = body.rules.flatMap((rule) => {
     const told = body.gateways.flatMap(({ name, status }) =>
@@ -239,6 +249,12 @@ export function renderPlan(plan: Plan): string {
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
     `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
     ...(plan.reads ?? []).map((sentence) => `Load on Consul: ${sentence}`),
+    ...((plan.settings ?? []).length === 0
+      ? []
+      : [
+          "Settings of Consul's servers that the gateways lack. Add them to every gateway before clients use it:",
+          ...(plan.settings ?? []).map((line) => `  ${printable(line)}`),
+        ]),
     ...((plan.needs ?? []).length === 0
       ? []
       : [
@@ -260,7 +276,8 @@ export function renderPlan(plan: Plan): string {
     ),
     ...lockLines(plan),
     `Names: ${nodeNameText('NAME')}.`,
-    ...(plan.access.some((line) => line.startsWith('Consul has ACLs'))
+    // A gateway of an earlier release does not find out whether there is one.
+    ...(plan.settings === undefined && plan.access.some((line) => line.startsWith('Consul has ACLs'))
       ? [`Default token: ${defaultTokenAdvice}.`]
       : []),
     ...(plan.remarks.length === 0

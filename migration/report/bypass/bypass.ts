@@ -2,7 +2,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
-import { FoundWrites, nameOf, type BypassWrite, type OpenWrite } from './found-writes.ts';
+import { type BypassWrite, FoundWrites, lastOfEachKey, nameOf, type OpenWrite } from './found-writes.ts';
 import { recentMs } from '../traffic.ts';
 import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
@@ -16,6 +16,8 @@ export interface BypassControl {
 }
 
 export interface BypassPart extends MigrationPart<PartsStatus['bypass']>, BypassControl {
+  /** The last such write of each key below a prefix in the report's window, the oldest first. */
+  inWindow(prefix: string): readonly BypassWrite[];
   /** Called with what is copied from Consul, in this order, before it is stored. */
   applying(records: readonly MirrorRecord[]): void;
 }
@@ -56,6 +58,8 @@ const defaultPatienceMs = 30_000;
 /** Bounds. Guesses. */
 const unexplainedMax = 100_000;
 const shownMax = 100;
+/** A shorter window of the report must not hide a nightly job. */
+const dayMs = 24 * 3_600_000;
 
 type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
 
@@ -76,7 +80,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const unexplained = new Map<string, UnexplainedWrite>();
   /** The names of writes that this gateway has replicated. Their records are in its log, but it did not make them. */
   const copied = new Set<string>();
-  const stored = new FoundWrites(gateway, recentMs);
+  const stored = new FoundWrites(gateway, recentMs, Math.max(dayMs, context.settings.reportWindowMs));
   /** Found, and not stored yet. */
   let found: readonly BypassWrite[] = [];
   let total = 0;
@@ -109,7 +113,9 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     }),
   );
 
-  const recent = (): readonly BypassWrite[] => [...stored.found(), ...found];
+  const inWindow = (): readonly BypassWrite[] => [...stored.found(), ...found];
+  const recent = (): readonly BypassWrite[] =>
+    inWindow().filter(({ atMs }) => atMs >= gateway.clock.fleetMs() - recentMs);
   gateway.metrics.gauge('bypass.recent', () => recent().length);
 
   /** The replies of all live gateways. Undefined: a gateway did not respond. */
@@ -245,6 +251,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         lookAt({ key, index: stamp, deleted: value === null });
       }
     },
+    inWindow: (prefix) => lastOfEachKey(inWindow().filter(({ key }) => key.startsWith(prefix))),
     bypass: (prefix, fromMs = 0) => {
       const below = recent().filter(({ key, atMs }) => key.startsWith(prefix) && atMs >= fromMs);
       return { count: below.length, some: below.slice(-shownMax).toReversed() };

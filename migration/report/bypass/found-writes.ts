@@ -28,10 +28,12 @@ const keyCharactersMax = 200_000;
 export class FoundWrites {
   readonly #gateway: GatewayPort;
   readonly #recentMs: number;
+  readonly #windowMs: number;
   readonly #shared: SharedValue<readonly BypassFindings[]>;
 
-  /** `recentMs`: for how long a write is remembered. */
-  constructor(gateway: GatewayPort, recentMs: number) {
+  /** `recentMs`: for how long every write is remembered. `windowMs`: for how long the last write of each key is. */
+  constructor(gateway: GatewayPort, recentMs: number, windowMs: number) {
+    this.#windowMs = windowMs;
     this.#gateway = gateway;
     this.#recentMs = recentMs;
     this.#shared = new SharedValue(gateway, {
@@ -75,7 +77,7 @@ export class FoundWrites {
     const { nodeId, clock } = this.#gateway;
     const stored = this.#all().find((each) => each.nodeId === nodeId);
     const now = {
-      found: bounded([...this.#recent(stored?.found ?? []), ...found]),
+      found: boundedByKey([...this.#recent(stored?.found ?? []), ...found]),
       open: bounded(open).map(({ key, index, deleted }) => ({ key, index, deleted })),
     };
     const before = { found: stored?.found ?? [], open: stored?.open ?? [] };
@@ -87,8 +89,9 @@ export class FoundWrites {
   }
 
   #recent(found: readonly BypassWrite[]): readonly BypassWrite[] {
-    const sinceMs = this.#gateway.clock.fleetMs() - this.#recentMs;
-    return found.filter(({ atMs }) => atMs >= sinceMs);
+    const nowMs = this.#gateway.clock.fleetMs();
+    const last = new Set(lastOfEachKey(found));
+    return found.filter((each) => nowMs - each.atMs <= (last.has(each) ? this.#windowMs : this.#recentMs));
   }
 
   #all(): readonly BypassFindings[] {
@@ -108,6 +111,18 @@ export class FoundWrites {
 /** The same write has the same name at every gateway. */
 export function nameOf({ key, index }: Pick<OpenWrite, 'key' | 'index'>): string {
   return `${index} ${key}`;
+}
+
+export function lastOfEachKey(writes: readonly BypassWrite[]): readonly BypassWrite[] {
+  const last = new Map(writes.map((write) => [write.key, write]));
+  return writes.filter((write) => last.get(write.key) === write);
+}
+
+/** Repeated writes of a key go first, so that a busy writer does not push out a rare one. */
+function boundedByKey(writes: readonly BypassWrite[]): readonly BypassWrite[] {
+  const last = new Set(lastOfEachKey(writes));
+  let excess = writes.length - keptMax;
+  return bounded(writes.filter((write) => last.has(write) || excess-- <= 0));
 }
 
 /** The newest writes that can be told. */

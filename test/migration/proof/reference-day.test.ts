@@ -60,8 +60,6 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       system: 'consul',
       layout: 'one region',
       hosts: ['eu', 'eu'],
-      // Shortens the runbook's wait for blocking queries from before the balancer's switch.
-      serverConfig: { default_query_time: '20s' },
     });
     fleet = await ReferenceFleet.start({ source: consul });
     if (!isPatient) await programs.start(consul);
@@ -118,7 +116,6 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await clients.during(leader, () => fleet.swap(leader));
     await after('the swaps');
 
-    await until(() => consul.balancer.isDrained, 60_000);
     commands.push('snapshot save');
     await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
     const { responses = [], coverage } = JSON.parse(

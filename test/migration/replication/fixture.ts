@@ -79,6 +79,7 @@ export class TailFixture {
       shadowPercent: 0,
       shadowRequestsPerSecondMax: 1,
       reportWindowMs: 1,
+      isSet: () => false,
     };
     const gateway = this.#gateway();
     const context: Partial<PartContext> = {

@@ -227,6 +227,8 @@ export class FleetModel {
           }
           return { drained: true, contested: 0 };
         }),
+      wakeWatchers: async () => undefined,
+      checkHolders: async () => undefined,
       pairHolders: () => Promise.resolve(true),
       keepLocks: () => this.#call(() => {}),
       raiseTermKey: () => this.#call(() => void (this.sourceTerm = this.#owner.term + 1)),

@@ -27,7 +27,7 @@ export class Balancer {
   readonly #listener = createServer((incoming, outgoing) => this.#forward(incoming, outgoing));
   readonly #timer = setInterval(() => this.#check(), checkEveryMs).unref();
   #backends: readonly Backend[] = [];
-  readonly #formerBackends: Backend[] = [];
+
   #turn = 0;
 
   private constructor(ca: string) {
@@ -47,13 +47,7 @@ export class Balancer {
 
   /** New requests go to these servers. Requests in progress end where they began. */
   pointAt(servers: readonly Machine[], isHealthy: Backend['isHealthy']): void {
-    this.#formerBackends.push(...this.#backends);
     this.#backends = servers.map((server) => ({ server, isHealthy, inFlight: new Set(), failures: 0 }));
-  }
-
-  /** Whether all requests have ended that began before the last `pointAt`. */
-  get isDrained(): boolean {
-    return this.#formerBackends.every(({ inFlight }) => inFlight.size === 0);
   }
 
   close(): void {

@@ -1,0 +1,25 @@
+import { anonymousTokenId } from '../../../src/state/acl/values.ts';
+import type { ConsulSettings } from '../../calls/table.ts';
+import type { Consul } from '../consul.ts';
+import { agentSelfOf } from '../rules/agent-settings.ts';
+
+/** The settings of the server that responds. Never rejects. */
+export async function readConsulSettings(consul: Consul): Promise<ConsulSettings> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/agent/self' });
+  if (answer.kind !== 'answer') return { kind: 'silent', why: `Consul does not respond: ${answer.why}` };
+  if (answer.status === 403) return { kind: 'hidden', why: 'the token lacks agent:read' };
+  if (answer.status >= 500) return { kind: 'silent', why: `Consul responds ${answer.status}` };
+  const self = agentSelfOf(answer.body.toString());
+  if (self === undefined) return { kind: 'hidden', why: '/v1/agent/self does not show them' };
+  if (!self.isServer)
+    return { kind: 'hidden', why: `${consul.address} is a client agent, so name a server in its place` };
+  return { kind: 'read', departures: self.departures, defaultToken: await readDefaultToken(consul) };
+}
+
+/** Consul's settings never show whether there is a default token. But a request without a token gets it. */
+async function readDefaultToken(consul: Consul): Promise<string> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/acl/token/self', token: '' });
+  const text = answer.kind === 'answer' && answer.status === 200 ? answer.body.toString() : '';
+  const accessorId = /"AccessorID":\s*"([\w-]+)"/.exec(text)?.[1] ?? '';
+  return accessorId === anonymousTokenId ? '' : accessorId;
+}

@@ -1,0 +1,64 @@
+import { inTime } from '../../src/kernel/clock.ts';
+import { askAll, failuresOf, liveGateways, olderAmong, repliesOf, serve } from '../calls/calls.ts';
+import { calls, type ConsulSettings } from '../calls/table.ts';
+import { readConsulSettings } from '../consul/read/read-settings.ts';
+import { comparedKeys } from '../consul/rules/agent-settings.ts';
+import type { PartContext } from '../ports/parts.ts';
+import type { SettingsStatus } from '../status.ts';
+
+/** `servesAnonymous`: whether clients without a token have asked for data lately. */
+export function serveSettings(
+  { gateway, settings, copier, consul }: PartContext,
+  servesAnonymous: () => boolean,
+): void {
+  let last: { readonly atMs: number; readonly reading: Promise<ConsulSettings> } | undefined;
+  let known: ConsulSettings = { kind: 'silent', why: 'Consul has not responded yet' };
+  let isReading = false;
+  serve(gateway, calls.settings, async ({ ageMsMax, waitMs }) => {
+    const own = {
+      setKeys: comparedKeys.filter((key) => settings.isSet(key)),
+      servesAnonymous: settings.acl.defaultToken === '' && servesAnonymous(),
+    };
+    if (!copier.isHere || consul === undefined) return { ...own, consul: null };
+    const nowMs = gateway.clock.monoMs();
+    if (last === undefined || (!isReading && (nowMs - last.atMs > ageMsMax || known.kind === 'silent'))) {
+      isReading = true;
+      const reading = readConsulSettings(consul.with({ priority: 'step' })).finally(
+        () => (isReading = false),
+      );
+      last = { atMs: nowMs, reading: reading.then((read) => (known = read)) };
+    }
+    return { ...own, consul: (await inTime(gateway.clock, waitMs, last.reading)) ?? known };
+  });
+}
+
+/** The settings in which Consul departs from its default, and which the operator has not set at some gateway. */
+export async function compareSettings(
+  { gateway }: PartContext,
+  request: { readonly ageMsMax: number; readonly waitMs: number },
+  without: readonly string[] = [],
+): Promise<SettingsStatus> {
+  const asked = liveGateways(gateway).filter(({ nodeName }) => !without.includes(nodeName));
+  const answers = await askAll(gateway, asked, calls.settings, request);
+  const told = [...repliesOf(answers)];
+  const older = olderAmong(answers);
+  const consul = told.flatMap(([, reply]) => reply.consul ?? [])[0];
+  const silent = failuresOf(answers).filter(({ nodeName }) => !older.includes(nodeName));
+  const unchecked = [
+    ...(older.length > 0 ? [`${older.join(', ')} run an earlier release`] : []),
+    ...silent.map(({ why }) => why),
+    ...(consul === undefined && older.length === 0 ? ['no gateway has read them at Consul'] : []),
+    ...(consul === undefined || consul.kind === 'read' ? [] : [consul.why]),
+  ];
+  const isPending =
+    silent.length > 0 || (consul === undefined ? older.length === 0 : consul.kind === 'silent');
+  if (consul?.kind !== 'read') return { missing: [], unchecked, isPending, lostDefaultToken: null };
+  const missing = consul.departures
+    .map((departure) => ({
+      ...departure,
+      gateways: told.filter(([, { setKeys }]) => !setKeys.includes(departure.key)).map(([name]) => name),
+    }))
+    .filter(({ gateways }) => gateways.length > 0);
+  const isLost = consul.defaultToken !== '' && told.some(([, { servesAnonymous }]) => servesAnonymous);
+  return { missing, unchecked, isPending, lostDefaultToken: isLost ? consul.defaultToken : null };
+}

@@ -1,0 +1,33 @@
+import { flat } from '../../src/kernel/flat-text.ts';
+import { canonicalSessionId } from '../../src/state/sessions/id.ts';
+import { serve } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
+
+/** The sessions that were renewed longest ago are forgotten first. */
+const sessionsMax = 100_000;
+
+/** The sessions whose renewals this gateway has forwarded to Consul. Their clients evidently use a gateway. */
+export class ForwardedRenewals {
+  readonly #monoMs: () => number;
+  readonly #lastMs = new Map<string, number>();
+
+  constructor(gateway: GatewayPort) {
+    this.#monoMs = gateway.clock.monoMs;
+    serve(gateway, calls.renewals, (ids) =>
+      ids.map((id) => {
+        const lastMs = this.#lastMs.get(id);
+        return lastMs === undefined ? null : this.#monoMs() - lastMs;
+      }),
+    );
+  }
+
+  /** To be called when Consul has accepted a renewal. */
+  note(given: string): void {
+    const id = flat(canonicalSessionId(given));
+    this.#lastMs.delete(id);
+    this.#lastMs.set(id, this.#monoMs());
+    const [oldest] = this.#lastMs.size > sessionsMax ? this.#lastMs.keys() : [];
+    if (oldest !== undefined) this.#lastMs.delete(oldest);
+  }
+}

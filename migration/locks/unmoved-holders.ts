@@ -1,0 +1,171 @@
+import { parseGoDuration } from '../../compat/wire/go-duration.ts';
+import type { Result } from '../../src/kernel/result.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
+import { askAll, liveGateways, olderAmong, repliesOf } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
+import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { keeperName } from '../consul/rules/keeper.ts';
+import type { GateFinding } from '../gates/gate.ts';
+import type { ConsulContext, PartContext } from '../ports/parts.ts';
+import { type HeldLock, locksBelow, locksOfRule } from './held-locks.ts';
+import { SourceSessions, type SourceSession } from './source-sessions.ts';
+
+// After a cutover the keeper holds the locks at Consul. A holder that still reads there sees that and steps down, and its standbys
+// there never get the lock. So every holder must be known to use a gateway: its session is on the node of a gateway or light agent,
+// or a gateway forwards its renewals. The contenders of a semaphore hold one lock each, so they count too.
+
+export interface UnmovedHolders {
+  /** The sessions that were judged. */
+  readonly sessions: ReadonlySet<string>;
+  /** Held through a live client agent of Consul. */
+  readonly onHosts: readonly Holder[];
+  /** Held by a session on a server or an external node, whose renewals no gateway has forwarded. */
+  readonly unrenewed: readonly Holder[];
+  /** What cannot be known, in sentences. */
+  readonly doubts: readonly string[];
+  /** The keys that `doubts` names. */
+  readonly doubted: readonly string[];
+  /** Consul did not respond. */
+  readonly isPending?: true;
+}
+
+interface Holder {
+  readonly key: string;
+  readonly node: string;
+  readonly ttlMs: number;
+}
+
+const shownMax = 3;
+
+/** The locks of a rule whose sessions were not created through a gateway. */
+export function locksFromConsul(context: PartContext, prefix: string): readonly HeldLock[] {
+  const { gateway } = context;
+  return locksOfRule(context, prefix).filter(({ session }) => {
+    const twin = getSession(gateway.view, session);
+    return !isGatewayNode(context, (twin && sessionValue(twin).sourceNode) ?? '');
+  });
+}
+
+function isGatewayNode({ gateway }: PartContext, node: string): boolean {
+  return node.startsWith(gatewayNodePrefix) && ownNodeName(node, gateway) !== undefined;
+}
+
+/** `readHosts`: the names of the hosts where Consul's agent still runs. */
+export async function readUnmovedHolders(
+  context: ConsulContext,
+  locks: readonly HeldLock[],
+  readHosts: () => Promise<Result<readonly string[], string>>,
+): Promise<UnmovedHolders> {
+  const { gateway, consul } = context;
+  const none = {
+    sessions: new Set(locks.map(({ session }) => session)),
+    onHosts: [],
+    unrenewed: [],
+    doubts: [],
+    doubted: [],
+  };
+  if (locks.length === 0) return none;
+  const [list, hosts] = await Promise.all([
+    new SourceSessions(consul.with({ priority: 'step' })).list(0),
+    readHosts(),
+  ]);
+  if (list.kind === 'untrusted') {
+    const doubts = [`the holders of locks could not be checked: ${list.why}`];
+    return { ...none, doubts, ...(!/token|status 403/.test(list.why) && { isPending: true }) };
+  }
+  const byId = new Map(list.sessions.map((session) => [session.id, session]));
+  const held = locks.flatMap(({ key, session: id }) => {
+    const session = byId.get(id);
+    if (session === undefined || session.name === keeperName || isGatewayNode(context, session.node))
+      return [];
+    return [{ key, id, node: session.node, ttlMs: ttlMsOf(session) }];
+  });
+  const answers =
+    held.length === 0
+      ? []
+      : await askAll(
+          gateway,
+          liveGateways(gateway),
+          calls.renewals,
+          held.map(({ id }) => id),
+        );
+  const ages = [...repliesOf(answers).values()];
+  // Consul lets a session live for twice its TTL. A client that was pointed back at Consul no longer counts after that time.
+  const unknown = held.filter(({ ttlMs }, at) => !ages.some((told) => (told[at] ?? Infinity) <= 2 * ttlMs));
+
+  const onHost = new Set(hosts.ok ? hosts.value : []);
+  const elsewhere = unknown.filter(({ node }) => !onHost.has(node));
+  const older = olderAmong(answers);
+  const [lasting, renewed] = [
+    elsewhere.filter(({ ttlMs }) => ttlMs === 0),
+    elsewhere.filter(({ ttlMs }) => ttlMs > 0),
+  ];
+  const untold = older.length > 0 ? renewed : [];
+  const holders = new Set(locksBelow(gateway.view, '').map(({ session }) => session));
+  const standbys = list.sessions
+    .filter(({ id, node }) => onHost.has(node) && !holders.has(id))
+    .map(({ node }) => node);
+  const check = 'Make sure that each holder uses a gateway, or it loses its lock';
+  const doubts = [
+    !hosts.ok && `Consul's client agents could not be checked: ${hosts.error}`,
+    lasting.length > 0 &&
+      `the sessions that hold ${keysText(lasting)} have no TTL, so no gateway sees their clients. ${check}`,
+    untold.length > 0 &&
+      `${older.join(', ')} run an earlier release, which does not report the renewals for ${keysText(untold)}. ${check}`,
+    standbys.length > 0 &&
+      `sessions on ${listed(standbys)} may belong to standbys, which cannot take over a lock until their hosts are swapped`,
+  ];
+  return {
+    sessions: none.sessions,
+    onHosts: unknown.filter(({ node }) => onHost.has(node)),
+    unrenewed: older.length > 0 ? [] : renewed,
+    doubts: doubts.filter((doubt) => doubt !== false),
+    doubted: [...lasting.slice(0, shownMax), ...untold.slice(0, shownMax)].map(({ key }) => key),
+  };
+}
+
+/** Undefined: every holder uses a gateway. */
+export function judgeUnmovedHolders({
+  onHosts,
+  unrenewed,
+  doubts,
+  doubted,
+  isPending,
+}: UnmovedHolders): GateFinding | undefined {
+  const problems = [
+    onHosts.length > 0 &&
+      `the holders of ${keysText(onHosts)} use Consul's agent on ${listed(onHosts.map(({ node }) => node))}, and would lose their locks. ` +
+        'Replace each of those agents with `grapevine swap` first',
+    unrenewed.length > 0 &&
+      `the holders of ${keysText(unrenewed)} have not renewed their sessions through a gateway, and would lose their locks. Point them ` +
+        'at a gateway. If they use a TCP load balancer, close its connections to Consul',
+  ].filter((problem) => problem !== false);
+  const keys = [
+    ...[...onHosts.slice(0, shownMax), ...unrenewed.slice(0, shownMax)].map(({ key }) => key),
+    ...doubted,
+  ];
+  const named = { detail: [...problems, ...doubts].join('. '), keys, namesCatalog: true } as const;
+  if (problems.length === 0) {
+    if (doubts.length === 0) return undefined;
+    return isPending ? { state: 'unknown', ...named } : { state: 'green', warns: true, ...named };
+  }
+  const waitMs = unrenewed.reduce((most, { ttlMs }) => Math.max(most, ttlMs), 0);
+  return { state: 'red', ...named, ...(onHosts.length === 0 && { waitMs }) };
+}
+
+function ttlMsOf({ ttl }: SourceSession): number {
+  const parsed = parseGoDuration(ttl);
+  return parsed.ok ? parsed.value / 1e6 : 0;
+}
+
+function keysText(holders: readonly Holder[]): string {
+  return listed(holders.map(({ key }) => key));
+}
+
+function listed(all: readonly string[]): string {
+  const names = [...new Set(all)];
+  const shown = names.slice(0, shownMax).map((name) => JSON.stringify(name));
+  return `${shown.join(', ')}${names.length > shownMax ? ` and ${names.length - shownMax} more` : ''}`;
+}
