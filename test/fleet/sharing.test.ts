@@ -275,6 +275,23 @@ describe('a datacenter that follows another one', () => {
     );
   });
 
+  test('asks a reachable home while its copy of the ACLs does not advance, since that may lack a revocation', async () => {
+    const isFromCopy = async (): Promise<boolean> => {
+      const { status, text } = await b2.get(`/v1/health/service/web?dc=dc1&stale&token=${reader.SecretID}`);
+      expect(status).toBe(200);
+      return !text.includes('only at home');
+    };
+    await two.until('the copy serves', isFromCopy);
+    await a1.cli('share', '-stop', '-acl');
+    await two.until('the home serves, although the copy of services advances', async () => {
+      const { Copies } = await b2.json<SharingView>(`/v1/grapevine/sharing?${asMaster}`);
+      const stuck = Copies.filter(({ Problem }) => Problem !== '').map(({ Of }) => Of);
+      return stuck.join() === 'acl' && !(await isFromCopy());
+    });
+    await a1.cli('share', '-acl');
+    await two.until('the copy serves again', isFromCopy);
+  });
+
   test('misses no change when a blocking query moves between copy and home', async () => {
     const url = `/v1/health/service/mail?dc=dc1&wait=10m&${asMaster}`;
     const indexOf = async (mode: string) =>
@@ -306,6 +323,12 @@ describe('a datacenter that follows another one', () => {
     };
     await b2.ask('POST', `/v1/query?${asMaster}`, JSON.stringify(query));
     links.cutOff(['a1']);
+    // The home is not yet known to be silent, so this read is forwarded. The copy serves it once that has failed.
+    const fallback = await fetch(`${b2.agent.url}/v1/health/service/web?cached&dc=dc1`, {
+      headers: { 'Cache-Control': 'max-age=0' },
+    });
+    expect([fallback.status, fallback.headers.get('x-cache')]).toEqual([200, 'HIT']);
+    expect(await fallback.text()).toContain('192.0.2.1');
     await two.until(
       'the home is silent',
       async () => (await b2.get('/v1/kv/global/colour')).headers['x-consul-knownleader'] === 'false',
