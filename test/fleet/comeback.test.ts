@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { type FleetGateway, FleetProcess, memberStatus } from '../support/fleet-process.ts';
 import { counterProblems, untilEqual } from './equal.ts';
+import { expectRecovered } from './recovered.ts';
 
 const testMsMax = 150_000;
 
@@ -87,6 +88,7 @@ describe('gateways that come, go and come back', () => {
       await g3.restart();
       await untilEqual(fleet);
       expect((await g3.key('eu/before-loss'))?.value).toBe('g3');
+      await expectRecovered(fleet, g3);
     },
     testMsMax,
   );
@@ -123,6 +125,7 @@ describe('gateways that come, go and come back', () => {
       await g2.putKey('us/backup', 'newest');
       await Promise.all(fleet.gateways.map((each) => each.untilKey('us/backup', 'newest')));
       await untilEqual(fleet);
+      await expectRecovered(fleet, g2);
     },
     testMsMax,
   );

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { must } from '../../src/kernel/assert.ts';
 import { until } from '../support/until.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
+import { expectRecovered } from './recovered.ts';
 
 describe('three servers with bootstrap_expect = 3', () => {
   let cluster: FleetProcess;
@@ -72,6 +73,7 @@ describe('three servers with bootstrap_expect = 3', () => {
     for (const server of others(leader)) expect((await server.key('last', 'consistent'))?.value).toBe('kept');
     await leader.restart();
     await cluster.untilTolerant();
+    await expectRecovered(cluster, leader);
     // With one of the two others stopped, a write needs the new seat.
     await must(others(leader)[0]).terminate();
     await leader.putKey('after', 'written');

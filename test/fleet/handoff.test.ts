@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { ConflictRow } from '../../compat/fleet/fleet-json.ts';
 import { type FleetGateway, FleetProcess, memberStatus } from '../support/fleet-process.ts';
 import { counterProblems, untilEqual } from './equal.ts';
+import { expectRecovered } from './recovered.ts';
 
 const testMsMax = 120_000;
 
@@ -189,7 +190,9 @@ describe('a zone that is taken over from an owner that cannot be reached', () =>
       for (const gateway of fleet.gateways) {
         const { Quarantined, Divergence } = await gateway.status();
         expect([gateway.name, Quarantined, Divergence.Found]).toEqual([gateway.name, 0, 0]);
+        expect((await gateway.cli('zone', 'conflicts', '-drop', '-all')).code).toBe(0);
       }
+      await expectRecovered(fleet, g2);
     },
     testMsMax,
   );
