@@ -2,7 +2,6 @@ import { z } from 'zod';
 import { renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { pauseOverText } from '../../src/state/migration/phases.ts';
 import type { Requester } from '../consul/http/connection.ts';
 import { writePauseGate } from './acl-gates.ts';
 import {
@@ -45,6 +44,8 @@ const pausePath = '/v1/grapevine/migration/acl-pause';
 /** Entries that go to the gateway at once. */
 const entriesPerPart = 100;
 const attemptsMax = 5;
+/** From a gateway's refusal of the last part. */
+const pauseOverText = 'has ended before their import';
 /** Between two pauses, the writes that were held get this time. */
 const restMs = 2000;
 

@@ -2,7 +2,7 @@ import JestSequencer from '@jest/test-sequencer';
 
 /** Short files that run long. In a new clone Jest goes by size, so it would start them last, and they would run alone. */
 const longFiles = [
-  /proof\/(cutovers|every-phase|large-day|ledger|reference-|report-faults)/,
+  /proof\/(cutovers|every-phase|large-day|ledger|reference-|report-faults|safe-steps)/,
   /packaging\/(drills|demo|fleet|systemd|tutorial|walk)/,
   /endurance\/endurance|fleet\/chaos|conformance\/(kv|light-agent)/,
   /sim\/(seeds|absences|mutations|run-seed|roaming|regions\/thirty|acl\/access)|group\/model|store\/stores/,

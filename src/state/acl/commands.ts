@@ -1,5 +1,4 @@
 import { Kind } from '../kinds.ts';
-import { pauseOverText } from '../migration/phases.ts';
 import { migrationSource } from '../migration/rules.ts';
 import { refused, type Refusal } from '../refusal.ts';
 import type { ReadView } from '../store.ts';
@@ -383,7 +382,7 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   }
   const pause = migrationSource(view)?.aclPause;
   if (part.pauseId !== undefined && (pause?.id !== part.pauseId || scope.nowMs >= pause.untilMs))
-    return refused(pauseOverText, 409);
+    return refused('the write pause of the ACLs has ended before their import', 409);
   // That would empty the lists which another import is about to put in force.
   if (part.isFirst && pause !== undefined)
     return refused('another import of the ACLs is under way: try again in 30 s', 409);

@@ -119,7 +119,6 @@ export interface MigrationAclPause {
 }
 
 export const aclPauseMsMax = 30_000;
-export const pauseOverText = 'the write pause of the ACLs has ended before their import';
 
 export type MigrationCommand = MigrationStep | MigrationForget | MigrationSourceSet | MigrationAclPause;
 
