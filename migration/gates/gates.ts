@@ -460,12 +460,15 @@ function serversGate({ leftBehind, consulClients }: GateFacts): GateFinding {
 /** A job that runs once a night has been quiet for longer than the report's gate looks back. */
 function earlierWritersGate(writes: NonNullable<GateFacts['directWrites']>): GateFinding {
   if (writes.length === 0) return green("no key was written directly at Consul in the report's window");
-  const shown = writes.slice(0, directWritesShown);
+  // One key stands for its folder, so that a writer of many keys does not hide the others.
+  const shown = [
+    ...new Map(writes.map((write) => [write.key.replace(/\/[^/]*$/, '/'), write])).values(),
+  ].slice(0, directWritesShown);
   const named = shown
     .map(({ key, atMs }) => `${JSON.stringify(key)} (${new Date(atMs).toISOString()})`)
     .join(', ');
   const detail =
-    `${plural(writes.length, 'key was', 'keys were')} written directly at Consul in the report's window, the oldest being ${named}. ` +
+    `${plural(writes.length, 'key was', 'keys were')} written directly at Consul in the report's window, such as ${named}. ` +
     'Make sure that those writers use a gateway now, also jobs that run rarely: the gateways will not apply their writes or honour their locks';
   return { ...green(detail), warns: true, keys: shown.map(({ key }) => key) };
 }
