@@ -227,8 +227,9 @@ export function openAcl(parts: AclParts): Acl {
       );
   };
   const expire = async (): Promise<void> => {
+    // During an import, a token may be here before its auth method.
     const over =
-      rootLeaderId(fleet) === gateway.nodeId
+      isOn && rootLeaderId(fleet) === gateway.nodeId
         ? await scheduler.run('looking for expired tokens', tokensOver(store, fleet.clock.fleetMs()))
         : [];
     while (over.length > 0 && !stopped.signal.aborted)

@@ -59,9 +59,12 @@ export async function switchAcls(how: Switch, first: Reading): Promise<Switched>
     if (pause === undefined) return { reading: await switchWhenQuiet(how, sent), pausedMs: undefined };
     try {
       const last = await read();
-      await sendChanges(gateway, changesOf(sent.lists, last.lists));
+      await sendChanges(gateway, changesOf(sent.lists, last.lists), { Pause: pause });
       sent = last;
-      await sendLast(gateway, { Pause: pause });
+      await sendLast(gateway, {
+        Pause: pause,
+        Total: tables.reduce((sum, name) => sum + last.lists[name].length, 0),
+      });
       return { reading: last, pausedMs: clock.monoMs() - startMs };
     } catch (error) {
       // If this fails too, the gateways end the pause themselves.
@@ -153,10 +156,14 @@ async function sendAll(gateway: Requester, lists: Lists): Promise<void> {
 }
 
 /** Deletions come first, because a new entry may have the name of a deleted one. */
-async function sendChanges(gateway: Requester, changes: readonly ListChanges[]): Promise<void> {
+async function sendChanges(
+  gateway: Requester,
+  changes: readonly ListChanges[],
+  common: JsonObject = {},
+): Promise<void> {
   const inParts = async (field: string, entries: readonly (JsonObject | string)[]): Promise<void> => {
     for (let at = 0; at < entries.length; at += entriesPerPart)
-      await sendPart(gateway, { [field]: entries.slice(at, at + entriesPerPart) });
+      await sendPart(gateway, { ...common, [field]: entries.slice(at, at + entriesPerPart) });
   };
   for (const { name, removed } of changes) await inParts(`Removed${name}`, removed.map(idOf));
   for (const { name, changed } of changes) await inParts(name, changed);

@@ -42,13 +42,17 @@ export async function finish(
     );
   }
   const hasAcls = before.ownAcls !== true && before.source?.acl !== 'off';
-  for (const rule of rules.filter(({ phase }) => phase === 'cutover')) {
-    await runner.untilGreen({ ...rule, phase: 'final' });
-  }
+  const judgeGates = async (): Promise<void> => {
+    for (const rule of rules.filter(({ phase }) => phase === 'cutover'))
+      await runner.untilGreen({ ...rule, phase: 'final' });
+  };
+  await judgeGates();
   if (hasAcls) await importAcls(true);
 
   const subjects = subjectsOf(rules, [], undefined);
   if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
+  // The question may have waited for hours, and the import ends the rollback.
+  if (hasAcls) await judgeGates();
   const missed = hasAcls ? await importAcls(false) : [];
   await runner.all(subjects, 'final');
   const after = await untilSessionsMoved(runner);
@@ -73,7 +77,7 @@ export async function finish(
   for (const advice of await finishAdvice(runner, hadAcls)) runner.say(advice);
   // A secondary's Consul asks its primary about tokens.
   const isFederated =
-    hasAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;
+    hadAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;
   runner.say(
     `Consul can be turned off${isFederated ? ' once "grapevine migrate finish" has run in all datacenters' : ''}.`,
   );

@@ -43,6 +43,7 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
     isFirst: fields.bool('First'),
     isLast: fields.bool('Last'),
     ...(pauseId !== '' && { pauseId }),
+    ...(fields.raw('Total') !== undefined && { total: fields.int('Total') }),
     ...(removed.length > 0 && { removed }),
     policies: itemsOf(fields, 'Policies', (item) => ({
       ...named(item),

@@ -123,7 +123,7 @@ export const aclVariants: Variants = {
         methods: list(method, many),
         rules: list(rule, many),
       },
-      { removed: list(deletion, many), pauseId: text(128) },
+      { removed: list(deletion, many), pauseId: text(128), total: uint() },
     ),
   ],
   'acl-seal': [29, struct<Of<'acl-seal'>>({ secrets: list(secret, many) })],

@@ -1,7 +1,7 @@
 import { Kind } from '../kinds.ts';
 import { migrationSource } from '../migration/rules.ts';
 import { refused, type Refusal } from '../refusal.ts';
-import type { ReadView } from '../store.ts';
+import type { ReadView, Row } from '../store.ts';
 import { encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { builtInPolicies } from './built-in.ts';
@@ -103,7 +103,9 @@ export interface AclTakeOver {
   readonly rules: readonly AclBindingRule[];
   /** What earlier parts have brought, and Consul has deleted since. */
   readonly removed?: readonly Pick<AclDelete, 'table' | 'id'>[];
-  /** Of the last part: the write pause in which Consul's lists were read. The part is refused if that pause is over. */
+  /** Of the last part: how many entries all parts have left. Another number means that a second import has interfered. */
+  readonly total?: number;
+  /** The write pause in which Consul's lists were read. The part is refused if that pause is over. */
   readonly pauseId?: string;
 }
 
@@ -383,17 +385,17 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
   const pause = migrationSource(view)?.aclPause;
   if (part.pauseId !== undefined && (pause?.id !== part.pauseId || scope.nowMs >= pause.untilMs))
     return refused('the write pause of the ACLs has ended before their import', 409);
-  // That would empty the lists which another import is about to put in force.
-  if (part.isFirst && pause !== undefined)
+  // The part would change the lists that another import is about to put in force.
+  if (part.pauseId === undefined && pause !== undefined)
     return refused('another import of the ACLs is under way: try again in 30 s', 409);
   const copy = followOfAcls(view);
   if (part.isLast && copy?.facts === null) {
     return refused(`the copy of the ACLs from datacenter ${copy.home} is not complete yet`, 409);
   }
-  if (part.isFirst) {
-    const left = [...view.live(Kind.acl)].filter((row) => !isInCopy(view, row));
-    for (const { key } of left) scope.delete(Kind.acl, key);
-  }
+  const imported = (): readonly Row[] => [...view.live(Kind.acl)].filter((row) => !isInCopy(view, row));
+  if (part.total !== undefined && part.total !== imported().length)
+    return refused('another import of the ACLs has changed what this one has sent: run one at a time', 409);
+  if (part.isFirst) for (const { key } of imported()) scope.delete(Kind.acl, key);
   for (const { table, id } of part.removed ?? []) {
     const row = getAcl(view, table, id)?.row;
     if (row !== undefined && !isInCopy(view, row)) scope.delete(Kind.acl, row.key);

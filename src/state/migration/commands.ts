@@ -135,7 +135,8 @@ export function importedProblem(
     authorityOf(before) === 'here' &&
     phases.indexOf(step.phase) < phases.indexOf(before);
   if (!isBack || acl === 'off' || isRehearsalRule(step)) return undefined;
-  if (getAcl(view, 'bootstrap', '') === undefined)
+  // Only an import leaves a bootstrap without a token. The fleet may have had ACLs of its own before the migration.
+  if (getAcl(view, 'bootstrap', '')?.value.accessorId !== '')
     return aclPause && '"grapevine migrate finish" is importing the ACLs: try again in 30 s';
   return (
     'the ACLs are imported, so there is no step back: Consul lacks new tokens, and accepts revoked ones. Nothing was changed. ' +
