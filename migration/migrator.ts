@@ -163,6 +163,7 @@ export function openMigrator(
   const requests = new ClientRequests(context, { pauses, zones, sessions });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
+  if (requests.dual !== undefined) requests.dual.onRefreshed = (record) => bypass.refreshed(record);
   const tail = reading && openTail(reading, { isOpen, applying: (records) => bypass.applying(records) });
   // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
   const reverse = openKeyCopyBack(context, (rule) => untilApplied(gateway, rule));

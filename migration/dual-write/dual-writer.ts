@@ -17,6 +17,7 @@
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import { readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
@@ -81,6 +82,8 @@ export class DualWriter {
   /** What this gateway wrote at Consul. */
   readonly ownWrites: OwnWrites;
   readonly repairer: Repairer;
+  /** See `RepairerOptions`. */
+  onRefreshed: (record: MirrorRecord) => void = () => undefined;
 
   constructor(context: ConsulContext, intents: IntentLog, zones: () => Zones) {
     const { gateway, phases, proxy } = context;
@@ -104,6 +107,7 @@ export class DualWriter {
       intents,
       mutexes: this.#mutexes,
       ownWrites: this.ownWrites,
+      onRefreshed: (record) => this.onRefreshed(record),
     });
     const { metrics } = gateway;
     this.#count = {

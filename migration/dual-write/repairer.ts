@@ -24,6 +24,8 @@ export interface RepairerOptions {
   readonly intents: IntentLog;
   readonly mutexes: KeyMutexes;
   readonly ownWrites: OwnWrites;
+  /** Is told of what a refused compare-and-set has found at Consul, before it is stored. Replication will not see that change. */
+  readonly onRefreshed: (record: MirrorRecord) => void;
 }
 
 /** For each cause, so that many repairs of one cause do not keep the few of another waiting. Guess. */
@@ -74,7 +76,7 @@ export class Repairer {
 
   /** As `lookUp`, for a key that the client's request has not changed. Never rejects. */
   refresh(key: string): Promise<string | undefined> {
-    return this.#lookUpKey(this.#options.consul.forClient, key, false).catch(errorText);
+    return this.#lookUpKey(this.#options.consul.forClient, key, false, true).catch(errorText);
   }
 
   /** `isOwn`: a write of this gateway may have caused what is found. */
@@ -151,7 +153,12 @@ export class Repairer {
     }
   }
 
-  async #lookUpKey(consul: Consul, key: string, isOwn: boolean): Promise<string | undefined> {
+  async #lookUpKey(
+    consul: Consul,
+    key: string,
+    isOwn: boolean,
+    isRefresh = false,
+  ): Promise<string | undefined> {
     const { gateway, phases } = this.#options;
     if (!this.#isSources(key)) return undefined;
     const { rules } = phases;
@@ -161,7 +168,7 @@ export class Repairer {
     if (isOwn) {
       this.#noteOwn(record);
       this.#options.ownWrites.lookedUp(key, record.stamp);
-    }
+    } else if (isRefresh) this.#options.onRefreshed(record);
     return relay(gateway, phases, [record], rules);
   }
 

@@ -6,7 +6,7 @@ import { type BypassWrite, FoundWrites, lastOfEachKey, nameOf, type OpenWrite } 
 import { recentMs } from '../traffic.ts';
 import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
-import { askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
+import { ask as askOne, askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
 import type { PartsStatus } from '../../status.ts';
 import { Task } from '../../../src/kernel/task.ts';
 
@@ -20,6 +20,8 @@ export interface BypassPart extends MigrationPart<PartsStatus['bypass']>, Bypass
   inWindow(prefix: string): readonly BypassWrite[];
   /** Called with what is copied from Consul, in this order, before it is stored. */
   applying(records: readonly MirrorRecord[]): void;
+  /** The same for a key that any gateway has read at Consul after a refused compare-and-set. */
+  refreshed(record: MirrorRecord): void;
 }
 
 type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'>;
@@ -187,15 +189,30 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     gateway.log.warn({ key, index, deleted }, 'a key was written directly at Consul');
   };
 
-  const lookAt = (write: OpenWrite, isAdopted = false): void => {
-    const nowMs = gateway.clock.monoMs();
-    const name = nameOf(write);
+  const noteCopied = (name: string): void => {
     copied.add(name);
     // The oldest one: sets keep the order in which they were filled.
     for (const oldest of copied) {
       if (copied.size <= unexplainedMax) break;
       copied.delete(oldest);
     }
+  };
+
+  /** When a session ends, Consul itself frees or deletes the key that it held. */
+  const mayBeSessionEnd = ({ key, ix }: MirrorRecord): boolean => {
+    const earlier = gateway.view.get(Kind.kv, key);
+    return ix === null && earlier !== undefined && earlier.value !== null && earlier.ix !== null;
+  };
+
+  serve(gateway, calls.foreignWrite, (write) => {
+    if (rules.isWatched(write.key, write.index) && !unexplained.has(nameOf(write))) lookAt(write);
+    return {};
+  });
+
+  const lookAt = (write: OpenWrite, isAdopted = false): void => {
+    const nowMs = gateway.clock.monoMs();
+    const name = nameOf(write);
+    noteCopied(name);
     if (unexplained.size >= unexplainedMax) countNotLookedAt();
     else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs + graceMs });
   };
@@ -242,14 +259,23 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
 
   return {
     applying: (records) => {
-      for (const { kind, key, stamp, value, ix } of records) {
+      for (const record of records) {
+        const { kind, key, stamp, value } = record;
         if (kind !== Kind.kv || key.startsWith(gatewayKeys) || !rules.isWatched(key, stamp)) continue;
-        const earlier = gateway.view.get(Kind.kv, key);
-        const wasLocked = earlier?.value !== null && earlier?.ix !== null && earlier?.ix !== undefined;
-        // When a session ends, Consul itself frees or deletes the key that it held.
-        if (wasLocked && ix === null) continue;
-        lookAt({ key, index: stamp, deleted: value === null });
+        if (!mayBeSessionEnd(record)) lookAt({ key, index: stamp, deleted: value === null });
       }
+    },
+    refreshed: (record) => {
+      const { key, stamp: index, value } = record;
+      const earlier = gateway.view.get(Kind.kv, key);
+      const isKnown = value === null ? !earlier?.value : earlier?.stamp === index;
+      if (isKnown || key.startsWith(gatewayKeys) || mayBeSessionEnd(record) || copier.nodeName === undefined)
+        return;
+      noteCopied(nameOf({ key, index }));
+      // A copier of an earlier release does not know the call. A client that bypasses the gateways will write again.
+      askOne(gateway, copier.nodeName, calls.foreignWrite, { key, index, deleted: value === null }).catch(
+        () => countNotLookedAt(),
+      );
     },
     inWindow: (prefix) => lastOfEachKey(inWindow().filter(({ key }) => key.startsWith(prefix))),
     bypass: (prefix, fromMs = 0) => {
