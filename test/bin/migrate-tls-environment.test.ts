@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { readSettings, readSourceSettings } from '../../bin/cli/migrate/once/settings.ts';
+import { findTarget } from '../../compat/cli/shared/http-client.ts';
 import { must } from '../../src/kernel/assert.ts';
 
 const place = mkdtempSync(join(tmpdir(), 'grapevine-test-tls-'));
@@ -77,3 +78,11 @@ test.each<[string | undefined, string | undefined, string | undefined]>([
     });
   },
 );
+
+test('the login for CONSUL_HTTP_ADDR is not sent to a gateway that GRAPEVINE_HTTP_ADDR names', () => {
+  const sent = (env: object): unknown => {
+    const target = findTarget({}, { ...login, CONSUL_HTTP_ADDR: sides.from, ...env });
+    return target.ok && target.value.headers['Authorization'];
+  };
+  expect([sent({}), sent({ GRAPEVINE_HTTP_ADDR: sides.to })]).toEqual([basic, undefined]);
+});

@@ -1,6 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { parseJson, renderJson } from '../../wire/go-json.ts';
+import { readConsulEnvironment } from './consul-environment.ts';
 import { CommandFailure } from './failure.ts';
 import type { ClientFlags } from './client-flags.ts';
 import { noteHint } from './hints.ts';
@@ -40,10 +41,8 @@ export class Api {
     const client = openClient(flags, env);
     if (!client.ok) throw new CommandFailure(client.error);
     this.client = client.value;
-    const [namespace, partition] = [
-      flags.namespace || env['CONSUL_NAMESPACE'],
-      flags.partition || env['CONSUL_PARTITION'],
-    ];
+    const set = readConsulEnvironment(env);
+    const [namespace, partition] = [flags.namespace || set.namespace, flags.partition || set.partition];
     this.#flags = { ...flags, ...(namespace ? { namespace } : {}), ...(partition ? { partition } : {}) };
   }
 

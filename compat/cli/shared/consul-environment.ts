@@ -20,6 +20,8 @@ export interface ConsulEnvironment {
   readonly clientKey: string | undefined;
   readonly serverName: string | undefined;
   readonly verifiesCertificate: boolean;
+  readonly namespace: string | undefined;
+  readonly partition: string | undefined;
 }
 
 export const defaultAddress = '127.0.0.1:8500';
@@ -39,6 +41,8 @@ export function readConsulEnvironment(env: Environment): ConsulEnvironment {
     caPath: value('CONSUL_CAPATH'),
     clientCert: value('CONSUL_CLIENT_CERT'),
     clientKey: value('CONSUL_CLIENT_KEY'),
+    namespace: value('CONSUL_NAMESPACE'),
+    partition: value('CONSUL_PARTITION'),
     serverName: value('CONSUL_TLS_SERVER_NAME'),
     verifiesCertificate: parseGoBool(value('CONSUL_HTTP_SSL_VERIFY') ?? '') !== false,
   };

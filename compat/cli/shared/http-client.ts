@@ -74,7 +74,9 @@ export function openClient(
 export function findTarget(flags: ClientFlags, env: Environment): Result<Target, string> {
   const set = readConsulEnvironment(env);
   const address = firstSet(flags.httpAddr, set.gatewayAddress) ?? defaultAddress;
-  const headers = readHeaders(flags, set);
+  // The login belongs to CONSUL_HTTP_ADDR, or to the flag that stands in its place.
+  const isOther = !flags.httpAddr && set.address !== undefined && set.address !== address;
+  const headers = readHeaders(flags, isOther ? { ...set, authorization: undefined } : set);
   if (!headers.ok) return headers;
   const [, scheme, rest = ''] = /^(?:([A-Za-z][\w+.-]*):\/\/)?([\s\S]*)$/.exec(address) ?? [];
   if (scheme === 'unix') {
