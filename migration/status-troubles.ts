@@ -31,7 +31,7 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
         'so the gateways do not see the instances there. Replace it with `grapevine swap`, and change the image that such hosts start from',
     settings && settings.missing.length > 0 && missingSettingsText(settings.missing),
     settings?.lostDefaultToken &&
-      `clients without a token no longer get the default token of Consul's server (${settings.lostDefaultToken}), and may get 403 or empty ` +
+      `clients without a token no longer get the default token of Consul's server, and may get 403 or empty ` +
         'lists. Give them a token, or set acl.tokens.default at the gateways if every client may have it',
     crowded.length > 0 &&
       `blocking queries take turns on the connections to Consul at ${some(crowded)}, so watchers get changes seconds late. Give ` +
@@ -42,7 +42,7 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
 export function missingSettingsText(missing: SettingsStatus['missing']): string {
   const names = [...new Set(missing.flatMap(({ gateways }) => gateways))];
   return (
-    `Consul's servers have ${missing.map(({ key, value }) => `${key} = ${value}`).join(', ')}, which the configuration of ${some(names)} ` +
+    `Consul's servers depart from the default in ${missing.map(({ key }) => key).join(', ')}, which the configuration of ${some(names)} ` +
     "does not set. Set each key there, to Consul's value or to another one on purpose, and restart those gateways one at a time. " +
     '`grapevine migrate plan` prints the block to paste'
   );

@@ -75,8 +75,8 @@ export interface SettingsStatus {
   readonly unchecked: readonly string[];
   /** Whether asking again may complete it. */
   readonly isPending: boolean;
-  /** The accessor id of the default token of Consul's server, if clients of the gateways now lack its permissions. */
-  readonly lostDefaultToken: string | null;
+  /** Consul's server has a default token, and clients of the gateways now lack its permissions. */
+  readonly lostDefaultToken: boolean;
 }
 
 /** How far the hosts are swapped. */

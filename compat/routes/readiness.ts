@@ -48,6 +48,6 @@ export const readinessRoutes: readonly Route[] = [
     methods: { GET: readyRoute },
     common: 'none',
     state: 'differs',
-    note: "Grapevine's own, not Consul's: for load balancers. 503 with the reason while this gateway lacks data or ACLs, hears no leader of its group or is catching up with it, or has a stalled disk; otherwise 200.",
+    note: "Grapevine's own, not Consul's: for load balancers. 503 with the reason while this gateway lacks data or ACLs, has not caught up with a leader of its group, or has a stalled disk; otherwise 200.",
   },
 ];

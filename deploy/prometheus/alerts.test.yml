@@ -75,7 +75,7 @@ tests:
   - name: a host that joins Consul after the cutover
     interval: 30s
     input_series:
-      - { series: 'grapevine_migration_late_hosts{instance="eu:8500"}', values: '0x10 2x10' }
+      - { series: 'grapevine_migration_hosts_late{instance="eu:8500"}', values: '0x10 2x10' }
     alert_rule_test:
       - { eval_time: 4m, alertname: GrapevineHostsAtConsul }
       - eval_time: 8m

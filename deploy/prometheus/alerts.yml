@@ -142,7 +142,7 @@ groups:
           summary: 'Keys below "{{ $labels.prefix }}" have waited for their repair for more than a minute'
           description: 'Consul does not answer about them. `grapevine migrate repair` asks again.'
       - alert: GrapevineHostsAtConsul
-        expr: grapevine_migration_late_hosts > 0
+        expr: grapevine_migration_hosts_late > 0
         for: 1m
         labels: { severity: critical }
         annotations:

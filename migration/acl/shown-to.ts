@@ -37,6 +37,13 @@ const hidden = '<hidden>';
 const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, caller: Caller) => unknown>> = {
   status: (body: Partial<StatusBody>, caller) => ({
     ...body,
+    ...(body.settings &&
+      !readsAgents(caller) && {
+        settings: {
+          ...body.settings,
+          missing: body.settings.missing.map((each) => ({ ...each, value: hidden })),
+        },
+      }),
     gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
     ...(body.hosts?.left && {
       hosts: {
@@ -85,6 +92,10 @@ function planShown(plan: Plan, caller: Caller): Plan {
     ...plan,
     ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
     ...(plan.leftBehind && !readsCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
+    ...(plan.settings &&
+      !readsAgents(caller) && {
+        settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),
+      }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
     ...(plan.locks && {
       locks: {
@@ -148,6 +159,11 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
           : gate.detail,
       ),
   }));
+}
+
+/** Consul shows the settings of its servers to such a token. */
+function readsAgents({ rights }: Caller): boolean {
+  return rights.allows('agent', '', 'read');
 }
 
 function sees({ rights }: Caller, key: string): boolean {

@@ -55,8 +55,7 @@ const consulSettings = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('read'),
     departures: z.array(z.object({ key: label, value: z.string() })).readonly(),
-    /** The accessor id of the server's default token; '' if it has none. */
-    defaultToken: label,
+    hasDefaultToken: z.boolean(),
   }),
   /** `hidden`: asking again does not help. */
   z.object({ kind: z.enum(['hidden', 'silent']), why: z.string() }),
@@ -455,6 +454,13 @@ export const calls = {
         runningMs: z.number().optional(),
       }),
     ),
+    limitMs: () => 3000,
+  }),
+  /** Tells the copier of a write at Consul that another gateway has stored, and has not made itself. */
+  foreignWrite: call({
+    topic: 'bypass-seen',
+    request: z.object({ key, index: z.number(), deleted: z.boolean() }),
+    reply: nothing,
     limitMs: () => 3000,
   }),
   /** The writes that bypassed the gateways, by the gateway that found them. */

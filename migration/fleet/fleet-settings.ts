@@ -52,13 +52,13 @@ export async function compareSettings(
   ];
   const isPending =
     silent.length > 0 || (consul === undefined ? older.length === 0 : consul.kind === 'silent');
-  if (consul?.kind !== 'read') return { missing: [], unchecked, isPending, lostDefaultToken: null };
+  if (consul?.kind !== 'read') return { missing: [], unchecked, isPending, lostDefaultToken: false };
   const missing = consul.departures
     .map((departure) => ({
       ...departure,
       gateways: told.filter(([, { setKeys }]) => !setKeys.includes(departure.key)).map(([name]) => name),
     }))
     .filter(({ gateways }) => gateways.length > 0);
-  const isLost = consul.defaultToken !== '' && told.some(([, { servesAnonymous }]) => servesAnonymous);
-  return { missing, unchecked, isPending, lostDefaultToken: isLost ? consul.defaultToken : null };
+  const lostDefaultToken = consul.hasDefaultToken && told.some(([, { servesAnonymous }]) => servesAnonymous);
+  return { missing, unchecked, isPending, lostDefaultToken };
 }

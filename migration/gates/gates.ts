@@ -320,7 +320,7 @@ const unknown = (detail: string): GateFinding => ({ state: 'unknown', detail });
 function gatewaysGate({ gateways, step, of, from, to }: GateFacts): GateFinding {
   const alive = gateways.filter((one) => one.without && one.alive).map(({ name }) => name);
   // The catalog has no term key by which Consul could refuse a gateway that misses the step.
-  if (of === 'catalog' && phases.indexOf(to) > phases.indexOf(from) && alive.length > 0) {
+  if (of === 'catalog' && to !== 'final' && phases.indexOf(to) > phases.indexOf(from) && alive.length > 0) {
     return red(
       `${alive.join(', ')} is alive, and registrations there would reach only one side: repeat the command without -without, or stop that gateway first`,
     );

@@ -276,10 +276,8 @@ function settingsNeeds(settings: ConsulSettings): NonNullable<Plan['needs']> {
         what: `compare the settings of Consul's servers yourself, because they could not be read: ${settings.why}`,
       },
     ];
-  if (settings.defaultToken === '') return [];
-  return [
-    { phase, what: `Consul's server has the default token ${settings.defaultToken}. ${defaultTokenAdvice}` },
-  ];
+  if (!settings.hasDefaultToken) return [];
+  return [{ phase, what: `Consul's server has a default token. ${defaultTokenAdvice}` }];
 }
 
 /** The plan with only those settings that the gateways lack. */

@@ -37,7 +37,11 @@ export async function relayNode(
  * Relays the nodes that a transaction names, while clients may read them at the gateways. Replication finds a new output of a
  * passing check only with its audit, and every compare-and-set of that check would fail until then. Never rejects.
  */
-export async function relayTxn(context: PartContext, ops: readonly TxnOp[]): Promise<void> {
+export async function relayTxn(
+  context: PartContext,
+  ops: readonly TxnOp[],
+  isApplied: boolean,
+): Promise<void> {
   if (context.phases.catalog?.phase !== 'local-reads') return;
   const byNode = new Map<string, Removal[]>();
   for (const op of ops) {
@@ -45,7 +49,7 @@ export async function relayTxn(context: PartContext, ops: readonly TxnOp[]): Pro
     const { node } = op.kind === 'node' ? op.node : op.kind === 'service' ? op.service : op.check;
     const removals = byNode.get(node) ?? [];
     byNode.set(node, removals);
-    if (!op.verb.startsWith('delete')) continue;
+    if (!isApplied || !op.verb.startsWith('delete')) continue;
     removals.push({
       serviceId: op.kind === 'service' ? op.service.id : '',
       checkId: op.kind === 'check' ? op.check.checkId : '',

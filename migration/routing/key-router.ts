@@ -276,9 +276,13 @@ export class KeyRouter {
     ops: readonly TxnOp[],
   ): RouteResult | ProxiedRequest {
     const announced = async <R extends Reply | ProxiedReply>(pending: Promise<R>): Promise<R> => {
-      const { status } = await pending;
+      const { status, body } = await pending;
       // A refusal may mean that the copy is outdated. The client would then read the same index again.
-      if (status === 200 || status === 409) void relayTxn(this.#context, ops);
+      const isStale =
+        status === 409 &&
+        (typeof body === 'string' || Buffer.isBuffer(body)) &&
+        body.includes('index is stale');
+      if (status === 200 || isStale) void relayTxn(this.#context, ops, status === 200);
       if (status === 200) await this.#parts.peers.announceCatalog(undefined);
       return pending;
     };

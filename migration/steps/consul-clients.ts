@@ -1,7 +1,8 @@
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { duration, plural } from '../../compat/cli/terminal/format.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { Task } from '../../src/kernel/task.ts';
+import type { Phase } from '../../src/state/migration/phases.ts';
 import { ask, askAll, failuresOf, liveGateways, repliesOf, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { readAgents } from '../consul/read/inventory.ts';
@@ -41,12 +42,13 @@ export function openConsulClients(
   );
 
   let late = { count: 0, atMs: -Infinity };
-  const isWatching = (): boolean => copier.isHere && phases.catalog?.phase === 'cutover';
-  gateway.metrics.gauge('late_hosts', () => (isWatching() ? late.count : 0));
+  const isIn = (phase: Phase): boolean => copier.isHere && phases.catalog?.phase === phase;
+  gateway.metrics.gauge('hosts.late', () => (isIn('cutover') ? late.count : 0));
   const round = async (): Promise<number> => {
-    if (reading === undefined || !isWatching()) return metricsIntervalMs / 2;
+    // It begins before the cutover, so that a `finish` right after it knows a whole minute.
+    if (reading === undefined || !(isIn('local-reads') || isIn('cutover'))) return metricsIntervalMs / 2;
     await sampler?.sample();
-    if (gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
+    if (isIn('cutover') && gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
       const agents = await readUnswapped(reading, gateway.view);
       if (agents.ok) late = { count: agents.value.clients.length, atMs: gateway.clock.monoMs() };
     }
@@ -63,6 +65,8 @@ interface Server {
   node?: string;
   /** When its next interval has ended. */
   dueMs: number;
+  /** The beginning and the end of the intervals that were read without a gap. */
+  read?: { readonly fromMs: number; readonly toMs: number };
   problem?: string | undefined;
 }
 
@@ -92,6 +96,9 @@ class Sampler {
         ? agents.value.servers.filter((name) => !this.#servers.some(({ node }) => node === name))
         : [];
     const nowMs = gateway.clock.monoMs();
+    const watchedMs = Math.min(
+      ...this.#servers.map(({ read }) => (read === undefined ? Infinity : read.toMs - read.fromMs)),
+    );
     return {
       seen: [...this.#seen.values()]
         .map(({ endMs, ...seen }) => ({ ...seen, agoMs: nowMs - endMs }))
@@ -100,6 +107,11 @@ class Sampler {
         ...this.#servers.flatMap(({ address, problem }) =>
           problem === undefined ? [] : [`${address}: ${problem}`],
         ),
+        ...(watchedMs < quietMs - metricsIntervalMs
+          ? [
+              `only the last ${duration(watchedMs)} were seen, so a client that asks less often may be missing`,
+            ]
+          : []),
         ...(unasked.length > 0
           ? [
               `no address of migration.source has responded as ${unasked.map((name) => JSON.stringify(name)).join(', ')}`,
@@ -133,6 +145,11 @@ class Sampler {
     const endMs = Math.min(monoMs(), startMs + metricsIntervalMs + (monoMs() - askedMs));
     server.dueMs = Math.max(monoMs() + marginMs, startMs + 2 * metricsIntervalMs);
 
+    const fromMs =
+      server.read !== undefined && startMs - server.read.toMs < metricsIntervalMs / 2
+        ? server.read.fromMs
+        : startMs;
+    server.read = { fromMs, toMs: endMs };
     const span = { fromAgoMs: monoMs() - startMs + marginMs, toAgoMs: monoMs() - endMs - marginMs };
     const answers = await askAll(gateway, liveGateways(gateway), calls.sentReads, span);
     const untold = failuresOf(answers).map(({ nodeName }) => nodeName);

@@ -38,9 +38,7 @@ export function renderStep(report: StepReport): string {
     ...(report.result === 'done' && report.actions.includes(indexFallsText)
       ? [`  note: ${indexFallsText}`]
       : []),
-    ...(isCutover && report.kind === 'kv' && report.result !== 'done'
-      ? [`  note: ${closeConnectionsText}`]
-      : []),
+    ...(isCutover && report.kind === 'kv' && report.dryRun ? [`  note: ${closeConnectionsText}`] : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
     ...(report.heldMs === null ? [] : [`  writes were paused for ${report.heldMs} ms`]),
     report.message,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { closeConnectionsText } from '../../../migration/steps/phase-order.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { PlanProgress } from '../../../migration/operators/plan.ts';
 import { Api } from '../../../compat/cli/shared/api.ts';
@@ -157,6 +158,8 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
       const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
+      if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
+        console.log(`Warning: ${closeConnectionsText}`);
       process.exitCode = await sendOrder<StepReport>(
         flags,
         'Error stepping',

@@ -72,7 +72,7 @@ const texts: MetricTexts = {
   'bypass.writes': counter('Writes at Consul that bypassed the gateways.'),
   'bypass.not_looked_at': counter('Writes at Consul whose writer is not known.'),
   'bypass.recent': gauge('Writes past the gateways in the last time.'),
-  late_hosts: gauge(
+  'hosts.late': gauge(
     "Hosts where Consul's agent runs although the catalog is in cutover. The gateways do not see their instances.",
   ),
   'catalog.exported': gauge('Catalog entries that Consul has from the gateways.'),

@@ -13,13 +13,13 @@ export async function readConsulSettings(consul: Consul): Promise<ConsulSettings
   if (self === undefined) return { kind: 'hidden', why: '/v1/agent/self does not show them' };
   if (!self.isServer)
     return { kind: 'hidden', why: `${consul.address} is a client agent, so name a server in its place` };
-  return { kind: 'read', departures: self.departures, defaultToken: await readDefaultToken(consul) };
+  return { kind: 'read', departures: self.departures, hasDefaultToken: await hasDefaultToken(consul) };
 }
 
 /** Consul's settings never show whether there is a default token. But a request without a token gets it. */
-async function readDefaultToken(consul: Consul): Promise<string> {
+async function hasDefaultToken(consul: Consul): Promise<boolean> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/acl/token/self', token: '' });
   const text = answer.kind === 'answer' && answer.status === 200 ? answer.body.toString() : '';
   const accessorId = /"AccessorID":\s*"([\w-]+)"/.exec(text)?.[1] ?? '';
-  return accessorId === anonymousTokenId ? '' : accessorId;
+  return accessorId !== '' && accessorId !== anonymousTokenId;
 }

@@ -35,7 +35,7 @@ const allGreen: GateFacts = {
   tail,
   paused: undefined,
   lagMsMax: 1000,
-  settings: { missing: [], unchecked: [], isPending: false, lostDefaultToken: null },
+  settings: { missing: [], unchecked: [], isPending: false, lostDefaultToken: false },
   repairs: { keys: 0, oldestMs: 0 },
   locked: { count: 0, some: [] },
   rehearsal: { atMs: 1, ok: true, current: true },

@@ -113,16 +113,25 @@ describeRealConsul('a command that says yes harms no client', () => {
   test("a setting of Consul's servers is named by plan and status, and blocks local-reads until every gateway sets it", async () => {
     await succeeds('migrate', 'run', '-to=shadow', ...patient);
     expect(await succeeds('migrate', 'plan')).toMatch(
-      /dns_config \{\n +only_passing = true\n +\}.*passthrough: Consul's server has the default token/s,
+      /dns_config \{\n +only_passing = true\n +\}.*passthrough: Consul's server has a default token/s,
     );
     expect(await cli('status')).toEqual({
       code: 3,
-      text: expect.stringContaining('dns_config.only_passing = true'),
+      text: expect.stringContaining('dns_config.only_passing, which'),
     });
     expect(await cli('migrate', 'run', '-to=local-reads', ...patient)).toEqual({
       code: 1,
       text: expect.stringContaining('consul-settings'),
     });
+
+    await there.json('/v1/acl/policy', { Name: 'operator', Rules: 'operator = "read"' });
+    const { SecretID } = await there.json<{ SecretID: string }>('/v1/acl/token', {
+      Policies: [{ Name: 'operator' }],
+    });
+    expect((await g1.get(`${base}/plan?token=${SecretID}`)).text).toMatch(/only_passing = \S*hidden/);
+    expect((await g1.get(`${base}/status?token=${SecretID}`)).text).toMatch(
+      /only_passing","value":"\S{1,6}hidden/,
+    );
 
     // Another value on purpose counts too.
     for (const gateway of fleet.gateways) {
@@ -185,6 +194,19 @@ describeRealConsul('a command that says yes harms no client', () => {
     expect((await g1.put('/v1/txn?consistent', check)).status).toBe(409);
   });
 
+  test('a direct write that a refused compare-and-set brings to a gateway still counts as bypassing', async () => {
+    const named = async (): Promise<boolean> =>
+      (await g1.json<StatusBody>(`${base}/status`)).gateways.some(({ status }) =>
+        status?.parts?.bypass?.some.some(({ key }) => key === 'app/contended'),
+      );
+    await g2.putKey('app/contended', 'through a gateway');
+    await succeeds('migrate', 'pause', '-reason=only the refusal may bring the write');
+    await there.putKey('app/contended', 'directly');
+    expect((await g2.put('/v1/kv/app/contended?cas=1', 'late')).text).toBe('false');
+    await until(named);
+    await succeeds('migrate', 'resume');
+  });
+
   test('a lock on a host that is not swapped refuses the cutover of its prefix, and run cuts nothing over before the catalog can follow', async () => {
     const agent = await startHost();
     const session = await hold(agent, 'db/leader', {});
@@ -243,7 +265,7 @@ describeRealConsul('a command that says yes harms no client', () => {
     const output = await succeeds('migrate', 'run', '-to=cutover', ...patient);
 
     expect(output).toMatch(
-      /written directly at Consul in the report's window.*"app\/x".*close its connections.*-> cutover.*Keep Consul running/s,
+      /written directly at Consul in the report's window, such as "app\/.*close its connections.*-> cutover.*Keep Consul running/s,
     );
     const woken = must(await watched);
     expect(woken).toEqual({ ...before, modifyIndex: woken.modifyIndex });
@@ -262,7 +284,7 @@ describeRealConsul('a command that says yes harms no client', () => {
     expect((await cli('status')).code).toBe(3);
     await fleet.until('the copier counts it', async () => {
       const all = await Promise.all(fleet.gateways.map((each) => each.get('/v1/agent/metrics')));
-      return all.some(({ text }) => /late_hosts","Value":1/.test(text));
+      return all.some(({ text }) => /hosts\.late","Value":1/.test(text));
     });
     await agent.put('/v1/agent/leave');
     agent.close();
@@ -288,6 +310,12 @@ describeRealConsul('a command that says yes harms no client', () => {
 
   test('a pause of the ACLs holds writes also after a restart, refuses a rollback, and no import follows its end', async () => {
     const { id } = await g1.json<{ id: string }>(`${base}/acl-pause`, {});
+    const takeOver = (part: object): Promise<string> =>
+      g1.put('/v1/grapevine/acl/take-over', JSON.stringify(part)).then(({ text }) => text);
+    expect(await takeOver({ First: true })).toContain('another import of the ACLs is under way');
+    expect(await takeOver({ Last: true, Pause: id, Total: 3 })).toContain(
+      'has changed what this one has sent',
+    );
     const follower = must(fleet.gateways.find((each) => each !== g1));
     const count = async (): Promise<number> => (await there.json<unknown[]>('/v1/acl/tokens')).length;
     const before = await count();
