@@ -241,7 +241,8 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
       await untilAllSee([...heads.values()], leftMs());
       await pairHolders();
     };
-    if (!isRollback) await pairHolders().then(() => actions.checkHolders());
+    if (!isRollback) await pairHolders();
+    if (!isRollback) await actions.checkHolders();
 
     if (!isRollback && !isTermKeyRaised) await raiseTermKey();
     await provePauses();

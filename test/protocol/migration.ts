@@ -164,6 +164,7 @@ export class Migration {
       askRights: () => Promise.resolve([]),
       askAccess: () => Promise.resolve({ acl: 'off', policiesReadable: true }),
       askFit: () => Promise.resolve({ ownDatacenter: 'dc1', datacenter: 'dc1' }),
+      directWrites: () => [],
       askVerdicts: () => Promise.resolve({ kind: 'no-acls' }),
       sessionsReady: () => Promise.resolve(),
       pairHolders: () => Promise.resolve(true),

@@ -7,6 +7,9 @@ import { Site } from './site.ts';
 
 const seeds = process.argv.length > 2 ? process.argv.slice(2) : ['1', '2', '3', '4', '5'];
 
+// The harness waits for its processes without keeping this one alive.
+const alive = setInterval(() => undefined, 60_000);
+
 for (const seed of seeds) {
   const [site, startMs] = [new Site(), performance.now()];
   try {
@@ -22,3 +25,4 @@ for (const seed of seeds) {
     await site.close();
   }
 }
+clearInterval(alive);
