@@ -1,10 +1,24 @@
-import type { ResponseSink } from '../wire/response-counts.ts';
+import type { Asker, ResponseSink } from '../wire/response-counts.ts';
 import type { DnsCatalog } from './dns-catalog.ts';
 
 const outcomesByCode: Readonly<Record<number, string>> = { 0: 'ok', 2: 'SERVFAIL', 3: 'NXDOMAIN' };
 
 export function outcomeOfPacket(packet: Buffer): string {
   return outcomesByCode[(packet[3] ?? 0) & 0xf] ?? 'REFUSED';
+}
+
+/** `[tag.]web.service[.dc1].consul`, or `_web._tag.service[.dc1].consul`. */
+const serviceName = /(?:^_([^.]+)\._[^.]+|([^.]+))\.service\.(?:([^.]+)\.)?$/;
+
+/** `domains`: those of the gateway. */
+export function askerOfQuestion(name: string, host: string, domains: readonly string[]): Asker {
+  const whole = `${name.toLowerCase()}.`;
+  for (const each of domains) {
+    const domain = each.endsWith('.') ? each : `${each}.`;
+    const found = whole.endsWith(`.${domain}`) ? serviceName.exec(whole.slice(0, -domain.length)) : null;
+    if (found !== null) return { host, service: found[1] ?? found[2], datacenter: found[3] };
+  }
+  return { host };
 }
 
 /** A catalog that tells the sink which names are looked up. */

@@ -24,7 +24,7 @@ import type { Executed } from '../prepared-query/execution.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import type { CopiedService } from '../prepared-query/instances.ts';
 import { timeClassOf, type ResponseSink } from '../wire/response-counts.ts';
-import { observedCatalog, outcomeOfPacket } from './count-answer.ts';
+import { askerOfQuestion, observedCatalog, outcomeOfPacket } from './count-answer.ts';
 
 export interface QueryHandlerOptions {
   readonly config: DnsConfig;
@@ -150,18 +150,23 @@ export class QueryHandler {
     const tell = (reply: Buffer): void => {
       const ms = monoMs() - startMs;
       onAnswered?.(query.question, ms);
-      if (sink !== undefined) this.#count(sink, query, reply, ms).catch(this.#options.onDefect);
+      if (sink !== undefined)
+        this.#count(sink, query, reply, ms, remoteAddress).catch(this.#options.onDefect);
     };
     if (answered instanceof Promise) void answered.then(tell);
     else tell(answered);
     return answered;
   }
 
-  async #count(sink: ResponseSink, query: Query, reply: Buffer, ms: number): Promise<void> {
+  async #count(sink: ResponseSink, query: Query, reply: Buffer, ms: number, host: string): Promise<void> {
     const sent = outcomeOfPacket(reply);
     const outcome =
       sent === 'NXDOMAIN' && this.#isHidden(query, await this.#options.caller()) ? 'hidden' : sent;
-    sink.add({ kind: 'dns', outcome, by: 'gateway', fromMs: timeClassOf(ms), count: 1 });
+    const { domain, altDomain } = this.#config;
+    sink.add(
+      { kind: 'dns', outcome, by: 'gateway', fromMs: timeClassOf(ms), count: 1 },
+      askerOfQuestion(query.question.name, host, altDomain ? [domain, altDomain] : [domain]),
+    );
   }
 
   /** Whether this gateway's copy has a name, and the caller may not read it. */

@@ -1,4 +1,12 @@
-import { outcomeOf, timeClassOf, type RequestKind, type ResponseSink } from '../wire/response-counts.ts';
+import { isIP } from 'node:net';
+import { nodeHeader } from '../light/protocol.ts';
+import {
+  type Asker,
+  outcomeOf,
+  type RequestKind,
+  type ResponseSink,
+  timeClassOf,
+} from '../wire/response-counts.ts';
 import type { Exchange } from './exchange.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */
@@ -18,6 +26,10 @@ const clientPath = /^\/v1\/(?!grapevine\/|internal\/ui\/)([^/?]*)/;
 const waiting =
   /[?&](?:index=0*[1-9]|hash=[^&]|stream)|^\/v1\/(?:snapshot|agent\/(?:monitor|metrics\/stream))/;
 
+const servicePath = /^\/v1\/(?:health|catalog)\/(?:service|connect)\/([^?]+)/;
+const checksPath = /^\/v1\/health\/(?:state|checks)\//;
+const sessionPath = /^\/v1\/session\/(renew|destroy)\/([^?]+)/;
+
 /** Counts the response to a request once it is sent, or its client has left. */
 export function countResponse(sink: ResponseSink | undefined, { req, res }: Exchange): void {
   if (sink === undefined || req.headers['x-grapevine-ui'] !== undefined) return;
@@ -26,13 +38,43 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
   if (segment === undefined) return;
   const [read, write = read] = kinds.get(segment) ?? ['other'];
   const sinceMs = waiting.test(url) ? undefined : performance.now();
+  const kind = method === 'GET' ? read : write;
+  // A closed socket no longer knows its address.
+  const host = hostOf(req);
   res.on('close', () =>
-    sink.add({
-      kind: method === 'GET' ? read : write,
-      outcome: res.headersSent && res.writableFinished ? outcomeOf(res.statusCode) : 'left',
-      by: res.isForwarded === true ? 'consul' : 'gateway',
-      fromMs: sinceMs === undefined ? null : timeClassOf(performance.now() - sinceMs),
-      count: 1,
-    }),
+    sink.add(
+      {
+        kind,
+        outcome: res.headersSent && res.writableFinished ? outcomeOf(res.statusCode) : 'left',
+        by: res.isForwarded === true ? 'consul' : 'gateway',
+        fromMs: sinceMs === undefined ? null : timeClassOf(performance.now() - sinceMs),
+        count: 1,
+      },
+      askerOf(kind, url, host, res),
+    ),
   );
+}
+
+function hostOf({ headers, socket }: Exchange['req']): string {
+  const node = headers[nodeHeader];
+  if (typeof node === 'string') return node;
+  const chain = headers['x-forwarded-for'];
+  const first = typeof chain === 'string' ? (chain.split(',', 1)[0] ?? '').trim() : '';
+  return first !== '' && isIP(first) !== 0 ? first : (socket.remoteAddress ?? '');
+}
+
+function askerOf(kind: RequestKind, url: string, host: string, { asked, isEmpty }: Exchange['res']): Asker {
+  const caller = asked?.caller;
+  const token = asked?.token === '' && caller?.shares === '' ? undefined : asked?.token;
+  if (kind === 'catalog-read') {
+    const service = servicePath.exec(url)?.[1];
+    const datacenter = /[?&]dc=([^&]+)/.exec(url)?.[1];
+    // A list of checks in some state, or of a service's checks, is empty on a good day.
+    return { host, token, caller, service, datacenter, isEmpty: isEmpty === true && !checksPath.test(url) };
+  }
+  if (kind === 'session') {
+    const [, verb, id] = sessionPath.exec(url) ?? [];
+    return verb === 'renew' ? { host, token, caller, renews: id } : { host, token, caller, destroys: id };
+  }
+  return { host, token, caller, logsOut: kind === 'acl' && url.startsWith('/v1/acl/logout') };
 }

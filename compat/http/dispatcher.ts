@@ -191,6 +191,7 @@ export class Dispatcher {
           caller,
           identify,
         );
+        exchange.res.asked = request;
         this.#answer(exchange, route, withDatacenterOfBody(request, route, context));
       });
     };

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import type { ApiRequest } from '../wire/http.ts';
 
 // What the dispatcher uses of a request and its response. Node's classes have it, and so have those of plain connections,
 // multiplexed connections and requests inside the process.
@@ -27,6 +28,10 @@ export interface HttpResponse {
   readonly statusCode: number;
   /** Set while the response is that of another server: of Consul or, at a light agent, of a gateway. */
   isForwarded?: boolean;
+  /** The request that this responds to, once its token is resolved. */
+  asked?: Pick<ApiRequest, 'token' | 'caller'> | undefined;
+  /** Set if the body is no longer than `[]`, `{}` or `null` with a line break. */
+  isEmpty?: boolean;
   readonly headersSent: boolean;
   readonly writableFinished: boolean;
   /** This and `flushHeaders` are left out where the response is sent in one piece. */

@@ -1,5 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
+import type { ApiRequest } from '../wire/http.ts';
 import type { HttpResponse } from './exchange.ts';
 
 /** Names and values in turn. */
@@ -26,6 +27,8 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   #parts: Buffer[] | undefined;
   statusCode = 200;
   isForwarded = false;
+  asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
+  isEmpty = false;
   headersSent = false;
   writableFinished = false;
   destroyed = false;

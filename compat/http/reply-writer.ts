@@ -126,6 +126,7 @@ function sendStored(
 /** Sends an answer of the source Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
+  res.isEmpty = body instanceof Uint8Array && isEmptyBody(body);
   // Blocking queries that share one at the source get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
   else sendProxied(res, passed);
@@ -167,6 +168,15 @@ function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply)
   });
 }
 
+const emptyBytesMax = 'null\n'.length;
+
+/** Consul before 1.9 compresses even `[]`. A gzip stream ends with the length of its content. */
+function isEmptyBody(body: string | Uint8Array): boolean {
+  if (body.length <= emptyBytesMax) return true;
+  if (typeof body === 'string' || body.length > 40 || body[0] !== 0x1f || body[1] !== 0x8b) return false;
+  return Buffer.from(body).readUInt32LE(body.length - 4) <= emptyBytesMax;
+}
+
 function byteLength(body: string | Uint8Array): number {
   return typeof body === 'string' ? Buffer.byteLength(body) : body.length;
 }
@@ -183,6 +193,7 @@ function send(
   contentLength: number,
 ): void {
   if (res.destroyed || res.headersSent) return;
+  res.isEmpty = isEmptyBody(body);
   headers.push('Content-Length', String(contentLength));
   res.writeHead(status, headers);
   res.end(body);

@@ -261,6 +261,11 @@ export class Attachments {
     return this.#byId.has(id);
   }
 
+  /** Undefined: there is no such attachment. */
+  nodeOf(id: string): string | undefined {
+    return this.#byId.get(id)?.entries.node.node;
+  }
+
   /** Finds a deleted or narrowed token before the host needs it. */
   async #checkToken(attachment: Attachment): Promise<void> {
     if (attachment.isCheckingToken) return;

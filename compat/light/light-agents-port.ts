@@ -24,6 +24,7 @@ export interface LightAgentsPort {
   readonly lackingToken: readonly string[];
   readonly attachments: {
     has(id: string): boolean;
+    nodeOf(id: string): string | undefined;
     /** During a mass failure, the number of silent hosts that keep their last state; else 0. */
     readonly inMassFailure: number;
     /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */

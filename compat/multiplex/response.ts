@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import type { StoredBody } from '../wire/http.ts';
+import type { ApiRequest, StoredBody } from '../wire/http.ts';
 import { Frame, windowBytes, type Frames } from './frames.ts';
 import { versionBytesMax, versionBytesMin, type SentVersions } from './versions.ts';
 
@@ -28,6 +28,8 @@ export class MultiplexedResponse extends EventEmitter {
   #stall: NodeJS.Timeout | undefined;
   statusCode = 200;
   isForwarded = false;
+  asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
+  isEmpty = false;
   headersSent = false;
   writableFinished = false;
   writableLength = 0;

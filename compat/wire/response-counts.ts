@@ -53,8 +53,25 @@ export interface ResponseCount {
   readonly count: number;
 }
 
+/** Who asked, and for what. Clients choose these values, so whoever keeps them must bound them. */
+export interface Asker {
+  /** An address or, URL-encoded, the node of a light agent. */
+  readonly host: string;
+  /** The secret. '': the anonymous token. Left out: no token applies. */
+  readonly token?: string | undefined;
+  readonly caller?: { readonly accessorId: string; readonly expiresMs?: number } | undefined;
+  readonly service?: string | undefined;
+  /** Of the service, if the request names one. */
+  readonly datacenter?: string | undefined;
+  /** The response is a list without entries. */
+  readonly isEmpty?: boolean | undefined;
+  readonly renews?: string | undefined;
+  readonly destroys?: string | undefined;
+  readonly logsOut?: boolean | undefined;
+}
+
 export interface ResponseSink {
-  add(responses: ResponseCount): void;
+  add(responses: ResponseCount, asker?: Asker): void;
   /** DNS has looked a name up in the catalog of this datacenter. */
   lookedUp?(what: 'service' | 'node', name: string): void;
 }

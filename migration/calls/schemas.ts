@@ -136,6 +136,8 @@ export const gatewayFactsSchema = z.object({
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),
+  /** The first of them. Earlier releases leave it out. */
+  contestedKeys: z.array(z.string()).max(100).optional(),
   /** Keys that were written directly at Consul, while writes went to both sides, as any gateway found. */
   bypass: z.number(),
   rehearsals: z.array(z.object({ atMs: z.number(), ok: z.boolean(), term: z.number() })).max(100),
@@ -144,7 +146,11 @@ export const gatewayFactsSchema = z.object({
 export type GatewayFacts = z.infer<typeof gatewayFactsSchema>;
 
 const openWrite = z.object({ key: z.string().max(65_536), index: z.number(), deleted: z.boolean() });
-const bypassWrite = openWrite.extend({ atMs: z.number() });
+const bypassWrite = openWrite.extend({
+  atMs: z.number(),
+  /** A gateway was lost or restarted at about that time, and may have made the write. */
+  isOriginUnknown: z.boolean().optional(),
+});
 /** What one gateway has found. Only that gateway changes it, and each change raises `revision`. */
 export const bypassFindingsSchema = z.object({
   nodeId: z.string().max(64),

@@ -57,7 +57,14 @@ export function buildReport(
     minor: reportMinor,
     verdict: { result: 'unknown', reasons: [] },
     run: {
-      ...runOf(parts, facts, rules, { startedMs, endedMs }, scope, names.size > 0),
+      ...runOf(
+        parts,
+        facts,
+        rules,
+        { startedMs, endedMs },
+        scope,
+        names.size + (facts.operations.contested?.keys.length ?? 0) > 0,
+      ),
       window: facts.window && windowOf(facts.window, thresholds),
     },
     coverage: {

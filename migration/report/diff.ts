@@ -1,15 +1,18 @@
 import { count, plural } from '../../compat/cli/terminal/format.ts';
 import { differencesOf, keyText, lastingCount } from './differences.ts';
+import { comparedRules } from './gates.ts';
 import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
 import type { Metric, MetricVerdict } from './judge-metric.ts';
 import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
+import { type SubjectChanges, subjectChangesOf } from './subjects/subject-metrics.ts';
+import { subjectGaps } from './subjects/subject-text.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
 import { gateMetricsOf } from './gate-metrics.ts';
 import { harmMetricsOf } from './harm-metrics.ts';
 import { responseMetricsOf } from './response-metrics.ts';
-import { unseenTexts } from './responses.ts';
+import { total, type Traffic, trafficOf, unseenTexts } from './responses.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
 
@@ -37,6 +40,9 @@ export type Comparison = {
   readonly a: RunRef;
   readonly b: RunRef;
   readonly metrics: readonly Metric[];
+  readonly harmed: SubjectChanges['harmed'];
+  /** Changes of tokens, hosts and services that are no regression. */
+  readonly listed: readonly string[];
   readonly keys: KeySets;
   /** Lasting differences that B has and A has not. */
   readonly newDifferences: readonly ReportDifference[];
@@ -51,6 +57,8 @@ export type RunRef = {
   readonly finishedAt: string;
   readonly verdict: string;
   readonly compared: number;
+  /** Undefined: the report counts no responses. */
+  readonly traffic: Traffic | undefined;
   /** The phase of each rule, in words. */
   readonly phases: string;
 };
@@ -76,12 +84,19 @@ export function compareReports(
   const [a, b] = windowsOf(first, second);
   const obstacles = obstaclesTo(a, b);
   const forced = obstacles.length > 0 && options.force;
+  const isByResponses = isJudgedByResponses(a, b);
   const notes = [
     ...(a === first && b === second
       ? []
       : ['One report contains the other: the shorter one is compared with the rest of the longer one.']),
-    ...loadNotes(a, b, limits),
+    ...(isByResponses
+      ? [
+          'Judged by the responses that clients got, because reads are compared only in shadow and local-reads.',
+        ]
+      : loadNotes(a, b, limits)),
     ...unseenTexts(b),
+    ...subjectGaps(a).map((text) => `First report: ${text}`),
+    ...subjectGaps(b),
   ];
   const shared = { schema: diffSchemaName, forced, obstacles, a: refOf(a), b: refOf(b), notes } as const;
   const newDifferences = newDifferencesOf(a, b);
@@ -90,10 +105,21 @@ export function compareReports(
   if (isRefused && (!isNew || obstacles.some(isFundamental))) {
     const reasons = obstacles.map((each) => `${each.what}: ${each.a} against ${each.b}`);
     const keys = { known: false, why: 'The reports are not comparable.' } as const;
-    return { ...shared, result: 'incomparable', exitCode: 3, metrics: [], keys, newDifferences: [], reasons };
+    return {
+      ...shared,
+      result: 'incomparable',
+      exitCode: 3,
+      metrics: [],
+      harmed: [],
+      listed: [],
+      keys,
+      newDifferences: [],
+      reasons,
+    };
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
-  const responses = responseMetricsOf(a, b, limits);
+  const { metrics: ofSubjects, harmed, listed } = subjectChangesOf(a, b);
+  const responses = [...responseMetricsOf(a, b, limits), ...ofSubjects];
   const named = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
   // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
   const hasCause = isNew || [...responses, ...named].some(({ cause }) => cause !== undefined);
@@ -101,6 +127,7 @@ export function compareReports(
     hasCause ? { ...metric, cause: undefined } : metric,
   );
   const metrics = (isNew ? [...symptoms, ...responses, ...named] : [...responses, ...symptoms, ...named])
+    .filter((metric) => !isByResponses || responses.includes(metric) || saysSomething(metric))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .filter(({ name }) => !isRefused || name === 'persistent')
@@ -109,7 +136,28 @@ export function compareReports(
     );
   const { result, reasons } = overall(a, b, metrics, limits);
   const exitCode = result === 'worse' ? 1 : result === 'unknown' ? 4 : 0;
-  return { ...shared, result, exitCode, metrics, keys: keySets(a, b), newDifferences, reasons };
+  return {
+    ...shared,
+    result,
+    exitCode,
+    metrics,
+    harmed,
+    listed,
+    keys: keySets(a, b),
+    newDifferences,
+    reasons,
+  };
+}
+
+/** Whether both reports count responses, and one of them compares no reads under some rule, as after its cutover. */
+function isJudgedByResponses(a: Report, b: Report): boolean {
+  const [x, y] = [comparedRules(a).length, comparedRules(b).length];
+  return a.responses !== undefined && b.responses !== undefined && (x !== y || x === 0);
+}
+
+/** What only one of the phases measures is neither missing nor better in the other. */
+function saysSomething({ verdict, hasRisen = false }: Metric): boolean {
+  return verdict === 'worse' || verdict === 'same' || hasRisen;
 }
 
 function asSame(metric: Metric): Metric {
@@ -161,10 +209,13 @@ function overall(
   if (worse.length > 0) return { result: 'worse', reasons: worse };
   if (a.run.id === b.run.id && metrics.every((each) => each.verdict === 'same' || each.isAbsent))
     return { result: 'same', reasons: [] };
-  const few = Math.min(a.totals.compared, b.totals.compared);
+  const isByResponses = isJudgedByResponses(a, b);
+  const few = Math.min(
+    ...[a, b].map(({ responses = [], totals }) => (isByResponses ? total(responses) : totals.compared)),
+  );
   const isCensus = a.run.mode === 'sweep' && b.run.mode === 'sweep';
   if (few < (isCensus ? 1 : limits.comparisonsMin)) {
-    const reason = `One side has ${plural(few, 'comparison')}, and each needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
+    const reason = `One side has ${plural(few, isByResponses ? 'response' : 'comparison')}, and each needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
     return { result: 'unknown', reasons: [reason] };
   }
   const unknown = unjudgedOf({ metrics }).filter((each) => !each.isMinor);
@@ -213,6 +264,7 @@ function refOf(report: Report): RunRef {
     finishedAt: run.finishedAt,
     verdict: verdict.result,
     compared: totals.compared,
+    traffic: report.responses && trafficOf(report.responses),
     phases: phasesOf(report),
   };
 }

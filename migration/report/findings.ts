@@ -5,6 +5,7 @@ import { acrossText, upperOf } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText } from './number-text.ts';
 import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
+import { subjectGaps } from './subjects/subject-text.ts';
 
 // What clients would notice, in sentences that need no statistics.
 
@@ -27,6 +28,7 @@ export function findingsOf(report: Report): readonly string[] {
           ownChecksText(report),
           coverageText(report),
           ...unseenTexts(report),
+          ...subjectGaps(report),
         ];
   return sentences.filter((sentence) => sentence !== '');
 }
@@ -201,11 +203,24 @@ export function bypassTexts({ operations }: Report): readonly string[] {
   const { bypassed = [], bypassWrites = 0, lastBypassAt } = operations ?? {};
   if (bypassed.length === 0 && lastBypassAt !== undefined)
     return [
-      `${plural(bypassWrites ?? 0, 'write')}, the last at ${clockText(lastBypassAt)} (-reveal names the keys)`,
+      `At least ${plural(bypassWrites ?? 0, 'write')}, the last at ${clockText(lastBypassAt)} (-reveal names the keys)`,
     ];
   return bypassed
     .slice(0, 5)
     .map(({ key, at, deleted }) => `${key}: ${deleted ? 'deleted' : 'written'} at ${clockText(at)}`);
+}
+
+/** Their names are shown only in a revealed report. */
+export function contestedTexts({ operations }: Report): readonly string[] {
+  const { count: many = 0, keys = [] } = operations?.contested ?? {};
+  if (many === 0) return [];
+  return [
+    `${plural(many, 'key was', 'keys were')} written directly at Consul after the cutover, so Consul and the gateways disagree${keys.length === 0 ? ' (-reveal names the keys)' : ':'}`,
+    ...keys.slice(0, 5).map((key) => `  ${key}`),
+    ...(keys.length > 0 && many > Math.min(5, keys.length)
+      ? [`  and ${count(many - Math.min(5, keys.length))} more`]
+      : []),
+  ];
 }
 
 /** The window of a report, with its restarts. */

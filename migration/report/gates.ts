@@ -395,7 +395,9 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
       title: 'Writes that bypass the gateways',
       value: operations?.bypassWrites,
       max: limits.bypassWritesMax,
-      observed: (writes) => `${writes === 0 ? 'no write' : plural(writes, 'write')} bypassed the gateways`,
+      // Replication sees only the last of several quick writes to a key, and a contested key counts once.
+      observed: (writes) =>
+        `${writes === 0 ? 'no write' : `at least ${plural(writes, 'write')}`} bypassed the gateways`,
       remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
       lastAt: operations?.lastBypassAt,
     }),

@@ -170,7 +170,7 @@ function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Rep
   if (cause !== undefined && isAbove(y, x))
     return { ...judged, verdict: 'worse', cause: typeof cause === 'string' ? cause : cause(b) };
   if (isAbove(y, x, doubtfulTimesMin))
-    return { ...judged, verdict: 'unknown', why: `It rose from ${text(x)} to ${text(y)}.` };
+    return { ...judged, verdict: 'unknown', hasRisen: true, why: `It rose from ${text(x)} to ${text(y)}.` };
   return { ...judged, verdict: cause !== undefined && isAbove(x, y) ? 'better' : 'same' };
 }
 

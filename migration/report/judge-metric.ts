@@ -2,7 +2,7 @@ import { count } from '../../compat/cli/terminal/format.ts';
 import { quantile, type Histogram } from './evidence/histogram.ts';
 import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { ReportHistogram } from './model.ts';
-import { hitsText, msText, probabilityText, rateText, signedRateText } from './number-text.ts';
+import { hitsText, msText, probabilityText } from './number-text.ts';
 import type { DiffLimits } from './thresholds.ts';
 
 // Judges whether a metric of report B is better than that of report A, the same, worse, or unknown.
@@ -15,11 +15,13 @@ export type Metric = {
   readonly verdict: MetricVerdict;
   readonly a: string;
   readonly b: string;
-  /** B less A, with its 95 % interval. */
+  /** Both sides in a few words. */
   readonly change: string;
   readonly why: string;
   /** The likely cause of a metric that is worse, where the metric tells one. */
   readonly cause?: string | undefined;
+  /** It is unknown because it has risen, but not enough to be worse. */
+  readonly hasRisen?: boolean;
   /** Neither report measured it. */
   readonly isAbsent: boolean;
   /** It could not be judged, and shows no sign of harm. The exit code stays 0, but the text says neither SAME nor BETTER. */
@@ -52,8 +54,9 @@ export function judgeRate(
     return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
   const change = b.rate - a.rate;
   const [low, high] = differenceInterval(a, b);
-  const bounds = sign === 1 ? [low, high] : [-high, -low];
-  const text = `${signedRateText(sign * change)} (${bounds.map(signedRateText).join(' to ')})`;
+  const side = ({ hits, of }: RateInterval): string =>
+    `${count(sign === 1 ? hits : of - hits)} of ${count(of)}`;
+  const text = `${side(a)} before, ${side(b)} after`;
   const judged = { ...sides, change: text, why: '' };
   // The interval that holds for all metrics together.
   const [lowest, highest] = [change - (change - low) * widen, change + (high - change) * widen];
@@ -114,9 +117,7 @@ export function judgeQuantile(
   if (x === undefined || y === undefined)
     return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
   const change = y.at - x.at;
-  const sign = change > 0 ? '+' : change < 0 ? '−' : '±';
-  const relative = x.at === 0 ? '' : `, ${sign}${rateText(Math.abs(change) / x.at)}`;
-  const judged = { ...sides, change: `${sign}${msText(Math.abs(change))}${relative}`, why: '' };
+  const judged = { ...sides, change: `${msText(x.at)} before, ${msText(y.at)} after`, why: '' };
   if (Math.min(x.n, y.n) * (1 - q) < beyondMin)
     return { ...judged, verdict: 'unknown', why: `Fewer than ${beyondMin} values beyond it.` };
   const isNear =

@@ -171,6 +171,10 @@ export const operations = z
       .array(z.object({ key: z.string(), at: time, deleted: z.boolean() }))
       .optional()
       .describe('The latest writes that bypassed the gateways, the newest first. Only in a revealed report.'),
+    contested: z
+      .object({ count, keys: z.array(z.string()).describe('Some of them. Only in a revealed report.') })
+      .optional()
+      .describe('Keys that were written directly at Consul after their cutover.'),
     heldLocks: count.nullable(),
     unsupportedCalls: count.nullable(),
     changedSinceSweep: count

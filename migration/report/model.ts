@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { subjectsModel } from './subjects/subject-model.ts';
 import { usageModel } from './usage/usage-model.ts';
 import { coverage, operations, run } from './model-run.ts';
 import {
@@ -22,7 +23,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 5;
+export const reportMinor = 6;
 
 const countedShape = {
   compared: count,
@@ -313,6 +314,7 @@ export const reportModel = z.object({
     )
     .optional()
     .describe('All responses to clients, of all rules and phases. Not sampled.'),
+  subjects: subjectsModel.optional(),
   redStepGates: z
     .array(z.object({ name: z.string(), detail: z.string() }))
     .optional()

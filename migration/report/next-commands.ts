@@ -50,6 +50,11 @@ function withoutStep(report: Report): readonly NextCommand[] {
   const cutOver = endedRules(report).filter(({ phase }) => phase === 'cutover');
   if (cutOver.length === 0) return [next('migrate status', 'shows the phase of each prefix')];
   const rollback = next(`migrate run${subjectWords(report, cutOver)} -to local-reads`, 'rolls back');
+  if ((report.operations?.contested?.count ?? 0) > 0)
+    return [
+      next('migrate quarantine', 'lists the contested keys, which need a decision before the migration ends'),
+      rollback,
+    ];
   const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;
   return isAll
     ? [

@@ -10,12 +10,6 @@ export function rateText(value: number): string {
   return `${perMillion >= 10 ? Math.round(perMillion) : Number(perMillion.toPrecision(2))} ppm`;
 }
 
-/** A difference between two shares, with its sign. */
-export function signedRateText(value: number): string {
-  if (value === 0) return '0';
-  return `${value > 0 ? '+' : '−'}${rateText(Math.abs(value))}`;
-}
-
 /** `0 of 1,200,000 (below 2.5 ppm)`, `12 of 40,000 (0.03 %, 95 %: 0.016 % to 0.052 %)`. */
 export function hitsText(hits: number, of: number, low: number, high: number): string {
   if (of === 0) return 'nothing to judge by';

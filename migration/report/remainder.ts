@@ -2,6 +2,7 @@ import { wilson95 } from './evidence/intervals.ts';
 import { quantilesOf, rateOf } from './counts.ts';
 import type { Counted, Guarantee, Report, ReportHistogram } from './model.ts';
 import { areAlike } from '../../compat/wire/response-counts.ts';
+import { subjectsLess } from './subjects/sum-subjects.ts';
 
 // Two reports that were fetched one after the other share their beginning: the later one contains the earlier one. Comparing
 // them as they are would dilute a change with the shared part, and treat the same reads as independent.
@@ -89,6 +90,7 @@ export function remainder(outer: Report, inner: Report): Report {
       };
     }),
     responses: responsesLess(outer, inner),
+    subjects: subjectsLess(outer.subjects, inner.subjects),
     ...freshnessLess(outer, inner),
     ...guaranteesLess(outer, inner),
     samples: outer.samples.filter(({ at }) => isLater(at)),

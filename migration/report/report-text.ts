@@ -1,10 +1,13 @@
 import { count, plural } from '../../compat/cli/terminal/format.ts';
+import type { Metric } from './judge-metric.ts';
+import { unservedTexts } from './subjects/subject-text.ts';
 import { usageInReport } from './usage/usage-text.ts';
 import { decisionReasons, decisionText, verdictWord } from './decision.ts';
 import { isPartial, unjudgedOf, type Comparison, type RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
 import {
   bypassTexts,
+  contestedTexts,
   findingsOf,
   isHashed,
   mismatchText,
@@ -28,6 +31,8 @@ export function reportText(report: Report): string {
   const differences = differenceLines(differencesOf(report));
   return [
     ...block(`${verdictWord(report)}: ${decisionText(report)}`, decisionReasons(report), true),
+    ...block('Who is not served', unservedTexts(report)),
+    ...block('Contested keys', contestedTexts(report)),
     ...block('What clients would notice', findingsOf(report)),
     ...block(
       `Which keys and clients, and why${isHashed(report) ? ' (-reveal names the keys)' : ''}`,
@@ -97,7 +102,8 @@ export function comparisonText(comparison: Comparison): string {
   const changed = (['worse', 'better'] as const).flatMap((verdict) =>
     metrics
       .filter((each) => each.verdict === verdict)
-      .map((each) => `${verdict.toUpperCase().padEnd(7)} ${each.title}: ${each.a} -> ${each.b}`),
+      .toSorted((x, y) => Number(namesWho(y)) - Number(namesWho(x)))
+      .map((each) => `${verdict.toUpperCase().padEnd(7)} ${each.title}: ${sidesText(each)}`),
   );
   const side = (name: string, run: RunRef): string =>
     `${name} ${run.startedAt} to ${run.finishedAt}, ${plural(run.compared, 'comparison')}`;
@@ -114,6 +120,13 @@ export function comparisonText(comparison: Comparison): string {
     ),
     ...block('Likely causes', causesOf(comparison).length > 1 ? causesOf(comparison) : []),
     ...block('New lasting differences', differenceLines(comparison.newDifferences)),
+    ...block('Changed, and no regression', comparison.listed),
+    ...block(
+      'What clients got',
+      trafficRows(comparison).map(
+        ([what, before, after]) => `${what.padEnd(12)} ${before.padStart(14)} ${after.padStart(14)}`,
+      ),
+    ),
     ...block('About this comparison', [
       side('Before:', a),
       side('After: ', b),
@@ -125,8 +138,35 @@ export function comparisonText(comparison: Comparison): string {
   ].join('\n');
 }
 
-/** Empty: every measured metric was judged. */
+function sidesText(metric: Metric): string {
+  const isSentence = namesWho(metric) || metric.name.startsWith('responses:');
+  return isSentence ? metric.change : `${metric.a} -> ${metric.b}`;
+}
+
+/** Whether a metric names tokens, hosts or services. */
+export function namesWho({ name }: Metric): boolean {
+  return name.startsWith('subjects:') || name === 'lost-sessions';
+}
+
+/** Requests, errors and latency, below a row of headings. Empty: a report counts no responses. */
+export function trafficRows({
+  a: { traffic: a },
+  b: { traffic: b },
+}: Comparison): readonly (readonly [what: string, before: string, after: string])[] {
+  if (a === undefined || b === undefined || a.requests + b.requests === 0) return [];
+  return [
+    ['', 'before', 'after'],
+    ['requests', count(a.requests), count(b.requests)],
+    ['failed', count(a.failed), count(b.failed)],
+    ['refused', count(a.refused), count(b.refused)],
+    ['latency, p50', a.p50, b.p50],
+    ['latency, p99', a.p99, b.p99],
+  ];
+}
+
+/** Empty: every measured metric was judged, or the diff is clean and shows what clients got instead. */
 export function notJudgedText(comparison: Comparison): string {
+  if (comparison.exitCode === 0 && trafficRows(comparison).length > 0) return '';
   const titles = unjudgedOf(comparison).map(({ title }) => title);
   if (titles.length === 0) return '';
   const more = titles.length > unjudgedShown ? `; and ${count(titles.length - unjudgedShown)} more` : '';
@@ -144,8 +184,7 @@ function causesOf({
 
 export function comparisonHeadline(comparison: Comparison): string {
   const { result, reasons, metrics } = comparison;
-  const [first = '', ...others] = reasons;
-  const more = others.length === 0 ? '' : `, and ${plural(others.length, 'more metric')}`;
+  const [first = ''] = reasons;
   const [cause] = causesOf(comparison);
   if (isPartial(comparison)) {
     const judged = metrics.filter(({ verdict }) => verdict !== 'unknown').length;
@@ -155,11 +194,11 @@ export function comparisonHeadline(comparison: Comparison): string {
     case 'incomparable':
       return 'NOT COMPARABLE: the reports were not made alike.';
     case 'worse':
-      return `WORSE: ${first}${more}.${cause === undefined ? '' : ` Likely cause: ${cause}.`}`;
+      return `WORSE: ${first}.${cause === undefined ? '' : ` Likely cause: ${cause}.`}`;
     case 'unknown':
       return `UNKNOWN: too little data. ${first}`.trimEnd();
     case 'better':
-      return `BETTER: ${first}${more}. Nothing measured is worse.`;
+      return `BETTER: ${first}. Nothing measured is worse.`;
     case 'same':
       return 'SAME: no new lasting difference, and no metric has changed.';
   }

@@ -1,5 +1,6 @@
 import { count } from '../../compat/cli/terminal/format.ts';
 import { timeClassesMs } from '../../compat/wire/response-counts.ts';
+import { groupBy } from './counts.ts';
 import { wilson95 } from './evidence/intervals.ts';
 import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { Metric } from './judge-metric.ts';
@@ -100,7 +101,8 @@ const delays = timeClassesMs
         : 'the gateways are busy, or wait for Consul or for each other',
   }));
 
-export function responseMetricsOf(a: Report, b: Report, limits: DiffLimits): readonly Metric[] {
+export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Metric[] {
+  const [a, b] = [withoutEnded(first), withoutEnded(second)];
   const ofKinds = valuesOf(b.responses ?? [], 'kind').flatMap((kind) => {
     const judged = (harm: Harm): Metric => judgeHarm(harm, kind, a, b);
     const others = [[refusals], [unknownNames], delays].flatMap(
@@ -109,6 +111,23 @@ export function responseMetricsOf(a: Report, b: Report, limits: DiffLimits): rea
     return [judged(failures(limits)), ...others];
   });
   return [...interruptions(a, b), ...ofKinds];
+}
+
+/** Leaves out the 403 of tokens that were logged out, and the NXDOMAIN of services that were deregistered. */
+function withoutEnded(report: Report): Report {
+  const left = new Map<string, number>();
+  for (const { type, name, counts } of report.subjects?.rows ?? [])
+    if (type === 'gateway')
+      for (const [key, many] of Object.entries(counts)) left.set(`${name} ${key}`, many);
+  const responses = report.responses?.flatMap((row) => {
+    const end = row.outcome === '403' ? 'logged-out' : isUnknownName(row) ? 'unregistered' : undefined;
+    if (end === undefined) return row;
+    const key = `${row.gateway} ${row.kind}:${end}`;
+    const excused = Math.min(row.count, left.get(key) ?? 0);
+    left.set(key, (left.get(key) ?? 0) - excused);
+    return excused === row.count ? [] : { ...row, count: row.count - excused };
+  });
+  return { ...report, responses };
 }
 
 /** A gateway that is away counts nothing, while its clients fail. One that is still away has a metric of its own. */
@@ -159,7 +178,10 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
   const isWorse =
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
-    valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name));
+    valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name)) ||
+    groupBy(b.gateways ?? [], ({ region }) => region).some((region) =>
+      hasRisenAt(({ gateway }) => region.some(({ name }) => name === gateway)),
+    );
   // A report of 0.4 counts only the gateways' own errors. Other harm may have been there before, unless most requests fail.
   const isNew =
     isCounted ||

@@ -1,7 +1,8 @@
 import { count, plural } from '../../compat/cli/terminal/format.ts';
-import { requestKinds, type RequestKind } from '../../compat/wire/response-counts.ts';
+import { type RequestKind, requestKinds, timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import type { Report } from './model.ts';
+import { msText } from './number-text.ts';
 
 // What the responses that clients got mean, and their sentences.
 
@@ -29,8 +30,12 @@ const makers = new Map([
   ['agent', 'a light agent'],
 ]);
 
+export function kindName(kind: string): string {
+  return kindNames.get(kind) ?? kind;
+}
+
 export function kindTitle(kind: string): string {
-  return (kindNames.get(kind) ?? kind).replace(/^./, (first) => first.toUpperCase());
+  return kindName(kind).replace(/^./, (first) => first.toUpperCase());
 }
 
 /** An error, or a limit. */
@@ -150,4 +155,31 @@ export function unseenTexts(report: Report): readonly string[] {
     interrupted.length > 0 && `requests to ${interrupted.join(', ')} during a restart or an outage.`,
     older.length > 0 && `the responses of ${older.join(', ')}, which an earlier release does not count.`,
   ].flatMap((text) => (text === false ? [] : `Not seen: ${text}`));
+}
+
+export interface Traffic {
+  readonly requests: number;
+  readonly failed: number;
+  readonly refused: number;
+  /** The time within which half, and 99 %, of the responses were sent: `under 25 ms`. */
+  readonly p50: string;
+  readonly p99: string;
+}
+
+export function trafficOf(rows: Responses): Traffic {
+  const timed = rows.filter(({ fromMs }) => fromMs !== null);
+  const within = (share: number): string => {
+    if (timed.length === 0) return 'not measured';
+    const bound = timeClassesMs.find(
+      (ms) => total(timed.filter(({ fromMs }) => (fromMs ?? 0) < ms)) >= share * total(timed),
+    );
+    return bound === undefined ? `over ${msText(Math.max(...timeClassesMs))}` : `under ${msText(bound)}`;
+  };
+  return {
+    requests: total(rows),
+    failed: total(rows.filter(isFailure)),
+    refused: total(rows.filter(isRefusal)),
+    p50: within(0.5),
+    p99: within(0.99),
+  };
 }

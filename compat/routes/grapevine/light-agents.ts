@@ -43,8 +43,10 @@ const attach = withAgents(({ body }, { attachments, responses }) => {
 const heartbeat = withAgents(({ body }, { attachments, responses }) => {
   const request = decodeHeartbeat(body);
   if (!request.ok) return invalid(request.error);
-  if (attachments.has(request.value.id))
-    for (const each of request.value.responses ?? []) responses?.add(each);
+  const node = attachments.nodeOf(request.value.id);
+  if (node !== undefined)
+    for (const each of request.value.responses ?? [])
+      responses?.add(each, { host: node.replaceAll('%', '%25') });
   return answered(attachments.heartbeat(request.value), responses);
 });
 

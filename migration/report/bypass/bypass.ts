@@ -144,6 +144,21 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         (lastMs) => lastMs < nowMs - graceMs && lastMs >= write.sinceMs - graceMs,
       ));
 
+  /** Replication may bring a write long after it was made, so a gateway that went or came back just before may have made it. */
+  const mayBeForgotten = (
+    write: UnexplainedWrite,
+    told: readonly (LatestWrite | undefined)[],
+    nowMs: number,
+  ): boolean => {
+    const inPhaseMs = gateway.clock.fleetMs() - (phases.ofKey(write.key)?.sinceMs ?? 0);
+    const recentStartMs = Math.min(inPhaseMs, nowMs - write.sinceMs + patienceMs);
+    return (
+      write.isAdopted ||
+      told.some((one) => (one?.runningMs ?? Infinity) < recentStartMs) ||
+      [...lastAliveMs.values()].some((lastMs) => lastMs < nowMs - graceMs)
+    );
+  };
+
   const explain = async (writes: readonly UnexplainedWrite[]): Promise<void> => {
     // A reply may take longer than `graceMs`, and tells of the time when it was made.
     const nowMs = gateway.clock.monoMs();
@@ -163,7 +178,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       if (isGateways) continue;
       const isInDoubt = told.some((one) => one === undefined || one.open || one.mayBeOwn === true);
       if (isInDoubt || isWitnessLost(write, told, nowMs)) leaveUndecided(write);
-      else report(write);
+      else report(write, mayBeForgotten(write, told, nowMs));
     }
   };
 
@@ -175,9 +190,9 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     );
   };
 
-  const report = ({ key, index, deleted, sinceMs }: UnexplainedWrite): void => {
+  const report = ({ key, index, deleted, sinceMs }: UnexplainedWrite, isOriginUnknown: boolean): void => {
     const atMs = Math.round(gateway.clock.fleetMs() - (gateway.clock.monoMs() - sinceMs));
-    found = [...found, { key, index, deleted, atMs }];
+    found = [...found, { key, index, deleted, atMs, ...(isOriginUnknown && { isOriginUnknown }) }];
     total += 1;
     countFound();
     // Reports are shared with people who may not read the keys. So only the status and the log name the key.

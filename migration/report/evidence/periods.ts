@@ -1,5 +1,5 @@
 import { Rows, type RowLists } from './rows.ts';
-import { restartedMs, type EvidenceWindow, type RuleRef } from './window.ts';
+import { type EvidenceWindow, restartedBefore, restartedMs, type RuleRef } from './window.ts';
 
 /** A period as it is saved. It lasts from `fromMs` up to, and not including, `toMs`. */
 export interface SavedPeriod extends RowLists {
@@ -87,7 +87,7 @@ export class Periods {
       .map((period) => {
         const counts = (rule: RuleRef): boolean => period.fromMs >= restartedMs(window.restarts, rule);
         // Responses belong to no rule, so they count from the restart with which the window begins.
-        const isEarlier = window.restarts.some(({ atMs }) => period.fromMs < atMs && atMs <= window.fromMs);
+        const isEarlier = restartedBefore(window, period.fromMs);
         return {
           ...period,
           responses: isEarlier ? [] : (period.responses ?? []),

@@ -1,4 +1,5 @@
 import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
+import type { SubjectEvidence } from '../subjects/subject-model.ts';
 import type { Histogram } from './histogram.ts';
 import type { ResponseCount } from '../../../compat/wire/response-counts.ts';
 
@@ -81,6 +82,8 @@ export interface EvidencePart {
   differences?: LastingDifference[];
   /** Of all rules together. */
   responses?: ResponseCount[];
+  /** Only if asked for: gates do not need them. */
+  subjects?: SubjectEvidence;
   probes?: ProbeEvidence[];
   /** Known only for windows that end now, and since the gateway was started. */
   distinct?: DistinctEvidence[];

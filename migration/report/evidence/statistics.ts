@@ -114,3 +114,15 @@ export function differenceInterval(a: RateInterval, b: RateInterval): readonly [
     difference + Math.hypot(b.high - b.rate, a.rate - a.low),
   ];
 }
+
+/**
+ * An upper bound of the chance that two samples with the same rate differ as much as these (Chernoff's, from the likelihood
+ * ratio). It holds for small samples too, where the normal approximation is too hopeful.
+ */
+export function chanceOfRise(hitsBefore: number, before: number, hitsAfter: number, after: number): number {
+  const fit = (hits: number, of: number): number =>
+    [hits, of - hits].reduce((sum, many) => sum + (many === 0 ? 0 : many * Math.log(many / of)), 0);
+  return Math.exp(
+    fit(hitsBefore + hitsAfter, before + after) - fit(hitsBefore, before) - fit(hitsAfter, after),
+  );
+}

@@ -37,3 +37,8 @@ export function restartedMs(restarts: readonly WindowRestart[], of: RuleRef): nu
     0,
   );
 }
+
+/** Whether a restart lies between a time and the beginning of the window. */
+export function restartedBefore({ restarts, fromMs }: EvidenceWindow, sinceMs: number): boolean {
+  return restarts.some(({ atMs }) => sinceMs < atMs && atMs <= fromMs);
+}

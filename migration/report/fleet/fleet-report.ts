@@ -31,6 +31,7 @@ import { LagSamples } from './lag-samples.ts';
 import { schemaProblem, type probeOrder, type restartOrder } from '../../operators/orders.ts';
 import { Probes } from './probes.ts';
 import { mayRead, withDescriptions } from './report-clients.ts';
+import { withSubjectsOf } from './report-subjects.ts';
 import { isInForce, WindowRestarts } from './report-windows.ts';
 import { highest, openReportFacts, operationsOf, type ReportFactParts } from './report-facts.ts';
 import { Task } from '../../../src/kernel/task.ts';
@@ -172,10 +173,14 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     return { fromMs: starts.length === 0 ? 0 : Math.min(...starts), toMs: null, restarts: restarts.all() };
   };
 
-  const gathered = async (window = windowOf(undefined, {}), settleMs = 0): Promise<EvidenceSnapshot> =>
+  const gathered = async (
+    window = windowOf(undefined, {}),
+    settleMs = 0,
+    withSubjects = false,
+  ): Promise<EvidenceSnapshot> =>
     ofThisHistory(
       gateway.view,
-      await parts.shadow.gatherEvidence(window, settleMs),
+      await parts.shadow.gatherEvidence(window, settleMs, withSubjects),
       phases.source?.timeline ?? 0,
     );
 
@@ -191,7 +196,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
     const window = windowOf(scope, query);
     const isChosen = (query.since ?? query.from ?? query.to) !== undefined;
     const [evidence, told] = await Promise.all([
-      gathered(window, query.settle),
+      gathered(window, query.settle, caller !== undefined),
       gatherFacts(scope?.prefix ?? ''),
       parts.peers.ask(),
     ]);
@@ -208,6 +213,12 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
           scope?.of !== 'catalog' && write.atMs <= (window.toMs ?? Infinity) && mayReveal('kv', write.key),
       )
       .map(({ key, atMs: foundMs, deleted }) => ({ key, at: new Date(foundMs).toISOString(), deleted }));
+    const contested = {
+      count: [...told.values()].reduce((sum, { quarantined }) => sum + quarantined, 0),
+      keys: [...told.values()]
+        .flatMap(({ contestedKeys = [] }) => contestedKeys)
+        .filter((key) => mayReveal('kv', key)),
+    };
     const facts: RunFacts = {
       id: `${gateway.nodeName}-${atMs}`,
       atMs,
@@ -259,6 +270,7 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
         ...operationsOf(phases.rules, parts.peers, [...told.values()]),
         changedSinceSweep,
         ...(bypassed.length > 0 && { bypassed }),
+        ...(contested.count > 0 && { contested }),
       },
       marks: [],
       notes: comparedOf(scope).flatMap((rule) => probes.problemsOf(rule)),
@@ -275,7 +287,10 @@ export function openFleetReport(context: PartContext, parts: FleetReportParts): 
         ...(scope?.of === 'catalog' ? withoutKeyGates : {}),
       },
     };
-    return buildReport(evidence, facts, limits);
+    const made = buildReport(evidence, facts, limits);
+    return caller === undefined
+      ? made
+      : withSubjectsOf(context, { caller, reveals: query.reveal === true }, evidence, made);
   };
 
   const lagSampling = new Task(gateway.clock, {

@@ -31,6 +31,8 @@ export interface ReportFactParts {
   readonly version: string;
 }
 
+const contestedShown = 20;
+
 /** Returns how to gather the facts of all gateways about a prefix, by node name. */
 export function openReportFacts(
   context: PartContext,
@@ -65,6 +67,20 @@ export function openReportFacts(
           parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.fleetMs(), lagMs: lagMs ?? Infinity }) ?? []
         );
       });
+  /** The count of a rule includes the rules below it. */
+  const contestedBelow = (asked: string): number => {
+    const running = phases.rules.filter(
+      ({ of, prefix }) =>
+        of === 'kv' && prefix.startsWith(asked) && parts.reverse.state(prefix) !== undefined,
+    );
+    return running
+      .filter(
+        (rule) =>
+          !isRehearsalRule(rule) &&
+          !running.some((other) => other !== rule && rule.prefix.startsWith(other.prefix)),
+      )
+      .reduce((sum, { prefix }) => sum + (parts.reverse.state(prefix)?.quarantined ?? 0), 0);
+  };
   const own = (prefix: string): GatewayFacts => {
     const last = parts.rehearsals.last();
     const startMs = parts.windowStartMs(prefix);
@@ -72,6 +88,7 @@ export function openReportFacts(
     const refused = Object.entries(parts.requests.interceptor.unsupportedEndpoints);
     const lags = copier.isHere ? lagsBelow(prefix, startMs) : [];
     const bypass = parts.bypass.bypass(prefix, startMs);
+    const quarantined = contestedBelow(prefix);
     return {
       version: parts.version,
       repairs: parts.requests.intents.repairsBelow(prefix),
@@ -83,7 +100,9 @@ export function openReportFacts(
       keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
       usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
-      quarantined: parts.reverse.state(prefix)?.quarantined ?? 0,
+      quarantined,
+      contestedKeys:
+        quarantined === 0 ? [] : parts.reverse.contested(prefix, '', contestedShown).map(({ key }) => key),
       bypass: bypass.count,
       rehearsals: last === undefined ? [] : [last],
     };

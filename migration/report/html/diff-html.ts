@@ -1,13 +1,13 @@
 import { count } from '../../../compat/cli/terminal/format.ts';
 import { isPartial, type Comparison, type KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
-import { comparisonHeadline, notJudgedText } from '../report-text.ts';
+import { comparisonHeadline, namesWho, notJudgedText, trafficRows } from '../report-text.ts';
 import { cdfPlot, visibilityPlot } from './charts.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { page } from './page.ts';
 import { foldedSection, section } from './section.ts';
 import { differencesTable } from './summary-section.ts';
-import { chip, table } from './tables.ts';
+import { chip, prose, table } from './tables.ts';
 import { seriesOf } from './visibility-series.ts';
 
 const meanings = {
@@ -23,7 +23,11 @@ const meanings = {
 export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
   const [word = '', rest = ''] = splitOnce(comparisonHeadline(comparison), ': ');
   const meaning = meanings[isPartial(comparison) ? 'partial' : comparison.result];
-  const changed = comparison.metrics.filter(({ verdict }) => verdict === 'worse' || verdict === 'better');
+  const harms = comparison.metrics.filter((each) => each.verdict === 'worse' && namesWho(each));
+  const changed = comparison.metrics.filter(
+    (each) => ['worse', 'better'].includes(each.verdict) && !harms.includes(each),
+  );
+  const traffic = trafficRows(comparison).slice(1);
   return page(`${word}: two reports compared`, [
     html`<h1>Grapevine · Two reports compared</h1>`,
     html`<div class="verdict ${comparison.result}" id="verdict">
@@ -34,9 +38,35 @@ export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
     comparison.forced &&
       html`<p class="stamp">FORCED: these reports are not comparable. What follows may mean nothing.</p>`,
     obstacles(comparison),
+    harms.length > 0 &&
+      section(
+        'harmed',
+        'Who is harmed',
+        table(harms, [
+          { head: 'who', className: 'name-cell', cell: ({ title }) => title },
+          { head: 'how', cell: ({ change }) => change },
+          { head: 'where to look', cell: ({ cause = '' }) => prose(cause) },
+        ]),
+      ),
     changed.length > 0 && section('changed', 'What changed', metricsTable(changed)),
     comparison.newDifferences.length > 0 &&
       section('new', 'New lasting differences', differencesTable(comparison.newDifferences.slice(0, 20))),
+    comparison.listed.length > 0 &&
+      section(
+        'listed',
+        'Changed, and no regression',
+        comparison.listed.map((text) => html`<p>${text}</p>`),
+      ),
+    traffic.length > 0 &&
+      section(
+        'traffic',
+        'What clients got',
+        table(traffic, [
+          { head: '', cell: ([what]) => what },
+          { head: 'before', isNumber: true, cell: ([, before]) => before },
+          { head: 'after', isNumber: true, cell: ([, , after]) => after },
+        ]),
+      ),
     runs(comparison),
     [...comparison.notes, notJudgedText(comparison)].map(
       (note) => note !== '' && html`<p class="hint">${note}</p>`,

@@ -10,7 +10,7 @@ import { page } from './page.ts';
 import { aboutSection, runSection } from './run-section.ts';
 import { samplesSection } from './samples-section.ts';
 import { foldedSection, section } from './section.ts';
-import { banner, bypassed, differences, findings, nextSteps, stamps } from './summary-section.ts';
+import { banner, bypassed, differences, findings, nextSteps, stamps, unserved } from './summary-section.ts';
 import {
   boundText,
   comparedColumn,
@@ -32,6 +32,7 @@ export function reportHtml(report: Report): string {
     html`<h1>Grapevine · ${what} · ${run.source.address} → ${run.target.address || run.target.node}</h1>`,
     banner(report),
     stamps(report),
+    unserved(report),
     findings(report),
     differences(report),
     bypassed(report),

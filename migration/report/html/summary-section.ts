@@ -4,6 +4,7 @@ import { differencesOf, keyText, lastingCount } from '../differences.ts';
 import {
   boundText,
   bypassTexts,
+  contestedTexts,
   findingsOf,
   isHashed,
   mismatchText,
@@ -17,6 +18,7 @@ import { ruleName } from '../gates.ts';
 import type { Report, ReportDifference } from '../model.ts';
 import { nextCommands } from '../next-commands.ts';
 import { msText } from '../number-text.ts';
+import { unservedTexts } from '../subjects/subject-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { section } from './section.ts';
 import { prose, table } from './tables.ts';
@@ -58,6 +60,14 @@ export function stamps(report: Report): Child {
           ${ruleName(each)}. Reason: ${each.reason}
         </p>`,
     ),
+  ];
+}
+
+export function unserved(report: Report): Child {
+  const [lines, contested] = [unservedTexts(report), contestedTexts(report)];
+  return [
+    lines.length > 0 && section('unserved', 'Who is not served', list(lines)),
+    contested.length > 0 && section('contested', 'Contested keys', list(contested)),
   ];
 }
 

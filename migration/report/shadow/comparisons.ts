@@ -39,6 +39,8 @@ export interface ComparisonsOptions {
   readonly redactor: Redactor;
   readonly queue: BackgroundQueue;
   readonly bothSides: BothSides;
+  /** How much later than at Consul a blocking query would have woken at this gateway. */
+  readonly onWake: (laterMs: number) => void;
   readonly gatewayVersions: GatewayVersions;
   readonly watch: DifferenceWatch;
   /** Is told of each read that both sides answered. */
@@ -339,7 +341,9 @@ export class Comparisons {
   #countWake({ question, at, answer, endMs, woken }: ClientAnswer): void {
     if (!woken || question.key === undefined) return;
     const arrivedMs = this.#arrivedMs(question, answer.entries.get(question.key)?.version);
-    if (arrivedMs !== undefined) this.#options.evidence.woke(at, arrivedMs - endMs);
+    if (arrivedMs === undefined) return;
+    this.#options.evidence.woke(at, arrivedMs - endMs);
+    this.#options.onWake(arrivedMs - endMs);
   }
 
   #sample(

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { ageTimesMs, differenceKinds, visibilityTimesMs, type EvidencePart } from '../evidence/snapshot.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
 import { phases } from '../../../src/state/migration/phases.ts';
+import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
 
 // Parts of evidence come from other gateways and from disk, so their shape is checked before they are added up.
 
@@ -210,6 +211,7 @@ export const partSchema: z.ZodType<EvidencePart> = z.object({
   sweeps: z.array(sweep).max(1_000),
   notes: z.array(text).max(1_000),
   responses,
+  subjects: z.exactOptional(subjectEvidenceSchema),
   differences: z.exactOptional(z.array(difference).max(1_000)),
   probes: z.exactOptional(z.array(probe).max(1_000)),
   distinct: z.exactOptional(
@@ -247,5 +249,6 @@ export const evidenceRequestSchema = z
       restarts: z.array(restartSchema).max(1_000).readonly(),
     }),
     settleMs: count.max(60_000),
+    withSubjects: z.boolean().optional(),
   })
   .nullish();

@@ -4,6 +4,7 @@ import type { Logger } from '../../../src/kernel/logger.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { replaceFile } from '../files/replace-file.ts';
+import { type SavedSubjects, savedSubjectsSchema } from '../subjects/subject-model.ts';
 import { parsePart, parsePeriods } from './evidence-schema.ts';
 import type { DatedSecret } from './fleet-secret.ts';
 
@@ -33,6 +34,7 @@ export interface SavedEvidence {
   /** The sum over all time, which is all that earlier releases read and write. */
   readonly part: EvidencePart;
   readonly periods: readonly SavedPeriod[] | undefined;
+  readonly subjects?: SavedSubjects | undefined;
   readonly secret: DatedSecret | undefined;
 }
 
@@ -44,11 +46,14 @@ export async function loadEvidence(
   try {
     const text = await store?.load();
     if (text === undefined) return undefined;
-    const { secret, secretMadeMs, part, periods } = JSON.parse(text) as Readonly<Record<string, unknown>>;
+    const { secret, secretMadeMs, part, periods, subjects } = JSON.parse(text) as Readonly<
+      Record<string, unknown>
+    >;
     const isSecret = typeof secret === 'string' && /^[0-9a-f]{64}$/.test(secret);
     return {
       part: parsePart(part),
       periods: periods === undefined ? undefined : parsePeriods(periods),
+      subjects: savedSubjectsSchema.optional().parse(subjects),
       secret: isSecret ? { secret, madeMs: typeof secretMadeMs === 'number' ? secretMadeMs : 0 } : undefined,
     };
   } catch (error) {
@@ -61,12 +66,12 @@ export async function loadEvidence(
 /** Never rejects. A failure is logged. */
 export async function saveEvidence(
   store: EvidenceStore | undefined,
-  { secret, part, periods }: SavedEvidence,
+  { secret, part, periods, subjects }: SavedEvidence,
   log: Logger,
 ): Promise<void> {
   try {
     await store?.save(
-      JSON.stringify({ secret: secret?.secret, secretMadeMs: secret?.madeMs, part, periods }),
+      JSON.stringify({ secret: secret?.secret, secretMadeMs: secret?.madeMs, part, periods, subjects }),
     );
   } catch (error) {
     const why = errorText(error);

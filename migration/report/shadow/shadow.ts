@@ -29,6 +29,7 @@ import { sumCells } from '../evidence/sums.ts';
 import { allTime, type EvidenceWindow } from '../evidence/window.ts';
 import { answerIgnoreRules } from '../rules/ignore-rules.ts';
 import { Redactor } from '../rules/redactor.ts';
+import { SubjectCounter } from '../subjects/subject-counter.ts';
 import { BothSides } from './answers/both-sides.ts';
 import { openGatewayReader, type GatewayReader } from './answers/gateway-reader.ts';
 import type { AnswerComparison } from './answers/compare-answers.ts';
@@ -84,7 +85,11 @@ export interface Shadow extends MigrationPart, EvidenceSink {
    * Asks all gateways for their evidence. Each waits up to `settleMs` for the re-checks of differences that it has seen so far.
    * Never rejects: gateways that do not respond are named in `absent`.
    */
-  gatherEvidence(window?: EvidenceWindow, settleMs?: number): Promise<EvidenceSnapshot>;
+  gatherEvidence(
+    window?: EvidenceWindow,
+    settleMs?: number,
+    withSubjects?: boolean,
+  ): Promise<EvidenceSnapshot>;
   /** Keeps what is counted before each of these times apart from what is counted after it. */
   splitAt(restartsMs: readonly number[]): void;
   /** Repeats the distinct reads that clients made under a rule at this gateway, with the migration token. */
@@ -119,6 +124,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const agreementPercent = options.agreementPercent ?? shadowLimits.agreementPercent;
   const noisePercent = options.noisePercent ?? shadowLimits.noisePercent;
   let percent = settings.shadowPercent;
+  let isMigrating = false;
 
   const sampling = (): Sampling => ({
     percent,
@@ -147,6 +153,8 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   };
   const evidence = new Evidence(identity, clock.fleetMs());
 
+  const subjects = new SubjectCounter(gateway, redactor, clock.fleetMs());
+
   const queue = new BackgroundQueue({
     concurrencyMax: shadowLimits.concurrencyMax,
     perSecondMax: settings.shadowRequestsPerSecondMax,
@@ -166,6 +174,9 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     monoMs: clock.monoMs,
     isRecorded: (key) => isSampledKey(key) && phases.ofKey(key) !== undefined,
     timeline: () => phases.source?.timeline,
+    onOwnVersion: (stampUs) => {
+      if (isMigrating) subjects.arrived(gateway.nodeName, clock.fleetMs() - stampUs / 1000);
+    },
   });
   const sourceVersions = new SourceVersions(clock.monoMs());
   const gatewayReader = openGatewayReader({
@@ -240,10 +251,13 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       random: gateway.random,
       bothSides,
       watch,
+      onWake: (laterMs) => subjects.arrived(gateway.nodeName, laterMs),
       onCompared: ({ at, question, from }) => distinct.compared(at, question, from),
       isCompared: isStillCompared,
     });
-  const visibility = new VisibilityProbe(gateway, evidence, gatewayVersions);
+  const visibility = new VisibilityProbe(gateway, evidence, gatewayVersions, (nodeName, afterMs) =>
+    subjects.arrived(nodeName, afterMs),
+  );
   const agreement = new AgreementProbe(gateway, evidence);
   const fleetSecret = new FleetSecret(gateway, redactor, () => evidence.setRedaction(redaction()));
   const intake = new Intake({
@@ -274,10 +288,12 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   });
   const sent = new ResponseCounts();
   const responses: ResponseSink = {
-    add: (each) => sent.add(each),
+    add: (each, asker) => {
+      sent.add(each);
+      if (asker !== undefined) subjects.add(each, asker);
+    },
     lookedUp: (what, name) => dnsReads.lookedUp(what, name),
   };
-  let isMigrating = false;
   const flush = (): void => {
     intake.flush();
     if (intake.isOpen) evidence.responded(sent.take());
@@ -287,6 +303,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   const advance = (): void => {
     flush();
     evidence.advance(clock.fleetMs(), restartsMs);
+    if (intake.isOpen) subjects.table.advance(clock.fleetMs(), restartsMs);
   };
   const ownEvidence = (window = allTime): EvidencePart => {
     flush();
@@ -307,8 +324,16 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     }
     return { ...ownEvidence({ ...window, toMs }), distinct: distinct.within(window) };
   };
+  const askedEvidence = async (
+    window: EvidenceWindow,
+    settleMs: number,
+    withSubjects = false,
+  ): Promise<EvidencePart> => {
+    const counted = withSubjects && { subjects: subjects.table.within(window, clock.fleetMs()) };
+    return { ...(await settledEvidence(window, settleMs)), ...counted };
+  };
   serve(gateway, calls.evidence, (asked) =>
-    asked ? settledEvidence(asked.window, asked.settleMs) : ownEvidence(),
+    asked ? askedEvidence(asked.window, asked.settleMs, asked.withSubjects) : ownEvidence(),
   );
 
   const save = (): Promise<void> => {
@@ -316,6 +341,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       secret: fleetSecret.own,
       part: ownEvidence(),
       periods: evidence.periods(clock.fleetMs()),
+      subjects: subjects.table.saved(clock.fleetMs()),
     };
     return saveEvidence(options.store, saved, gateway.log);
   };
@@ -326,6 +352,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       await Promise.race([fleetSecret.exchange(), clock.sleep(secretWaitMs, queue.signal)]);
     } else fleetSecret.restore(saved.secret);
     if (saved?.part.gateway.id === gateway.nodeId) evidence.resume(saved.part, saved.periods);
+    subjects.open(saved?.part.gateway.id === gateway.nodeId ? saved.subjects : undefined);
     for (const caveat of caveats) evidence.note(caveat);
     intake.isOpen = true;
   };
@@ -428,11 +455,11 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       };
     },
     ownEvidence,
-    gatherEvidence: async (window = allTime, settleMs = 0) => {
+    gatherEvidence: async (window = allTime, settleMs = 0, withSubjects = false) => {
       const others = gateway.gateways().filter(({ nodeId }) => nodeId !== gateway.nodeId);
       const [ownPart, answers] = await Promise.all([
-        settledEvidence(window, settleMs),
-        askAll(gateway, others, calls.evidence, { window, settleMs }),
+        askedEvidence(window, settleMs, withSubjects),
+        askAll(gateway, others, calls.evidence, { window, settleMs, withSubjects }),
       ]);
       const absent = failuresOf(answers).map(({ nodeName }) => nodeName);
       return snapshotOf([ownPart, ...repliesOf(answers).values()], absent);

@@ -24,6 +24,8 @@ export interface GatewayVersionsOptions {
   readonly monoMs: () => number;
   /** Whether arrivals of a key's versions are recorded. */
   readonly isRecorded: (key: string) => boolean;
+  /** A version that a gateway has made, and not Consul, was committed here. Its stamp is the time of its writer. */
+  readonly onOwnVersion?: (stampUs: number) => void;
   /** Consul's timeline. Undefined: not known. */
   readonly timeline: () => number | undefined;
 }
@@ -54,7 +56,12 @@ export class GatewayVersions {
       const key = keyOfTopic(name);
       if (key === undefined || !isRecorded(key)) continue;
       const stored = this.#stored(key);
-      if (stored === undefined) continue;
+      if (stored === undefined) {
+        const row = view.get(Kind.kv, key);
+        if (row !== undefined && sourceIndexOf(this.#zones, row) === undefined)
+          this.#options.onOwnVersion?.(row.stamp);
+        continue;
+      }
       const arrivals = this.#arrivals.get(key) ?? [];
       if (arrivals.at(-1)?.version === stored.version) continue;
       arrivals.push({ ...stored, atMs: monoMs() });

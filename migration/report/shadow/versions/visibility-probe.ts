@@ -30,9 +30,16 @@ export class VisibilityProbe {
   readonly #gateway: GatewayPort;
   readonly #evidence: Evidence;
   readonly #watched = new Set<WatchedWrite>();
+  readonly #onArrival: (nodeName: string, afterMs: number) => void;
   #asking: Promise<void> | undefined;
 
-  constructor(gateway: GatewayPort, evidence: Evidence, versions: GatewayVersions) {
+  constructor(
+    gateway: GatewayPort,
+    evidence: Evidence,
+    versions: GatewayVersions,
+    onArrival: (nodeName: string, afterMs: number) => void,
+  ) {
+    this.#onArrival = onArrival;
     this.#gateway = gateway;
     this.#evidence = evidence;
     serve(gateway, calls.peek, ({ keys }) => ({
@@ -82,7 +89,9 @@ export class VisibilityProbe {
       // A gateway that never had it was stale until it was last asked. Of one that never answered nothing is known.
       for (const [nodeName, lowMs] of write.missing) {
         const region = this.#gateway.gateways().find((member) => member.nodeName === nodeName)?.region;
-        if (lowMs > 0) this.#count(write.at, region, lowMs, Infinity);
+        if (lowMs === 0) continue;
+        this.#count(write.at, region, lowMs, Infinity);
+        this.#onArrival(nodeName, lowMs);
       }
     }
   }
@@ -108,6 +117,8 @@ export class VisibilityProbe {
       const lowMs = sinceMs === null ? missingMs : Math.max(missingMs, askedMs - sinceMs - write.ackMs);
       const highMs = heardMs - (sinceMs ?? 0) - write.ackMs;
       this.#count(write.at, region, Math.max(0, lowMs), Math.max(0, lowMs, highMs));
+      // A slow link also delays this question, and so widens the bounds. Their middle is right if it is equally slow both ways.
+      this.#onArrival(nodeName, (lowMs + highMs) / 2);
     }
   }
 

@@ -1,8 +1,10 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { bypassLines } from '../../../../bin/cli/migrate/bypass-text.ts';
 import { openBypass, type BypassPart } from '../../../../migration/report/bypass/bypass.ts';
 import { OwnWrites } from '../../../../migration/dual-write/own-writes.ts';
 import { kvAbsence, kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
 import type { GatewayPort } from '../../../../migration/ports/gateway-port.ts';
+import type { StatusBody } from '../../../../migration/status.ts';
 import type { OriginId } from '../../../../src/crdt/log-entry.ts';
 import type { MirrorRecord } from '../../../../src/state/migration/mirror.ts';
 import {
@@ -239,6 +241,11 @@ test('what the copier found, or had still to explain, is known to the next copie
   next.start();
   await until(() => next.bypass('').count === 2);
   expect(next.bypass('').some.map(({ key }) => key)).toEqual(['app/open', 'app/found']);
+  const bypass = next.status?.();
+  const lines = bypassLines({ gateways: [{ status: { parts: { bypass } } }] } as unknown as StatusBody).join(
+    '\n',
+  );
+  expect(lines).toMatch(/origin is not known: \d[^]*app\/open {2}\(origin not known\)/);
   await next.stop();
 });
 

@@ -1,0 +1,85 @@
+import { isIP } from 'node:net';
+import { z } from 'zod';
+import type { Caller } from '../../../compat/acl/access-control.ts';
+import { inTime } from '../../../src/kernel/clock.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import type { EvidenceSnapshot } from '../evidence/snapshot.ts';
+import type { Report } from '../model.ts';
+import { mostlyFailing } from '../subjects/subject-text.ts';
+import { isMissedService, sumSubjects, type SubjectFacts } from '../subjects/sum-subjects.ts';
+import { tokenDescriptions } from './report-clients.ts';
+
+const waitMs = 3000;
+const servicesSchema = z.record(z.string(), z.unknown());
+
+/** Adds the subjects to a report, with the names that its reader may see. */
+export async function withSubjectsOf(
+  context: PartContext,
+  { caller, reveals }: { readonly caller: Caller; readonly reveals: boolean },
+  { parts }: EvidenceSnapshot,
+  report: Report,
+): Promise<Report> {
+  const isAnyMissed = parts.some((part) => part.subjects?.rows.some(isMissedService));
+  const subjects = sumSubjects(parts, {
+    isUnregistered: (isAnyMissed ? await unregistered(context) : undefined) ?? (() => false),
+    mayName: (type, name) =>
+      type === 'service'
+        ? reveals && caller.rights.allows('service', name, 'read')
+        : type !== 'host' || isIP(name) !== 0 || caller.rights.allows('node', name, 'read'),
+  });
+  if (subjects === undefined) return report;
+  // Only some descriptions are fetched: first those of the tokens that a text may name.
+  const tokens = subjects.rows.filter(({ type, name }) => type === 'token' && name !== 'anonymous');
+  const troubled = tokens.filter(({ counts }) => Object.keys(counts).some((key) => !key.endsWith(':ok')));
+  const wanted = [...mostlyFailing(tokens).map(({ subject }) => subject), ...troubled];
+  const descriptions = await tokenDescriptions(
+    context,
+    caller,
+    wanted.flatMap(({ name }) => name ?? []),
+  );
+  const rows = subjects.rows.map((row) => {
+    const description = row.type === 'token' ? descriptions.get(row.name ?? '') : undefined;
+    return description ? { ...row, description } : row;
+  });
+  const namesServices = rows.some(({ type, name }) => type === 'service' && name !== undefined);
+  const { run } = report;
+  return {
+    ...report,
+    run: namesServices ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
+    subjects: { ...subjects, rows },
+  };
+}
+
+/** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */
+async function unregistered({
+  gateway,
+  phases,
+  consul,
+}: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
+  const phase = phases.catalog?.phase;
+  if (phase === 'cutover' || phase === 'final')
+    return (service) => {
+      const [instance] = gateway.view.liveByIndex(Kind.service, service);
+      return instance === undefined;
+    };
+  const names = async (): Promise<ReadonlySet<string> | undefined> => {
+    const answer = await consul?.ask({
+      method: 'GET',
+      path: '/v1/catalog/services',
+      signal: AbortSignal.timeout(waitMs),
+    });
+    if (answer?.kind !== 'answer' || answer.status !== 200) return undefined;
+    if (answer.header('x-consul-results-filtered-by-acls') === 'true') return undefined;
+    return new Set(
+      Object.keys(servicesSchema.parse(JSON.parse(answer.body.toString()))).map((name) => name.toLowerCase()),
+    );
+  };
+  const registered = await inTime(
+    gateway.clock,
+    waitMs,
+    names().catch(() => undefined),
+  );
+  // Consul always lists itself, unless the migration token may not read services.
+  return registered?.has('consul') === true ? (service) => !registered.has(service) : undefined;
+}

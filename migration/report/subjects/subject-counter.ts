@@ -1,0 +1,152 @@
+import { unescape } from 'node:querystring';
+import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
+import type { Redactor } from '../rules/redactor.ts';
+import { classOf, lateMs } from './outcomes.ts';
+import { subjectsMax, type SavedSubjects, type SubjectType } from './subject-model.ts';
+import { SubjectTable, type KnownSubject } from './subject-table.ts';
+
+const nameLengthMax = 128;
+const sessionsMax = 20_000;
+const waitingMax = 20_000;
+
+/** Counts each response for its token, host, service and gateway. It is on the path of every request. */
+export class SubjectCounter {
+  readonly table: SubjectTable;
+  readonly #gateway: { readonly nodeName: string; readonly datacenter: string };
+  readonly #redactor: Redactor;
+  /** By what clients send, which saves an HMAC for each request. */
+  readonly #seen: Record<SubjectType, Map<string, KnownSubject>> = {
+    token: new Map(),
+    host: new Map(),
+    service: new Map(),
+    gateway: new Map(),
+  };
+  #secret: Uint8Array | undefined;
+  /** Sessions that were destroyed, or counted as lost, the oldest first. */
+  readonly #endedSessions = new Set<string>();
+  /** Responses from before `open`. */
+  #waiting: (readonly [ResponseCount, Asker])[] | undefined = [];
+
+  constructor(
+    gateway: { readonly nodeName: string; readonly datacenter: string },
+    redactor: Redactor,
+    nowMs: number,
+  ) {
+    this.#gateway = gateway;
+    this.#redactor = redactor;
+    this.table = new SubjectTable(nowMs, (type) => this.#seen[type].clear());
+  }
+
+  /** To be called once the gateways have agreed on the secret from which ids are made. */
+  open(saved: SavedSubjects | undefined): void {
+    if (saved !== undefined) this.table.resume(saved);
+    const waiting = this.#waiting ?? [];
+    this.#waiting = undefined;
+    for (const each of waiting) this.add(...each);
+  }
+
+  add(response: ResponseCount, asker: Asker): void {
+    if (response.outcome === 'left') return;
+    if (this.#waiting !== undefined) {
+      if (this.#waiting.length < waitingMax) this.#waiting.push([response, asker]);
+      return;
+    }
+    if (this.#secret !== this.#redactor.secret) {
+      this.#secret = this.#redactor.secret;
+      for (const seen of Object.values(this.#seen)) seen.clear();
+    }
+    const { kind, count, by } = response;
+    const { table } = this;
+    const isLocal = asker.datacenter === undefined || asker.datacenter === this.#gateway.datacenter;
+    const service =
+      asker.service !== undefined && isLocal ? this.#subject('service', asker.service) : undefined;
+    const token = asker.token === undefined ? undefined : this.#subject('token', asker.token);
+    let outcome = this.#outcomeOf(response.outcome, asker);
+    if (token !== undefined) outcome = this.#followToken(token, outcome, asker);
+    const isServed = classOf(outcome) === 'served';
+    const isMissing = outcome === 'empty' || outcome === 'NXDOMAIN';
+    const about = outcome === '403' ? token : isMissing && service?.served !== 0 ? service : undefined;
+    const key = about === undefined ? keyOf(kind, outcome) : `${kind}:${outcome}:${about.id}`;
+    if (token !== undefined) table.add(token, key, count, isServed);
+    if (service !== undefined) table.add(service, key, count, isServed);
+    table.add(this.#subject('host', asker.host), key, count, isServed);
+    if (by !== 'agent') table.add(this.#subject('gateway', this.#gateway.nodeName), key, count, isServed);
+  }
+
+  /** A change of a key has reached a gateway, and so its watchers, at least `afterMs` after it was made. */
+  arrived(nodeName: string, afterMs: number): void {
+    if (this.#waiting !== undefined) return;
+    const isLate = afterMs >= lateMs;
+    this.table.add(this.#subject('gateway', nodeName), isLate ? 'change:late' : 'change:ok', 1, !isLate);
+  }
+
+  #outcomeOf(sent: string, { isEmpty, renews, destroys }: Asker): string {
+    if (sent === '404' && renews !== undefined) return this.#endSession(renews) ? 'lost' : sent;
+    if (sent !== 'ok') return sent;
+    if (destroys !== undefined) this.#endSession(destroys);
+    return isEmpty === true ? 'empty' : sent;
+  }
+
+  /** Returns whether that is news. */
+  #endSession(id: string): boolean {
+    const ended = this.#endedSessions;
+    const short = id.slice(0, 36);
+    if (ended.has(short)) return false;
+    if (ended.size >= sessionsMax) for (const old of [...ended].slice(0, sessionsMax / 8)) ended.delete(old);
+    ended.add(copyOf(short));
+    return true;
+  }
+
+  /** Notes what a request says of its token, and returns the outcome to count. */
+  #followToken(token: KnownSubject, outcome: string, { caller, logsOut }: Asker): string {
+    if (caller !== undefined && caller.accessorId !== '') {
+      token.name = caller.accessorId;
+      token.endsMs ??= caller.expiresMs ?? null;
+    }
+    if (logsOut === true && outcome === 'ok') {
+      token.endsMs = this.table.nowMs;
+      // A logout does not explain refusals that began before it.
+      token.isLoggedOut = !token.isRefused;
+    }
+    token.isRefused = outcome === '403';
+    return token.isRefused && (token.endsMs ?? Infinity) <= this.table.nowMs ? 'logged-out' : outcome;
+  }
+
+  #subject(type: SubjectType, sent: string): KnownSubject {
+    const seen = this.#seen[type];
+    const short = sent.length > nameLengthMax ? sent.slice(0, nameLengthMax) : sent;
+    const known = seen.get(short);
+    if (known !== undefined) return known;
+    const text = copyOf(short);
+    const name = type === 'token' ? (text === '' ? 'anonymous' : '') : nameOf(type, text);
+    const id = this.#redactor.keyHmac(type, type === 'token' ? text : name).slice(0, 16);
+    const subject = this.table.subject(type, id, name);
+    // One subject has many spellings.
+    if (seen.size >= 2 * subjectsMax[type]) seen.clear();
+    seen.set(text, subject);
+    return subject;
+  }
+}
+
+function nameOf(type: SubjectType, sent: string): string {
+  if (type === 'gateway') return sent;
+  return type === 'service'
+    ? unescape(sent).toLowerCase()
+    : unescape(sent).replace(/^::ffff:/, '') || 'local socket';
+}
+
+/** A part of a string keeps the whole string in memory, which here is the head of a request. */
+function copyOf(text: string): string {
+  return Buffer.from(text).toString();
+}
+
+const keys = new Map<string, Map<string, string>>();
+
+/** Looking a key up is cheaper than building it. Kinds and outcomes are few. */
+function keyOf(kind: string, outcome: string): string {
+  let ofKind = keys.get(kind);
+  if (ofKind === undefined) keys.set(kind, (ofKind = new Map<string, string>()));
+  let key = ofKind.get(outcome);
+  if (key === undefined) ofKind.set(outcome, (key = `${kind}:${outcome}`));
+  return key;
+}

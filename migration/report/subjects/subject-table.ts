@@ -1,0 +1,197 @@
+import { restartedBefore, type EvidenceWindow } from '../evidence/window.ts';
+import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
+import { subjectsMax, type SavedSubjects, type SubjectEvidence, type SubjectType } from './subject-model.ts';
+
+/** What is known of a subject, whatever the window. */
+export type KnownSubject = SavedSubjects['subjects'][number];
+
+interface Span {
+  fromMs: number;
+  toMs: number;
+  readonly rows: Map<KnownSubject, Counts>;
+  readonly dropped: Counts;
+}
+
+const gridMs = 10_000;
+const spansMax = 64;
+/** Rows of all ended spans together: three spans with every subject. */
+const rowsMax = 75_000;
+
+/**
+ * Counts by subject and time, in bounded memory. Spans are merged and never dropped, so the more subjects there are, the coarser
+ * are the edges of a window. When a type is full, its least steady subjects are dropped, and their responses counted as dropped.
+ */
+export class SubjectTable {
+  readonly #known: Record<SubjectType, Map<string, KnownSubject>> = {
+    token: new Map(),
+    host: new Map(),
+    service: new Map(),
+    gateway: new Map(),
+  };
+  readonly #onDrop: (type: SubjectType) => void;
+  /** Oldest first. */
+  #ended: Span[] = [];
+  #current: Span;
+  #nowMs: number;
+
+  /** `onDrop`: subjects of that type were dropped, and must not be counted for any more. */
+  constructor(nowMs: number, onDrop: (type: SubjectType) => void) {
+    this.#nowMs = nowMs;
+    this.#current = spanFrom(nowMs);
+    this.#onDrop = onDrop;
+  }
+
+  /** As of the last `advance`. */
+  get nowMs(): number {
+    return this.#nowMs;
+  }
+
+  subject(type: SubjectType, id: string, name: string): KnownSubject {
+    const known = this.#known[type];
+    let subject = known.get(id);
+    if (subject !== undefined) return subject;
+    if (known.size >= subjectsMax[type]) this.#makeRoom(type);
+    subject = {
+      type,
+      id,
+      name,
+      firstMs: this.#nowMs,
+      lastMs: this.#nowMs,
+      served: 0,
+      isRefused: false,
+      endsMs: null,
+      isLoggedOut: false,
+    };
+    known.set(id, subject);
+    return subject;
+  }
+
+  add(subject: KnownSubject, key: string, count: number, isServed: boolean): void {
+    let counts = this.#current.rows.get(subject);
+    if (counts === undefined) this.#current.rows.set(subject, (counts = {}));
+    addCount(counts, key, count);
+    subject.lastMs = this.#nowMs;
+    if (isServed) subject.served += count;
+  }
+
+  /** Begins a new span where one is due, or where a window was restarted. */
+  advance(nowMs: number, restartsMs: readonly number[]): void {
+    this.#nowMs = nowMs;
+    const current = this.#current;
+    const gridStartMs = nowMs - (nowMs % gridMs);
+    // A large span lasts longer, which keeps the cost of merging low.
+    const isDue = gridStartMs - current.fromMs > gridMs * Math.floor(current.rows.size / 1000);
+    const toMs = Math.max(isDue ? gridStartMs : 0, ...restartsMs);
+    if (toMs <= current.fromMs) return;
+    this.#current = spanFrom(toMs);
+    current.toMs = toMs;
+    if (current.rows.size + sumOf(current.dropped) > 0) this.#ended.push(current);
+    while (
+      this.#ended.length > spansMax ||
+      this.#ended.reduce((sum, { rows }) => sum + rows.size, 0) > rowsMax
+    )
+      this.#mergeTwo(Math.max(toMs, nowMs), restartsMs);
+  }
+
+  within(window: EvidenceWindow, nowMs: number): SubjectEvidence {
+    const inside = this.#spans(nowMs).filter(
+      ({ fromMs, toMs }) =>
+        toMs > window.fromMs && fromMs < (window.toMs ?? Infinity) && !restartedBefore(window, fromMs),
+    );
+    const sum = spanFrom(0);
+    for (const span of inside) addSpan(sum, span);
+    return {
+      fromMs: inside[0]?.fromMs ?? nowMs,
+      toMs: Math.min(nowMs, inside.at(-1)?.toMs ?? window.fromMs),
+      rows: [...sum.rows].map(([{ type, id, name }, counts]) => ({ type, id, name, counts })),
+      dropped: sum.dropped,
+      loggedOut: [...this.#known.token.values()].filter((each) => each.isLoggedOut).map(({ id }) => id),
+    };
+  }
+
+  /** Nothing is copied. */
+  saved(nowMs: number): SavedSubjects {
+    const subjects = Object.values(this.#known).flatMap((known) => [...known.values()]);
+    const positions = new Map(subjects.map((each, at) => [each, at]));
+    const spans = this.#spans(nowMs).map((span) => ({
+      ...span,
+      rows: [...span.rows].map(([subject, counts]): [number, Counts] => [
+        positions.get(subject) ?? 0,
+        counts,
+      ]),
+    }));
+    return { subjects, spans };
+  }
+
+  /** To be called before anything is counted. */
+  resume({ subjects, spans }: SavedSubjects): void {
+    for (const each of subjects) this.#known[each.type].set(each.id, each);
+    this.#ended = spans.map((span) => ({
+      ...span,
+      rows: new Map(
+        span.rows.flatMap(([at, counts]) => {
+          const subject = subjects[at];
+          return subject === undefined ? [] : [[subject, counts] as const];
+        }),
+      ),
+    }));
+    this.#current = spanFrom(Math.max(this.#current.fromMs, spans.at(-1)?.toMs ?? 0));
+  }
+
+  #spans(nowMs: number): readonly Span[] {
+    return [...this.#ended, { ...this.#current, toMs: Math.max(nowMs, this.#current.fromMs) + 1 }];
+  }
+
+  /** Merges the neighbours that are narrowest for their age. Only if a restart divides all of them, the oldest two. */
+  #mergeTwo(nowMs: number, restartsMs: readonly number[]): void {
+    let [best, leastLoss] = [0, Infinity];
+    for (const [at, older] of this.#ended.entries()) {
+      const newer = this.#ended[at + 1];
+      if (newer === undefined || restartsMs.some((ms) => older.fromMs < ms && ms <= newer.fromMs)) continue;
+      const loss = (newer.toMs - older.fromMs) / (nowMs - older.fromMs);
+      if (loss < leastLoss) [best, leastLoss] = [at, loss];
+    }
+    const [older, newer] = [this.#ended[best], ...this.#ended.splice(best + 1, 1)];
+    if (older === undefined || newer === undefined)
+      throw new Error('one span has more rows than all may have');
+    addSpan(older, newer);
+    older.toMs = newer.toMs;
+  }
+
+  #makeRoom(type: SubjectType): void {
+    const known = this.#known[type];
+    const ranked = [...known.values()].toSorted((a, b) => steadiness(a) - steadiness(b));
+    const spans = [...this.#ended, this.#current];
+    for (const subject of ranked.slice(0, subjectsMax[type] / 8)) {
+      known.delete(subject.id);
+      for (const { rows, dropped } of spans) {
+        const counts = rows.get(subject);
+        if (counts === undefined) continue;
+        addCount(dropped, type, sumOf(counts));
+        rows.delete(subject);
+      }
+    }
+    this.#onDrop(type);
+  }
+}
+
+/**
+ * Until when a subject deserves its place: after its last request, for as long again as it has been active, and for a minute more
+ * for each of its first 30 served requests. A made-up name has neither, and a short-lived token little.
+ */
+function steadiness({ firstMs, lastMs, served }: KnownSubject): number {
+  return lastMs + (lastMs - firstMs) + 60_000 * Math.min(served, 30);
+}
+
+function spanFrom(fromMs: number): Span {
+  return { fromMs, toMs: fromMs, rows: new Map(), dropped: {} };
+}
+
+function addSpan(into: Span, { rows, dropped }: Span): void {
+  addCounts(into.dropped, dropped);
+  for (const [subject, counts] of rows) {
+    const there = into.rows.get(subject);
+    if (there === undefined) into.rows.set(subject, { ...counts });
+    else addCounts(there, counts);
+  }
+}

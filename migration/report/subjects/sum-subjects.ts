@@ -1,0 +1,102 @@
+import type { EvidencePart } from '../evidence/snapshot.ts';
+import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
+import { subjectsMax, subjectTypes, type SubjectEvidence, type Subjects } from './subject-model.ts';
+
+type Row = SubjectEvidence['rows'][number];
+
+export interface SubjectFacts {
+  /** Whether the catalog surely lacks a service. */
+  readonly isUnregistered: (service: string) => boolean;
+  readonly mayName: (type: Row['type'], name: string) => boolean;
+}
+
+/** The subjects of all gateways as one table. Undefined: no gateway has told any. */
+export function sumSubjects(
+  parts: readonly Pick<EvidencePart, 'gateway' | 'subjects'>[],
+  facts: SubjectFacts,
+): Subjects | undefined {
+  const told = parts.flatMap(({ subjects }) => subjects ?? []);
+  if (told.length === 0) return undefined;
+  const all = told.flatMap(({ rows }) => rows);
+  const ended = new Map(
+    told.flatMap(({ loggedOut }) => loggedOut.map((id): [string, string] => [id, 'logged-out'])),
+  );
+  for (const row of all)
+    if (isMissedService(row) && facts.isUnregistered(row.name)) ended.set(row.id, 'unregistered');
+
+  const sums = new Map<string, Row>();
+  for (const row of all) {
+    const sum = sums.get(row.id) ?? { ...row, counts: {} };
+    sums.set(row.id, sum);
+    sum.name ||= row.name;
+    for (const [key, count] of Object.entries(row.counts)) {
+      const [kind, outcome = '', about = isMissing(outcome) ? row.id : ''] = key.split(':');
+      const end = ended.get(about);
+      addCount(
+        sum.counts,
+        `${kind}:${end === (outcome === '403' ? 'logged-out' : 'unregistered') ? end : outcome}`,
+        count,
+      );
+    }
+  }
+  const dropped: Counts = {};
+  for (const each of told) addCounts(dropped, each.dropped);
+  const rows = subjectTypes.flatMap((type) => {
+    const ranked = [...sums.values()]
+      .filter((row) => row.type === type)
+      .map((row) => ({ row, size: sumOf(row.counts) }))
+      .toSorted((a, b) => b.size - a.size);
+    for (const { size } of ranked.slice(subjectsMax[type])) addCount(dropped, type, size);
+    return ranked.slice(0, subjectsMax[type]).map(({ row: { id, name, counts } }) => ({
+      type,
+      id,
+      ...(name !== '' && facts.mayName(type, name) && { name }),
+      counts: type === 'host' ? withLookUpsExplained(counts) : counts,
+    }));
+  });
+  return {
+    since: new Date(Math.min(...told.map(({ fromMs }) => fromMs))).toISOString(),
+    until: new Date(Math.max(...told.map(({ toMs }) => toMs))).toISOString(),
+    rows,
+    dropped,
+    uncounted: parts.filter(({ subjects }) => subjects === undefined).map(({ gateway }) => gateway.name),
+  };
+}
+
+function isMissing(outcome: string): boolean {
+  return outcome === 'empty' || outcome === 'NXDOMAIN';
+}
+
+/** Whether this is a service of which some client has found nothing. */
+export function isMissedService({ type, counts }: Row): boolean {
+  return type === 'service' && Object.keys(counts).some((key) => isMissing(key.split(':')[1] ?? ''));
+}
+
+/** A light agent counts its DNS answers without their names. But it reads the catalog for each, and those reads have names. */
+function withLookUpsExplained(counts: Counts): Counts {
+  const { 'dns:NXDOMAIN': unknown = 0, ...others } = counts;
+  const explained = Math.min(unknown, counts['catalog-read:unregistered'] ?? 0);
+  if (explained === 0) return counts;
+  addCount(others, 'dns:unregistered', explained);
+  if (unknown > explained) addCount(others, 'dns:NXDOMAIN', unknown - explained);
+  return others;
+}
+
+/** What `outer` counted beyond `inner`. */
+export function subjectsLess(outer: Subjects | undefined, inner: Subjects | undefined): Subjects | undefined {
+  if (outer === undefined || inner === undefined) return undefined;
+  const earlier = new Map(inner.rows.map(({ id, counts }) => [id, counts]));
+  const rows = outer.rows
+    .map((row) => ({ ...row, counts: countsLess(row.counts, earlier.get(row.id) ?? {}) }))
+    .filter(({ counts }) => sumOf(counts) > 0);
+  const since = outer.since === inner.since ? inner.until : outer.since;
+  return { ...outer, since, rows, dropped: countsLess(outer.dropped, inner.dropped) };
+}
+
+function countsLess(all: Readonly<Counts>, part: Readonly<Counts>): Counts {
+  return Object.fromEntries(
+    Object.entries(all)
+      .map(([key, count]) => [key, count - (part[key] ?? 0)] as const)
+      .filter(([, count]) => count > 0),
+  );
+}

@@ -1,0 +1,257 @@
+import { expect, test } from '@jest/globals';
+import { decisionOf } from '../../../../migration/report/decision.ts';
+import { compareReports, type Comparison } from '../../../../migration/report/diff.ts';
+import { diffHtml } from '../../../../migration/report/html/diff-html.ts';
+import type { Report } from '../../../../migration/report/model.ts';
+import { parseReport } from '../../../../migration/report/parse.ts';
+import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
+import { savedSubjectsSchema, subjectsMax } from '../../../../migration/report/subjects/subject-model.ts';
+import { SubjectTable } from '../../../../migration/report/subjects/subject-table.ts';
+import { allTime } from '../../../../migration/report/evidence/window.ts';
+import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
+import { must } from '../../../../src/kernel/assert.ts';
+import { Rng } from '../../../sim/lib/rng.ts';
+import { CountingFleet, type Sent } from './rig.ts';
+
+const diff = (a: Report, b: Report): Comparison => compareReports(a, b, defaultThresholds);
+const phases = ['passthrough', 'mirror', 'dual', 'shadow', 'local-reads', 'cutover'] as const;
+const key = { host: '10.0.0.1', token: 'billing', path: '/v1/kv/a', got: '200' };
+
+/** What client `n` asks for, what it gets when served, and what some clients get every day. */
+function habitOf(n: number): Sent & { readonly miss: string } {
+  const [path, got, miss] = must(
+    (
+      [
+        ['/v1/kv/app', '200', '404'],
+        ['PUT /v1/kv/app', '200', '403'],
+        [`/v1/health/service/svc-${n}?passing`, '200', 'empty'],
+        [`svc-${n}.service.consul`, 'ok', 'NXDOMAIN'],
+      ] as const
+    )[n % 4],
+  );
+  return { host: `10.1.0.${n}`, token: `t${n}`, path, got, miss };
+}
+
+/** Of 200 clients, 20 always miss, 20 half of the time, and the others now and then. */
+function everyday(
+  fleet: CountingFleet,
+  rng: Rng,
+  change: (n: number) => Partial<Sent> | 'away' = () => ({}),
+): void {
+  for (let n = 0; n < 200; n += 1) {
+    const [habit, changed] = [habitOf(n), change(n)];
+    if (changed === 'away') continue;
+    const requests = Math.floor(rng.range(30, 36));
+    const share = n < 20 ? 1 : n < 40 ? 0.5 : 0.03;
+    const misses = Array.from({ length: requests }).filter(() => rng.range(0, 1) < share).length;
+    fleet.send({ ...habit, ...changed }, requests - misses);
+    fleet.send({ ...habit, got: habit.miss, ...changed }, misses);
+  }
+}
+
+test('the diff names one harmed client among 200, and no other, for drawn harms and phases', () => {
+  const rng = new Rng('victims');
+  const draw = (below: number): number => Math.floor(rng.range(0, below));
+  for (let round = 0; round < 60; round += 1) {
+    const fleet = new CountingFleet();
+    const victim = 40 + draw(160);
+    const { host, token, miss } = habitOf(victim);
+    const isDns = victim % 4 === 3;
+    const got = must(
+      (isDns ? [miss, 'hidden', 'SERVFAIL', 'REFUSED'] : [miss, '403', '500', '429'])[draw(4)],
+    );
+    everyday(fleet, rng);
+    const before = fleet.report(must(phases[draw(6)]));
+    everyday(fleet, rng, (n) => (n === victim ? { got } : {}));
+    const comparison = diff(before, fleet.report(must(phases[draw(6)])));
+    const names = [host, ...(isDns ? [] : [token]), ...(victim % 4 >= 2 ? [`svc-${victim}`] : [])];
+    expect([round, comparison.result, comparison.harmed.map(({ name = '' }) => name).toSorted()]).toEqual([
+      round,
+      'worse',
+      names.toSorted(),
+    ]);
+    expect(comparisonText(comparison).split('\n')[1]).toContain(host);
+  }
+}, 120_000);
+
+test('100 clean pairs with deploys, new tokens, logouts and hosts that leave are never WORSE', () => {
+  const rng = new Rng('clean');
+  const fleet = new CountingFleet();
+  for (let round = 0; round < 100; round += 1) {
+    everyday(fleet, rng);
+    const before = fleet.report(must(phases[round % 6]));
+    everyday(fleet, rng, (n) =>
+      must(
+        [{ token: `new-${round}-${n}` }, { host: `10.2.${round}.${n}` }, 'away' as const, {}][
+          Math.min(3, Math.floor(rng.range(0, 20)))
+        ],
+      ),
+    );
+    const job = { ...key, host: '10.3.0.1', token: `job-${round}` };
+    fleet.send(job, 40);
+    fleet.send({ ...job, path: 'POST /v1/acl/logout' });
+    fleet.send({ ...job, got: '403' }, 60);
+    const comparison = diff(before, fleet.report(must(phases[Math.floor(rng.range(0, 6))])));
+    expect(comparison.metrics.filter(({ verdict }) => verdict === 'worse')).toEqual([]);
+  }
+}, 120_000);
+
+/** The text of the diff of two windows, each with other traffic that is served. */
+function textOf(
+  before: (fleet: CountingFleet) => void,
+  after: (fleet: CountingFleet) => void,
+  phase: (typeof phases)[number] = 'shadow',
+): string {
+  const fleet = new CountingFleet();
+  const window = (send: typeof before, of: typeof phase): Report => {
+    fleet.send({ ...key, host: '10.9.9.9', token: 'busy' }, 3000);
+    send(fleet);
+    return fleet.report(of);
+  };
+  return comparisonText(diff(window(before, 'shadow'), window(after, phase)));
+}
+
+test('the text and the page begin with who is harmed, how, and where to look', () => {
+  const fleet = new CountingFleet();
+  const window = (got: string, times: number): Report => {
+    fleet.send({ ...key, token: 'busy' }, 3000);
+    fleet.send({ ...key, got }, times);
+    return fleet.report();
+  };
+  const [a, b] = [window('200', 70), window('403', 64)];
+  expect(comparisonText(diff(a, b))).toMatch(
+    /^WORSE: Token billing…: 64 of 64 reads of keys got 403. Before: 0 of 70. Likely cause: a token has lost/,
+  );
+  expect(diffHtml(diff(a, b), a, b)).toMatch(/Who is harmed[^]*Token billing[^]*The windows/);
+  expect(reportText(b)).toContain('Who is not served\n  Token billing…: 64 of 64 reads of keys got 403.');
+  expect([decisionOf(b), b.gate]).toEqual([decisionOf(a), a.gate]);
+  expect(JSON.stringify(b)).not.toContain('secret-');
+  expect(parseReport(JSON.stringify(b))).toMatchObject({ value: { subjects: b.subjects } });
+});
+
+test('many subjects with one cause make one line', () => {
+  const hosts = (got: string) => (fleet: CountingFleet) => {
+    for (let n = 0; n < 5; n += 1)
+      fleet.send({ ...key, host: `10.0.0.${n}`, token: 'busy', path: 'PUT /v1/kv/a', got }, 30);
+    fleet.send({ ...key, host: '10.9.9.9', token: 'busy', path: 'PUT /v1/kv/a' }, 4000);
+  };
+  expect(textOf(hosts('200'), hosts('403')).match(/^ +WORSE.*/gm)).toEqual([
+    expect.stringMatching(/5 hosts \(.* and 2 more\): 150 of 150 writes of keys got 403/),
+  ]);
+});
+
+test('silence, a logout at another gateway and a deregistration are listed, and harm none of their clients', () => {
+  const lookUp = { ...key, host: '10.0.0.2', path: 'old.service.consul', got: 'ok' };
+  const text = textOf(
+    (fleet) => {
+      for (const each of [key, lookUp, { ...key, host: '10.0.0.3', token: 'quiet' }]) fleet.send(each, 300);
+      fleet.send({ ...key, path: 'POST /v1/acl/logout', gateway: 0 });
+    },
+    (fleet) => {
+      fleet.unregistered.add('old');
+      fleet.send({ ...key, got: '403', gateway: 1 }, 300);
+      fleet.send({ ...lookUp, got: 'NXDOMAIN' }, 300);
+    },
+  );
+  expect(text).not.toContain('WORSE');
+  expect(text).toMatch(
+    /Gone silent: token quiet…, host 10.0.0.3.\n +Logged out.*billing.*\n +Deregistered.*service old/,
+  );
+});
+
+test('a lost session counts once, with its host, unless its client has destroyed it', () => {
+  const session = (verb: string, id: string, got: string): Sent => ({
+    ...key,
+    path: `PUT /v1/session/${verb}/${id}`,
+    got,
+    gateway: 0,
+  });
+  const text = textOf(
+    (fleet) => fleet.send(session('renew', 'a', '200'), 500),
+    (fleet) => {
+      fleet.send(session('renew', 'a', '200'), 500);
+      fleet.send(session('destroy', 'c', '200'));
+      for (const id of ['a', 'b', 'c'])
+        for (let n = 0; n < 3; n += 1) fleet.send(session('renew', id, '404'));
+    },
+  );
+  expect(text).toMatch(/^WORSE: Lost sessions: 2 sessions were lost, with any locks, on host 10.0.0.1/);
+});
+
+test('changes that arrive late at one region are named by gateway and region', () => {
+  const changes = (ms: number) => (fleet: CountingFleet) => {
+    for (const { counter, gateway } of fleet.gateways)
+      for (let n = 0; n < 15; n += 1) counter.arrived(gateway.name, gateway.region === 'eu-west' ? ms : 20);
+  };
+  expect(textOf(changes(20), changes(4000))).toMatch(
+    /^WORSE: Gateway gw-3: 15 of 15 changes arrived 1 s late or more. Before: 0 of 15. The same for region eu-west/,
+  );
+});
+
+test('a clean pair across the cutover is judged by the responses, and shows them', () => {
+  const text = textOf(
+    () => undefined,
+    () => undefined,
+    'cutover',
+  );
+  expect(text).toMatch(
+    /^(SAME|NO REGRESSION FOUND)[^]*requests +3,000 +3,000\n +failed +0 +0[^]*latency, p99/,
+  );
+  expect(text).not.toMatch(/Not enough data|Clients made/);
+});
+
+test('5,000 hosts and 10,000 tokens fit, and made-up names and short-lived tokens push none of them out', () => {
+  const fleet = new CountingFleet();
+  const steady = (): void => {
+    for (let n = 0; n < 10_000; n += 1)
+      fleet.send(
+        { host: `h${n % 5000}`, token: `t${n}`, path: '/v1/health/service/web', got: '200', gateway: 0 },
+        2,
+      );
+  };
+  steady();
+  fleet.pass(60_000);
+  steady();
+  for (let n = 0; n < 20_000; n += 1) {
+    fleet.send({
+      host: `x${n}`,
+      token: `x${n}`,
+      path: `/v1/health/service/x${n}`,
+      got: n % 2 === 0 ? 'empty' : '200',
+      gateway: 0,
+    });
+    if (n % 1000 === 0) fleet.pass(3000);
+  }
+  const report = fleet.report();
+  const { rows } = must(report.subjects);
+  expect(rows.filter(({ name = '' }) => /^([ht]\d+|web)$/.test(name))).toHaveLength(15_001);
+  expect(rows.length).toBeLessThanOrEqual(subjectsMax.token + subjectsMax.host + subjectsMax.service + 1);
+  expect(reportText(report)).toMatch(/Not seen: the tokens of [\d,]+ responses/);
+}, 60_000);
+
+test('counts survive the merging of spans and a restart of the gateway', () => {
+  const fleet = new CountingFleet();
+  for (let n = 0; n < 200; n += 1) {
+    fleet.send({ ...key, gateway: 0 });
+    fleet.pass(10_000);
+  }
+  const saved = savedSubjectsSchema.parse(
+    JSON.parse(JSON.stringify(must(fleet.gateways[0]).counter.table.saved(fleet.nowMs))),
+  );
+  expect(saved.spans.length).toBeLessThanOrEqual(65);
+  const table = new SubjectTable(fleet.nowMs, () => undefined);
+  table.resume(saved);
+  expect(table.within(allTime, fleet.nowMs).rows.map(({ counts }) => counts)).toEqual(
+    [1, 2, 3].map(() => ({ 'kv-read:ok': 200 })),
+  );
+});
+
+test('a report names contested keys, and does not recommend finish', () => {
+  const report = new CountingFleet().report('cutover');
+  const text = reportText({
+    ...report,
+    operations: { ...must(report.operations), contested: { count: 1, keys: ['app/a'] } },
+  });
+  expect(text).toMatch(/Contested keys\n.*\n +app\/a[^]*migrate quarantine/);
+  expect(text).not.toContain('migrate finish');
+});
