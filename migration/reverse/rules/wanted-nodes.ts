@@ -22,6 +22,8 @@ import type { NodeValue } from '../../../src/state/values.ts';
 import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 
+const deadOutput = 'Agent not live or unreachable';
+
 /** A node as Consul is to show it. */
 export interface WantedNode {
   readonly name: string;
@@ -65,6 +67,10 @@ export function gatewayNode(
   const checkIndexes = new Map(checkRows.map((each) => [checkValue(each).checkId, each.modifyIndex]));
   // Consul deregisters a node with this check that is no member of its gossip pool.
   checks.delete('serfHealth');
+  // Programs such as Fabio know a dead node only by `serfHealth`, so its other checks must say it.
+  for (const [id, check] of checks)
+    if (!alive && check['Status'] !== 'critical')
+      checks.set(id, { ...check, Status: 'critical', Output: deadOutput });
   checks.set(gatewayHealthCheck, {
     Node: name,
     CheckID: gatewayHealthCheck,
@@ -72,7 +78,7 @@ export function gatewayNode(
     // The gateway's serfHealth is updated a moment after its membership. Using it would end the first sessions of a gateway that
     // has just come back.
     Status: alive ? 'passing' : 'critical',
-    Output: alive ? 'Agent alive and reachable' : 'Agent not live or unreachable',
+    Output: alive ? 'Agent alive and reachable' : deadOutput,
   });
   const services = entries(servicesOfNode(view, nodeName), name, (each) => serviceValue(each).id);
   for (const [id, service] of services) if (service['Service'] === 'consul') services.delete(id);

@@ -165,8 +165,8 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     });
     expect(outcome).toEqual({ kind: 'catalog' });
   };
-  const remove = (node: string): Promise<unknown> =>
-    gateway.propose({ kind: 'attached-node', op: 'remove', node, generation: 1 });
+  const remove = (node: string, generation = 1): Promise<unknown> =>
+    gateway.propose({ kind: 'attached-node', op: 'remove', node, generation });
 
   test('shows a light agent with its metadata even without a rule, never as passing while it is not, and until it leaves', async () => {
     phases.set();
@@ -183,6 +183,24 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     await untilAtSource('/v1/catalog/nodes', (nodes) => !nodes.includes('grapevine-Host'));
   });
 
+  test('all checks of a dead light agent are critical, and have their own status again when it returns', async () => {
+    const statuses = async (): Promise<readonly string[]> => {
+      expect(await exported.drained(20_000, true)).toBe(true);
+      const checks = await source.json<{ Status: string }[]>('/v1/health/node/grapevine-mortal');
+      return checks.map(({ Status }) => Status);
+    };
+    exported.start();
+    await attach('mortal', 'warning');
+    expect(await statuses()).toEqual(['passing', 'warning']);
+    const health = { ...serfHealth(gateway.view, 'mortal')!, status: 'critical' };
+    await gateway.propose({ kind: 'attached-node', op: 'fail', health });
+    expect(await statuses()).toEqual(['critical', 'critical']);
+    await attach('mortal', 'warning', 2);
+    expect(await statuses()).toEqual(['passing', 'warning']);
+    await remove('mortal', 2);
+    await untilAtSource('/v1/catalog/service/light', (text) => text === '[]');
+  });
+
   test('a new copier sends all light agents, in several rounds, and later only the one that has changed', async () => {
     const hosts = Array.from({ length: 110 }, (_, n) => `h${n}`);
     for (const host of hosts) await attach(host, 'passing');
@@ -193,7 +211,12 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     const health = { ...serfHealth(gateway.view, 'h7')!, status: 'critical' };
     await gateway.propose({ kind: 'attached-node', op: 'fail', health });
     await untilAtSource('/v1/health/service/light?passing', (text) => !text.includes('"grapevine-h7"'));
-    expect(ask.mock.calls.map(([{ path }]) => path)).toEqual(['/v1/catalog/register']);
+    expect(await exported.drained(20_000)).toBe(true);
+    // One for each of its checks.
+    expect(ask.mock.calls.map(([{ path }]) => path)).toEqual([
+      '/v1/catalog/register',
+      '/v1/catalog/register',
+    ]);
     for (const host of hosts) await remove(host);
     await untilAtSource('/v1/catalog/service/light', (text) => text === '[]');
   });
