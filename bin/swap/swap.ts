@@ -63,7 +63,7 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
 
   if (options.undo === true) {
     if (isConsulRunning) return done("Consul's agent runs on this host: there is nothing to undo.");
-    if (!passes(await undoFindings(sides), isForced)) return 1;
+    if (!passes(await undoFindings(sides, isLight), isForced)) return 1;
     return done(dryRun ? 'The swap can be undone.' : (await undo(sides, isLight, timeoutMs)).join('\n'));
   }
   if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);

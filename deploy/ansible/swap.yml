@@ -1,7 +1,7 @@
 # Installs Grapevine and swaps Consul's client agents in batches (docs/light-agents.md#with-ansible). No batch starts after a refusal.
 #
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
-#   ansible-playbook -i INVENTORY swap.yml -e undo=true
+#   ansible-playbook -i INVENTORY swap.yml -e undo=true    # -e force=true: also where that releases a lock
 - name: Swap Consul's agents
   hosts: consul_clients
   become: true
@@ -61,10 +61,14 @@
             chdir: /
             cmd: >-
               runuser -u consul -- sh -ac '[ ! -r /etc/consul.d/consul.env ] || . /etc/consul.d/consul.env;
-              exec grapevine swap -config-dir=/etc/consul.d -config-file=/etc/grapevine-agent.hcl -undo'
+              exec grapevine swap -config-dir=/etc/consul.d -config-file=/etc/grapevine-agent.hcl -undo
+              {{ '-force' if force | default(false) | bool else '' }}'
           register: undone
           failed_when: undone.rc != 0 and 'nothing to undo' not in undone.stderr
           when: enabled.stat.exists
+        - name: Show its warnings
+          ansible.builtin.debug: { var: undone.stderr_lines }
+          when: undone.stderr | default('') != ''
         - name: Disable the light agent
           ansible.builtin.command: systemctl disable --now grapevine-agent
           when: enabled.stat.exists

@@ -25,6 +25,8 @@ export interface HostFacts {
     readonly isAgentAlive: boolean;
     /** The names of the sessions on that agent's node. They end when it leaves. */
     readonly sessions: readonly string[];
+    /** The same for the light agent's node. Gateways of release 0.5 do not tell. */
+    readonly lightSessions?: readonly string[];
     /** Rules that the migration token lacks to register the host's services at Consul. */
     readonly missingRights: readonly string[];
     /** What Consul shows for the light agent: ids of services, and the status of checks by id. */
@@ -37,10 +39,11 @@ export async function readHostFacts(
   { phases, consul }: ConsulContext,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
-  const [agent, shown, sessions, missingRights] = await Promise.all([
+  const [agent, shown, sessions, lightSessions, missingRights] = await Promise.all([
     readSourceNode(consul, node),
     readSourceNode(consul, gatewayNodePrefix + node),
     readSessionNames(consul, node),
+    readSessionNames(consul, gatewayNodePrefix + node),
     missingHostRights(consul, gatewayNodePrefix + node, services),
   ]);
   const phase = phases.catalog?.phase ?? null;
@@ -54,6 +57,7 @@ export async function readHostFacts(
     consul: {
       isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
       sessions: sessions.value,
+      ...(lightSessions.ok && { lightSessions: lightSessions.value }),
       missingRights,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),

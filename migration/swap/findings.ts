@@ -1,12 +1,13 @@
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
 import { plural } from '../../compat/cli/terminal/format.ts';
 import { meshProblem, type ConsulFiles, type Registrations } from './consul-files.ts';
 import type { Results } from './host.ts';
 import type { Running, Self } from './running-agent.ts';
+import { nodeNameText, otherNameText } from './swap-order.ts';
 
 // What speaks against a swap. These functions only compare; `inspect.ts` gathers what they need.
-import { nodeNameText } from './swap-order.ts';
 
 export interface Finding {
   /** `blocks`: a swap cannot work. `loses`: it works and something is lost, so it takes `-force`. */
@@ -179,7 +180,7 @@ export function consulFindings(
   const missing = phase === 'final' ? [] : consul.missingRights;
   return [
     ...sessionFindings(facts, holders),
-    ...(phase === 'final' ? [] : [note(nodeNameText(facts.node))]),
+    ...(phase === 'final' ? [] : [note(`${nodeNameText(facts.node)}. ${otherNameText}`)]),
     ...missing.map((rule) =>
       loses(`Consul's clients would lose this host's services: the migration token lacks ${rule}`),
     ),
@@ -187,6 +188,22 @@ export function consulFindings(
       ? [note("the catalog is final, so Consul's clients will no longer see this host")]
       : []),
   ];
+}
+
+const labelBytesMax = 63;
+
+/** Consul fails the whole SRV response of a service if the name of one of its nodes does not fit into DNS. */
+export function nameFindings(facts: HostFacts | undefined): readonly Finding[] {
+  if (facts === undefined || facts.phase === 'final') return [];
+  const [label = ''] = facts.node.split('.');
+  const [bytes, bytesMax] = [Buffer.byteLength(label), labelBytesMax - gatewayNodePrefix.length];
+  // A name that is no label already is no worse afterwards.
+  if (bytes <= bytesMax || bytes > labelBytesMax) return [];
+  const text =
+    `Consul would know this host as ${quoted(gatewayNodePrefix + facts.node)}, which exceeds the ${labelBytesMax} characters of a DNS ` +
+    `label, so SRV queries at Consul fail for all instances of its services: give the host a node_name of at most ${bytesMax} characters`;
+  const isShownAlready = Object.keys(facts.consul?.checks ?? {}).length > 0;
+  return [isShownAlready ? note(text) : loses(text)];
 }
 
 /** A session in `/v1/grapevine/locks`. Gateways of release 0.3 do not count its keys. */
@@ -198,23 +215,46 @@ export interface Holder {
   readonly KeyCount?: number;
 }
 
-/** Every session on the host ends with Consul's agent. That is a loss only if the session holds a lock, or may hold one. */
+/** Every session on the host ends with Consul's agent. */
 export function sessionFindings({ consul }: HostFacts, holders: readonly Holder[]): readonly Finding[] {
-  return [...new Set(consul?.sessions)].map((name) => {
-    const ends = `session ${quoted(name)} ends with Consul's agent`;
+  const remedy = 'swap the standbys first, make a switchover, and then swap this host';
+  return endingSessions(consul?.sessions ?? [], holders, "Consul's agent", remedy);
+}
+
+/** The same for an undo. `facts`: undefined if the gateways do not tell, or migrate nothing. */
+export function lightSessionFindings(
+  facts: HostFacts | undefined,
+  holders: readonly Holder[],
+): readonly Finding[] {
+  const atConsul = facts?.consul?.lightSessions;
+  const names = [...(atConsul ?? []), ...holders.map(({ Name }) => Name)];
+  if (atConsul === undefined && names.length === 0)
+    return [
+      note('the gateways do not tell whether this host holds locks. The undo releases any that it holds'),
+    ];
+  return endingSessions(names, holders, 'the light agent', 'make a switchover, and then undo the swap');
+}
+
+/** The end of a session is a loss only if the session holds a lock, or may hold one. */
+function endingSessions(
+  names: readonly string[],
+  holders: readonly Holder[],
+  agent: string,
+  remedy: string,
+): readonly Finding[] {
+  return [...new Set(names)].map((name) => {
+    const ends = `session ${quoted(name)} ends with ${agent}`;
     const named = holders.filter(({ Name }) => Name === name);
     if (named.some(({ KeyCount = 0, Keys }) => KeyCount + Keys.length > 0)) {
       const keys =
         named.flatMap(({ Keys }) => Keys.map(quoted)).join(', ') || 'a key that the token may not read';
-      return loses(
-        `${ends}, and its lock on ${keys} is released: swap the standbys first, make a switchover, and then swap this host`,
-      );
+      return loses(`${ends}, and its lock on ${keys} is released: ${remedy}`);
     }
     return named.length > 0 &&
       named.every(({ KeysComplete, KeyCount }) => KeysComplete === true && KeyCount === 0)
       ? note(`${ends}. It holds no lock, and its client must create a new session`)
       : loses(
-          `${ends}, and may hold a lock. To find out, the swap needs a token with session:read on this node, and all keys ` +
+          `${ends}, and may hold a lock. To find out, the command needs a token with session:read on this node, and all keys ` +
             'must be in phase mirror or later',
         );
   });

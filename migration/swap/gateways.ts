@@ -1,3 +1,4 @@
+import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import type { Holder } from './findings.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
@@ -48,13 +49,14 @@ export class Gateways {
       : err(`${this.#gateway}: ${status} ${text.slice(0, 300)}`);
   }
 
-  /** The sessions on this host with their locks, by the first token that may see them. Empty: no token may. */
+  /** The sessions on this host, under either of its names, by the first token that may see them. Empty: no token may. */
   async holders(tokens: readonly string[]): Promise<readonly Holder[]> {
+    const name = this.#config.nodeName.toLowerCase();
     for (const token of tokens) {
       const answer = await this.#ask('GET', '/v1/grapevine/locks', token);
       const all =
         answer.ok && answer.value.status === 200 ? (JSON.parse(answer.value.text) as readonly Holder[]) : [];
-      const own = all.filter(({ Node }) => Node.toLowerCase() === this.#config.nodeName.toLowerCase());
+      const own = all.filter(({ Node }) => [name, gatewayNodePrefix + name].includes(Node.toLowerCase()));
       if (own.length > 0) return own;
     }
     return [];

@@ -11,13 +11,14 @@ import {
   blocks,
   checkFindings,
   consulFindings,
+  type Finding,
   identityFindings,
   loses,
+  nameFindings,
   note,
   runningFindings,
   servingFindings,
   unmovableFindings,
-  type Finding,
 } from './findings.ts';
 import type { Gateways, Write } from './gateways.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
@@ -65,7 +66,9 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
   const results = new Map([...probed, ...(running?.results ?? [])]);
   if (self === undefined || running === undefined) {
     // There is nothing to lose by starting, unless the configuration only misses an agent that does run.
-    const findings = [...unmovableFindings(files, host), ...ofGateways].map(({ text }) => note(text));
+    const notes = [...unmovableFindings(files, host), ...ofGateways].map(({ text }) => note(text));
+    // This harms the instances of other hosts too.
+    const findings = [...nameFindings(facts), ...notes];
     const missed = loses(
       `Consul counts its agent of this name as alive, but nothing listens at ${agent.address}: pass the flags that it was ` +
         'started with, or wait until Consul has noticed its end',
@@ -83,6 +86,7 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
     ...(ofGateways.some(({ level }) => level === 'blocks')
       ? []
       : consulFindings(facts, await sides.gateways.holders(agent.tokens))),
+    ...nameFindings(facts),
     ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...runningFindings(self, running, host, files),

@@ -11,6 +11,11 @@ export function nodeNameText(name: string): string {
   );
 }
 
+export const otherNameText =
+  'Wherever Consul serves the catalog, programs see that other name too. One that finds its peers by node name misses this host, ' +
+  'so a new RabbitMQ broker starts a cluster of its own. Templates with node names change, and a token that may read only some ' +
+  "nodes no longer sees this host's instances until it has node:read on the other name";
+
 /**
  * Ending Consul's agent sooner would avoid this. But its sessions would then outlive the swap by some seconds, in which a standby can
  * take a lock only to lose it.

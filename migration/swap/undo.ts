@@ -12,28 +12,36 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../../compat/light/host/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
-import { blocks, loses, note, type Finding } from './findings.ts';
+import { blocks, type Finding, lightSessionFindings, loses, note } from './findings.ts';
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 
 const retryMs = 50;
 
-/** What speaks against giving the host back to Consul's agent. */
-export async function undoFindings({ config, gateways, tokens }: Sides): Promise<readonly Finding[]> {
+/** What speaks against giving the host back to Consul's agent. `isRunning`: the light agent runs, and would leave. */
+export async function undoFindings(
+  { config, gateways, tokens, agent }: Sides,
+  isRunning: boolean,
+): Promise<readonly Finding[]> {
   const problem = sqliteProblem();
   if (problem !== undefined) return [blocks(problem)];
-  const ofUser = userFindings(config);
   const facts = await gateways.hostFacts(nodeToken(tokens));
-  if (!facts.ok) return [...ofUser, note(`the phase of the catalog is not known: ${facts.error}`)];
+  const ofHost = [
+    ...userFindings(config),
+    ...(isRunning
+      ? lightSessionFindings(facts.ok ? facts.value : undefined, await gateways.holders(agent.tokens))
+      : []),
+  ];
+  if (!facts.ok) return [...ofHost, note(`the phase of the catalog is not known: ${facts.error}`)];
   const phase = facts.value === undefined ? 'final' : facts.value.phase;
   return phase !== null && authorityOf(phase) === 'here'
     ? [
-        ...ofUser,
+        ...ofHost,
         loses(
           "the gateways own the catalog, and would not see Consul's agent: roll the catalog back to local-reads first",
         ),
       ]
-    : ofUser;
+    : ofHost;
 }
 
 /** Ends the light agent, and gives its registrations to Consul's. Returns lines for the operator. @throws StartupError */

@@ -18,7 +18,7 @@ export function registerSwap(program: Command): void {
     );
   for (const option of [
     boolFlag('dry-run', 'Check everything, and change nothing. It runs each health check once.'),
-    boolFlag('force', 'Go on although something is lost, such as a sidecar or a session.'),
+    boolFlag('force', 'Go on although something is lost, such as a sidecar or a lock. Also for -undo.'),
     boolFlag('undo', "End the light agent, and write its registrations back for Consul's agent."),
     textFlag('timeout', 'duration', 'How long to wait until Consul shows the light agent. Default: 2m.'),
     textFlag(

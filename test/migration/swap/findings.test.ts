@@ -2,9 +2,12 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import type { HostFacts } from '../../../migration/operators/host-facts.ts';
 import { readConsulFiles, writeConsulFiles } from '../../../migration/swap/consul-files.ts';
 import {
   checkFindings,
+  lightSessionFindings,
+  nameFindings,
   runningFindings,
   servingFindings,
   unmovableFindings,
@@ -104,3 +107,46 @@ test.each([
     { level: 'loses', text: expect.stringContaining(text) },
   ]);
 });
+
+const nothingAtConsul = { isAgentAlive: true, sessions: [], missingRights: [], services: [], checks: {} };
+const factsOf = (node: string, consul: Partial<HostFacts['consul']> = {}): HostFacts => ({
+  node,
+  phase: 'mirror',
+  consul: { ...nothingAtConsul, ...consul },
+});
+
+test.each([
+  ['53 characters', factsOf('n'.repeat(53)), []],
+  ['54 characters', factsOf('n'.repeat(54)), ['loses']],
+  ['63 characters and a domain', factsOf(`${'n'.repeat(63)}.example`), ['loses']],
+  ['two labels of 40 characters', factsOf(`${'n'.repeat(40)}.${'n'.repeat(40)}`), []],
+  [
+    '54 characters that Consul has with the prefix already',
+    factsOf('n'.repeat(54), { checks: { a: 'passing' } }),
+    ['note'],
+  ],
+  ['54 characters in final', { ...factsOf('n'.repeat(54)), phase: 'final' as const }, []],
+])('a name is a loss if the prefix takes it beyond a DNS label: %s', (_, facts, levels) => {
+  expect(nameFindings(facts).map(({ level }) => level)).toEqual(levels);
+});
+
+const holder = (KeyCount: number) => ({
+  Name: 's',
+  Node: 'grapevine-h',
+  Keys: [],
+  KeysComplete: true,
+  KeyCount,
+});
+
+test.each([
+  ['no session', factsOf('h', { lightSessions: [] }), [], []],
+  ['a session without a lock', factsOf('h', { lightSessions: ['s'] }), [holder(0)], ['note']],
+  ['a session that no token may see', factsOf('h', { lightSessions: ['s'] }), [], ['loses']],
+  ['a lock, at a gateway of 0.5', factsOf('h'), [holder(1)], ['loses']],
+  ['no gateway', undefined, [], ['note']],
+])(
+  'an undo is refused only for a session that holds a lock or may hold one: %s',
+  (_, facts, holders, levels) => {
+    expect(lightSessionFindings(facts, holders).map(({ level }) => level)).toEqual(levels);
+  },
+);
