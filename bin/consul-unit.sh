@@ -14,7 +14,8 @@ umask 022
 agent=grapevine-agent.service
 swapped=/etc/systemd/system/consul.service.wants/$agent
 generator=/etc/systemd/system-generators/grapevine-consul
-users=/etc/sysusers.d/grapevine-consul.conf
+kept=/var/lib/grapevine-consul
+users=$kept/user.conf
 bound=/run/grapevine-bound-units
 
 consul() { systemctl show --value --property="$1" consul.service; }
@@ -57,7 +58,7 @@ StartLimitIntervalSec=0
 
 [Service]
 Type=oneshot
-ExecStart=/bin/systemd-sysusers $users" >grapevine-agent-user.service
+ExecStart=/bin/sh -c 'getent passwd consul >/dev/null || exec systemd-sysusers $users'" >grapevine-agent-user.service
   echo "[Unit]
 Wants=grapevine-agent-user.service
 After=grapevine-agent-user.service" >$agent.d/grapevine-consul.conf
@@ -70,8 +71,63 @@ note_bound_units() {
   done >$bound
 }
 
+# Removing Consul's package deletes its files in /etc/consul.d. So each has a copy for as long as the package owns it, and is
+# restored once after that. A file that was deleted while the package owned it stays deleted.
+package_files='consul.hcl consul.env'
+is_packaged() { { dpkg-query --listfiles consul || rpm --query --list consul; } 2>/dev/null | grep -qxF "$1"; }
+exists() { [ -e "$1" ] || [ -L "$1" ]; }
+
+# Consul's user can write both directories, and could make root follow a link. The copy has the mode of the original.
+as_consul() { runuser -u consul -- "$@"; }
+copy() { as_consul sh -c 'cp -Pp --remove-destination "$1" "$2~" && { [ -L "$2~" ] || sync "$2~"; } && mv -T $3 "$2~" "$2"' sh "$@"; }
+
+save_files() {
+  for name in $package_files; do
+    file=/etc/consul.d/$name
+    if ! is_packaged $file; then
+      ! exists $file || ! exists $kept/consul.d/$name || as_consul rm -f $kept/consul.d/$name
+    elif exists $file; then
+      mkdir -p $kept && install -d -o consul -g consul -m 700 $kept/consul.d && copy $file $kept/consul.d/$name -f ||
+        echo "Warning: cannot keep a copy of $file. Save it yourself before you remove Consul's package" >&2
+    else
+      ! exists $kept/consul.d/$name || as_consul rm -f $kept/consul.d/$name
+    fi
+  done
+}
+
+restore_files() {
+  for name in $package_files; do
+    file=/etc/consul.d/$name
+    if exists $file || ! exists $kept/consul.d/$name || is_packaged $file; then continue; fi
+    exists /etc/consul.d || install -d -o consul -g consul -m 750 /etc/consul.d
+    if copy $kept/consul.d/$name $file -n; then
+      echo "Restored $file, which was removed with Consul's package, as it was at the last start or reload"
+    else
+      echo "Warning: $file was removed with Consul's package, and the user consul cannot restore it. Copy it from $kept/consul.d" >&2
+    fi
+  done
+}
+
+# It is applied only if the user is missing, so a group that was taken from the user does not return.
+save_user() {
+  uid=$(id -u consul 2>/dev/null) && gid=$(getent group consul | cut -d: -f3 | grep .) || return 0
+  {
+    printf 'g consul %s\nu consul %s\n' "$gid" "$uid"
+    for group in $(id -Gn consul); do [ "$group" = consul ] || echo "m consul $group"; done
+  } | replace $users 644 && rm -f /etc/sysusers.d/grapevine-consul.conf || echo "cannot write $users" >&2
+}
+
+reloading() {
+  restore_files
+  save_user
+  save_files
+}
+
 starting() {
-  [ ! -L $swapped ] || return 0
+  if [ -L $swapped ]; then
+    restore_files
+    return
+  fi
   # As After=consul.service, which would make a cycle with the stand-in.
   while consul Job | grep -q '^[1-9]'; do sleep 0.5; done
   note_bound_units
@@ -79,9 +135,7 @@ starting() {
 
 # Every step can be repeated, so the next start completes what a crash has interrupted.
 started() {
-  if uid=$(id -u consul 2>/dev/null) && gid=$(getent group consul | cut -d: -f3 | grep .); then
-    printf 'g consul %s\nu consul %s\n' "$gid" "$uid" | replace $users 644 || echo "cannot write $users" >&2
-  fi
+  save_user
   if [ ! -L $swapped ] || ! cmp -s "$0" $generator || [ "$(consul SourcePath)" != $generator ]; then
     systemctl --quiet --no-reload enable $agent
     systemctl --quiet --no-reload disable consul.service || true
@@ -102,6 +156,7 @@ started() {
   done
   for unit in consul.service $(cat $bound 2>/dev/null); do systemctl --no-block start "$unit"; done
   rm -f $bound
+  save_files || true
 }
 
 # By a signal: `systemctl stop` would also stop the units that require consul.service.
@@ -112,7 +167,7 @@ stopped() {
 }
 
 case "${1:-}" in
-  starting | started | stopped) "$1" ;;
+  starting | started | reloading | stopped) "$1" ;;
   /*) generate "${2:-$1}" ;;
-  *) echo "usage: $0 starting|started|stopped" >&2 && exit 2 ;;
+  *) echo "usage: $0 starting|started|reloading|stopped" >&2 && exit 2 ;;
 esac

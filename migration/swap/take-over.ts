@@ -125,7 +125,7 @@ async function untilPublished(
 
   let signal: string | undefined;
   const interrupt = (name: string): void => void (signal = name);
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt).on('SIGALRM', interrupt);
   try {
     for (let last = '', dueMs = performance.now() + timeoutMs; ; await delay(followMs)) {
       await follower.follow();
@@ -142,7 +142,7 @@ async function untilPublished(
       return log.warn({ why }, 'going on, because the gateways own the catalog');
     }
   } finally {
-    process.off('SIGINT', interrupt).off('SIGTERM', interrupt);
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt).off('SIGALRM', interrupt);
   }
 }
 

@@ -9,10 +9,45 @@ getent passwd grapevine >/dev/null ||
 
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || true
+
+# SIGALRM ends an agent without leaving, so its node keeps its locks. Releases up to 0.5 do not catch it, and end at once. That
+# is harmless for a light agent, but a gateway of those releases gets SIGTERM, so that it hands over what it leads.
+restart_signal() {
+  process=/proc/$(systemctl show --value --property=MainPID "$1")
+  caught=$(sed -n 's/^SigCgt:.*\(....\)$/\1/p' "$process/status" 2>/dev/null)
+  if [ $((0x${caught:-0} & 0x2000)) = 0 ] && readlink "$process"/fd/* 2>/dev/null | grep -q '/grapevine\.db$'; then
+    echo SIGTERM
+  else
+    echo SIGALRM
+  fi
+}
+
+# The settings are a drop-in, because the unit may be an older copy in /etc, and systemd before 244 has no RestartKillSignal.
+# Without ExecStopPost the stand-in consul.service stays active. The job mode keeps units that require the agent running.
+restart() (
+  case $(systemctl is-active "$1") in active | activating | reloading) ;; *) exit 0 ;; esac
+  drop_in=/run/systemd/system/$1.d/zz-grapevine-upgrade.conf
+  trap 'rm -f "$drop_in"; systemctl daemon-reload' EXIT
+  trap 'exit 1' HUP INT TERM
+  signal=$(restart_signal "$1")
+  mkdir -p "${drop_in%/*}" &&
+    printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" KillMode=mixed SuccessExitStatus=SIGALRM \
+      ExecStopPost= >"$drop_in" &&
+    systemctl daemon-reload &&
+    systemctl try-restart --job-mode=ignore-requirements "$1"
+)
+
+failed() { echo "Grapevine was not restarted after the upgrade: see \"journalctl -u $1\"." >&2; }
+
 # An upgrade. The program loads its files as it needs them, so an old process must not go on with the new files.
 case "$1:${2:-}" in
   configure:?* | [2-9]:)
-    systemctl try-restart grapevine.service grapevine-agent.service ||
-      echo 'Grapevine did not start after the upgrade: see "journalctl -u grapevine -u grapevine-agent".' >&2
+    restart grapevine.service || failed grapevine
+    # The restart's job mode would skip this unit, which exists only on a swapped host.
+    systemctl start grapevine-agent-user.service 2>/dev/null || true
+    if ! restart grapevine-agent.service; then
+      failed grapevine-agent
+      systemctl is-active --quiet grapevine-agent.service || /opt/grapevine/bin/consul-unit.sh stopped || true
+    fi
     ;;
 esac

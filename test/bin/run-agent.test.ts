@@ -74,7 +74,7 @@ class Agent {
 const url = (path: string): string => `http://127.0.0.1:${block.port(0)}/v1/${path}`;
 
 describe('grapevine agent', () => {
-  test.each(['SIGINT', 'SIGTERM'] as const)(
+  test.each(['SIGINT', 'SIGTERM', 'SIGALRM'] as const)(
     'ends with 0 on %s, its log and pid file in order',
     async (signal) => {
       const [pidFile, logFile] = [join(dir, 'pid'), join(dir, 'log')];

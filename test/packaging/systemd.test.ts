@@ -102,6 +102,17 @@ async function register(Name: string): Promise<void> {
   await eventually(async () => (await web.api.put('/v1/agent/service/register', service)).status === 200);
 }
 
+/** Takes a lock through the host's agent, with a session that depends on the node's health. Returns a check that it is still held. */
+async function lock(key: string): Promise<() => Promise<void>> {
+  const { api } = fleet.machine('eu-1');
+  const { ID } = await web.api.json<{ ID: string }>('/v1/session/create', { Name: key });
+  expect((await web.api.put(`/v1/kv/${key}?acquire=${ID}`)).text.trim()).toBe('true');
+  const isHeld = async (): Promise<void> =>
+    expect(await api.json(`/v1/kv/${key}?consistent`)).toMatchObject([{ Session: ID }]);
+  await isHeld();
+  return isHeld;
+}
+
 /** The applications run, the host has exactly this agent, and its DNS finds the services. */
 async function expectServed(agent: 'consul' | 'grapevine', ...services: readonly string[]): Promise<void> {
   await eventually(async () => (await host.run('systemctl list-jobs --no-legend')) === '');
@@ -165,9 +176,32 @@ function steps(): void {
     await expectServed('grapevine', 'database', 'later');
   });
 
-  test("the playbook's undo brings back Consul's own unit, with what was registered meanwhile", async () => {
-    const before = await pidOf('database template');
-    await host.run(playbook('--limit first -e undo=true'));
+  test("an upgrade keeps a lock at Consul, also if the old agent does not catch the restart's signal, and stops no dependent unit", async () => {
+    // As up to release 0.5, in the program and in the unit.
+    await host.run(`cd /opt/grapevine/dist; grep -rl SIGALRM --include='*.js' . | xargs sed -i s/SIGALRM/SIGXCPU/g
+      grep -v -e ^RestartKillSignal -e ^KillMode /lib/systemd/system/grapevine-agent.service >${units}/grapevine-agent.service
+      systemctl daemon-reload; systemctl restart grapevine-agent`);
+    await expectServed('grapevine', 'database', 'later');
+    const expectHeld = await lock('primary');
+    const [others, agent] = [await pidOf(`consul ${applications}`), await pidOf('grapevine-agent')];
+    await host.run(
+      `dpkg -i /srv/grapevine-1-*.deb; rm ${units}/grapevine-agent.service; systemctl daemon-reload`,
+    );
+    await expectServed('grapevine', 'database', 'later');
+    expect(await pidOf('grapevine-agent')).not.toBe(agent);
+    expect(await pidOf(`consul ${applications}`)).toBe(others);
+    await expectHeld();
+  });
+
+  test("the playbook's undo needs force for a lock, and brings back Consul's own unit, with what was registered meanwhile", async () => {
+    const [before, agent] = [await pidOf('database template'), await pidOf('grapevine-agent')];
+    const { code, stdout } = await host.command(playbook('--limit first -e undo=true'));
+    expect([code, stdout]).toEqual([
+      2,
+      expect.stringMatching(/Loss: session .*primary.* ends with the light agent/),
+    ]);
+    expect(await pidOf('grapevine-agent')).toBe(agent);
+    await host.run(playbook('--limit first -e undo=true -e force=true'));
     expect(await pidOf('database template')).toBe(before);
     expect(await host.run('systemctl show -p ExecStart consul; systemctl is-enabled consul')).toMatch(
       /-rejoin.*\nenabled$/,
@@ -198,20 +232,30 @@ function steps(): void {
     await expectServed('grapevine', 'database', 'later');
   });
 
-  test("removing Consul's package as the manual says stops nothing, and an upgrade restarts the light agent", async () => {
-    const [application, agent] = [await pidOf('database template'), await pidOf('grapevine-agent')];
+  test("removing Consul's package as the manual says stops nothing and loses no file, and an upgrade keeps a lock", async () => {
+    const [others, agent] = [await pidOf(`consul ${applications}`), await pidOf('grapevine-agent')];
+    const expectHeld = await lock('leader');
+    const file = 'cat /etc/consul.d/consul.hcl; stat -c "%U %a" /etc/consul.d/consul.hcl';
+    const edited = await host.run(
+      `echo '# edited' >>/etc/consul.d/consul.hcl; chmod 640 /etc/consul.d/consul.hcl; ${file}`,
+    );
     const [lines = 'false'] =
-      /^cp -a \/etc\/consul\.d[^`]+/m.exec(readFileSync('docs/light-agents.md', 'utf8')) ?? [];
-    await host.run(`${lines}test ! -e /usr/bin/consul`);
+      /^systemctl reload grapevine-agent[^`]+/m.exec(readFileSync('docs/light-agents.md', 'utf8')) ?? [];
+    await host.run(`groupadd docker; usermod -aG docker consul\n${lines}test ! -e /usr/bin/consul`);
+    expect(await host.run(file)).toBe(edited);
     expect(await pidOf('grapevine-agent')).toBe(agent);
     await host.run('dpkg -i /srv/next.deb');
     expect(await host.run('grapevine version')).toContain('v99.0.0');
     expect(await pidOf('grapevine-agent')).not.toBe(agent);
-    expect(await pidOf('database template')).toBe(application);
     await expectServed('grapevine', 'database', 'later');
+    expect(await pidOf(`consul ${applications}`)).toBe(others);
+    await expectHeld();
+    await host.run('systemctl restart grapevine-agent');
+    await expectServed('grapevine', 'database', 'later');
+    await expectHeld();
   });
 
-  test('after a reboot without the user consul, the application runs and is discoverable', async () => {
+  test('after a reboot without the user consul, it has its groups again, and the application is discoverable', async () => {
     // The package's own userdel fails while the light agent runs.
     const user = await host.run(
       'id consul; systemctl stop grapevine-agent; userdel consul; groupdel consul || true',
@@ -234,7 +278,7 @@ function steps(): void {
     await expectServed('grapevine', 'database', 'later');
   });
 
-  test('grapevine.service runs a light agent with nothing of Consul, and removing the package keeps its files', async () => {
+  test('grapevine.service runs a light agent with nothing of Consul, an upgrade keeps its lock, and a removal its files', async () => {
     const tokens = { agent: consul.tokens.root, dns: consul.tokens.dns, default: consul.tokens.app };
     const site = {
       node_name: 'new',
@@ -253,6 +297,13 @@ function steps(): void {
       ln -s /lib/systemd/system/grapevine.service ${units}/consul.service; systemctl enable grapevine`);
     await host.boot();
     await expectServed('grapevine', 'new');
+    const expectHeld = await lock('new');
+    const [others, agent] = [await pidOf(applications), await pidOf('grapevine')];
+    await host.run('dpkg -i /srv/next.deb');
+    await expectServed('grapevine', 'new');
+    expect(await pidOf('grapevine')).not.toBe(agent);
+    expect(await pidOf(applications)).toBe(others);
+    await expectHeld();
     await host.run(
       'dpkg --purge grapevine; ls /etc/grapevine.d/site.json /var/lib/grapevine/agent.db; test ! -e /opt/grapevine',
     );

@@ -16,7 +16,8 @@ export function registerAgent(program: Command): void {
     .description(
       'Runs a gateway until it is stopped. It takes the flags and the configuration files of `consul agent`; a key\n' +
         'that Grapevine does not use is accepted and logged once, and an invalid one stops the start.\n' +
-        'SIGHUP reloads services and checks, SIGUSR1 prints metrics, SIGINT and SIGTERM stop it.',
+        'SIGHUP reloads services and checks, SIGUSR1 prints metrics, SIGINT and SIGTERM stop it.\n' +
+        'SIGALRM stops it for a restart: it does not leave, so its node keeps its sessions and locks.',
     );
   const loadConfig = addAgentFlags(command);
   command
