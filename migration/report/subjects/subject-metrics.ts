@@ -107,7 +107,13 @@ export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
   ] as const;
   return {
     metrics: [...harmsOf([...turned]).map(metricOf), ...lostSessions(a, b)],
-    harmed: [...turned].map(({ subject: { counts: _, ...subject }, kind }) => ({ ...subject, kind })),
+    harmed: [...turned].map(({ subject: { type, id, name, description }, kind }) => ({
+      type,
+      id,
+      name,
+      description,
+      kind,
+    })),
     listed: [
       ...harmsOf(doubtful).map(
         ({ who, what, before }) => `Too few requests to judge. ${who}: ${what}. Before: ${before}.`,
