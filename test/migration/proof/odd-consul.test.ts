@@ -21,7 +21,9 @@ describeRealConsul('an entry that Consul refuses is named, and holds up nothing 
     const source = await startRealConsul({
       config: { limits: { txn_max_req_len: 65_536, kv_max_value_size: 65_536 } },
     });
-    const target = await startGateway({ config: { migration: { source: [source.url] } } });
+    // The gateway accepts more than Consul, on purpose.
+    const limits = { txn_max_req_len: 524_288, kv_max_value_size: 524_288 };
+    const target = await startGateway({ config: { limits, migration: { source: [source.url] } } });
     processes = [target, source];
     [consul, gateway] = [new FleetClient(source.url), new FleetClient(target.url)];
   }, 120_000);
