@@ -259,6 +259,9 @@ function ownAnswer(path: string, nodeId: string): SourceReply | undefined {
   if (path.startsWith('/v1/status/leader')) return replyOf(200, '"192.0.2.1:8300"', 'application/json');
   if (path === '/v1/agent/members')
     return replyOf(200, '[{"Name":"gateway","Status":1,"Tags":{"role":"consul"}}]', 'application/json');
+  // As a server that has just started.
+  if (path === '/v1/agent/metrics')
+    return replyOf(500, 'no metric intervals have been initialized yet', 'text/plain');
   if (!path.startsWith('/v1/agent/self')) return undefined;
   const Config = { Datacenter: 'dc1', NodeName: 'gateway', NodeID: nodeId, Version: '1.8.7', Server: true };
   const body = JSON.stringify({ Config, DebugConfig: { ACLsEnabled: false }, Member: {}, Meta: {} });
