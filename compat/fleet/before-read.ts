@@ -69,14 +69,16 @@ function beforeRead(
 function oldest(port: FreshnessPort, scopes: readonly ReadScope[], { consistency: asked }: Demand): Fresh {
   let knownLeader = true;
   let lastContactMs = 0;
+  let home: string | undefined;
   let level: Fresh['level'] = asked === 'default' ? 'leader' : asked;
   for (const scope of scopes) {
     const part = port.freshness(scope);
     knownLeader &&= part.knownLeader;
     lastContactMs = Math.max(lastContactMs, part.lastContactMs);
     if (part.remote === true) level = 'stale';
+    home ??= part.home;
   }
-  return { kind: 'fresh', knownLeader, lastContactMs, asked, level };
+  return { kind: 'fresh', knownLeader, lastContactMs, asked, level, home };
 }
 
 function refusal(problem: Unconfirmed): NotFresh {

@@ -131,6 +131,8 @@ export interface Freshness {
   readonly lastContactMs: number;
   /** Set if another gateway owns a part of the scope, so that newer writes may exist there. */
   readonly remote?: true;
+  /** The datacenter from which the scope is copied. */
+  readonly home?: string;
   /** Set until this gateway has had all data once. Nothing may be answered from its replica. */
   readonly incomplete?: true;
 }

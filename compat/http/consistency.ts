@@ -29,6 +29,7 @@ export function pushConsistency(
     pushHeaders(headers, freshnessHeaders(age));
     pushHeaders(headers, backendHeader);
   }
+  if (fresh.home !== undefined) headers.push('X-Grapevine-Home', fresh.home);
   if (read.effectiveConsistency === true) headers.push('X-Consul-Effective-Consistency', fresh.level);
   if (cache !== undefined) headers.push('X-Cache', cache);
   // A kept result is always current on this replica, so it is as old as the replica's last proof of being up to date.

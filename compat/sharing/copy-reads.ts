@@ -81,7 +81,8 @@ export class CopyReads {
   /** As `FleetPort.freshness`. Keys of a copy are as old as the copy. */
   freshness(scope: ReadScope): Freshness {
     const follow = this.#followOf(scope);
-    return (follow && this.#options.states.freshness(follow)) ?? this.#options.fleet.freshness(scope);
+    const ofCopy = follow && this.#options.states.freshness(follow);
+    return follow && ofCopy ? { ...ofCopy, home: follow.home } : this.#options.fleet.freshness(scope);
   }
 
   /** As `FleetPort.confirm`. Keys of a copy are confirmed by one comparison with their home. */

@@ -19,6 +19,8 @@ export interface Fresh {
   readonly asked: Consistency;
   /** Consul's effective consistency. `leader`: served or confirmed by the owner. */
   readonly level: 'consistent' | 'leader' | 'stale';
+  /** The datacenter from which the keys are copied. */
+  readonly home?: string | undefined;
 }
 
 /** The copy may not be read. The client gets a 500 with this text. */

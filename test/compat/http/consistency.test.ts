@@ -53,6 +53,14 @@ function headersOf({ headers }: Response): readonly unknown[] {
 }
 
 describe('a read in the default mode', () => {
+  test('names the home of a followed key or folder, and of no other', async () => {
+    const homeOf = async (path: string) => (await get(`/v1/kv/${path}`)).headers['x-grapevine-home'];
+    expect(await homeOf('eu/a')).toBeUndefined();
+    fresh = () => ({ knownLeader: true, lastContactMs: 40, remote: true, home: 'dc2' });
+    for (const path of ['eu/a', 'eu/a?stale', 'eu/missing?stale', 'eu/?stale&keys'])
+      expect([path, await homeOf(path)]).toEqual([path, 'dc2']);
+  });
+
   test('a default read is answered locally with the freshness of its scope, and asks no owner', async () => {
     const seen: ReadScope[] = [];
     fresh = (scope) => {
