@@ -84,7 +84,10 @@ const pagesBundle = await rolldown({
   tsconfig: false,
 });
 const pagesOutput = await pagesBundle.write({
-  file: join(pages, 'app.js'),
+  dir: pages,
+  entryFileNames: 'app.js',
+  // What is loaded on demand is named by its content, so that an open tab never gets a part of another version.
+  chunkFileNames: '[name]-[hash].js',
   format: 'esm',
   minify: true,
   comments: false,

@@ -73,9 +73,24 @@ describeBrowser('the UI of the reference fleet', describe, () => {
     await page.getByRole('combobox', { name: 'Datacenter' }).selectOption('dc2');
     await page.getByRole('link', { name: 'of-dc2' }).click();
     await page.getByRole('textbox', { name: 'Value' }).fill('changed');
-    await page.getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('button', { name: 'Save…' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
     await fleet.machine('us-1').api.untilKey('of-dc2', 'changed');
     expect(await fleet.machine('eu-1').api.key('of-dc2')).toBeUndefined();
     await picture(page, 'other-datacenter');
+
+    // dc2 follows a folder of dc1.
+    await fleet.machine('eu-1').api.putKey('global/colour', 'blue');
+    await fleet.run(['share', '-keys=global/']);
+    await fleet.run(['follow', 'dc1', '-keys=global/'], fleet.machine('us-1'));
+    await fleet.machine('us-1').api.untilKey('global/colour', 'blue');
+    await page.goto(`${fleet.machine('us-1').url}/ui/keys/global/colour`);
+    await logIn(page, fleet.tokens.app);
+    await page.getByText(/This is a read-only copy, [\d.]+ s old\. Its home is dc1/).waitFor();
+    await page.getByRole('textbox', { name: 'Value' }).waitFor();
+    expect(await page.getByRole('button', { name: /Delete|Save/ }).count()).toBe(0);
+    await picture(page, 'followed-key');
+    await page.getByRole('link', { name: 'Open it in dc1' }).press('Enter');
+    await page.getByRole('button', { name: 'Delete' }).waitFor();
   });
 });

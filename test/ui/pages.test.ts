@@ -23,6 +23,12 @@ describeBrowser('the pages of a gateway', describe, () => {
   const valueOf = async (key: string): Promise<string> =>
     (await fetch(`${gateway.url}/v1/kv/${key}?raw`)).text();
 
+  const save = async (): Promise<void> => {
+    await page.getByRole('button', { name: 'Save…' }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
+    await page.getByRole('button', { name: 'Discard', disabled: true }).waitFor();
+  };
+
   beforeAll(async () => {
     [gateway, browser] = await Promise.all([
       startGateway({ config: { ui_config: { enabled: true } } }),
@@ -102,8 +108,7 @@ describeBrowser('the pages of a gateway', describe, () => {
       await page.getByRole('link', { name: 'app/' }).click();
       await page.getByRole('link', { name: 'name' }).click();
       await page.getByRole('textbox', { name: 'Value' }).fill('changed');
-      await page.getByRole('button', { name: 'Save' }).click();
-      await page.getByRole('button', { name: 'Save', disabled: true }).waitFor();
+      await save();
       expect(await valueOf('app/name')).toBe('changed');
       await page.getByRole('button', { name: 'Delete' }).click();
       await page.getByRole('button', { name: 'Delete permanently?' }).click();
@@ -116,13 +121,13 @@ describeBrowser('the pages of a gateway', describe, () => {
   test.each([
     ['a\r\nb\r\n', 'a\nnew\nb\n', 'a\r\nnew\r\nb\r\n'],
     ['a\nb\r\nc', 'a\nb\nchanged', 'a\nb\r\nchanged'],
+    ['a\nb\r\nc\rd \t\n', 'a\nb2\nc2\nd \t\n', 'a\nb2\r\nc2\rd \t\n'],
   ])('saving %j keeps its line endings and its flags', async (before, typed, after) => {
     const flags = '18446744073709551615';
     await put(`kv/windows?flags=${flags}`, before);
     await open('keys/windows');
     await page.getByRole('textbox', { name: 'Value' }).fill(typed);
-    await page.getByRole('button', { name: 'Save' }).click();
-    await page.getByRole('button', { name: 'Discard', disabled: true }).waitFor();
+    await save();
     expect(await valueOf('windows')).toBe(after);
     expect(await (await fetch(`${gateway.url}/v1/kv/windows`)).text()).toContain(`"Flags":${flags},`);
   });
@@ -144,9 +149,11 @@ describeBrowser('the pages of a gateway', describe, () => {
       await put('kv/shared', 'first');
       await open('keys/shared');
       await page.getByRole('textbox', { name: 'Value' }).fill('mine');
+      await page.getByRole('button', { name: 'Save…' }).click();
+      await page.getByRole('dialog').waitFor();
       await put('kv/shared', 'theirs');
       await page.getByText('Somebody else has written this key since you began.').waitFor();
-      await page.getByRole('button', { name: 'Save' }).click();
+      await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click();
       await page.getByText('nothing was changed').waitFor();
       expect(await valueOf('shared')).toBe('theirs');
     },

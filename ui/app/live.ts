@@ -31,23 +31,44 @@ export interface Problem {
   readonly text: string;
 }
 
+/** Whether a known token lacks a permission. An unknown token gets 403 too. */
+export function isDenied(problem: Problem | undefined): boolean {
+  return problem?.status === 403 && problem.text.includes('Permission denied');
+}
+
 /**
  * Asks for a path, and again whenever the answer changes. One request waits at the gateway while the tab is visible, and
  * none while it is hidden. Without a path nothing is asked. `pauseMs`: between an answer and the next question. Left out, there
  * is none where the gateway waits for a change.
  */
 export function useLive<T>(path: string | undefined, pauseMs?: number): Live<T> {
-  const [state, setState] = useState<{ readonly path?: string; readonly live: Live<T> }>({ live: {} });
+  const [state, setState] = useState<Kept<T>>({ live: {} });
   const secret = token.use();
   useEffect(() => {
     if (path === undefined) return undefined;
     const stop = new AbortController();
     void follow<T>({ path, secret, pauseMs, stop: stop.signal }, (change) =>
-      setState((before) => ({ path, live: { ...(before.path === path ? before.live : {}), ...change } })),
+      setState((before) => ({
+        path,
+        secret,
+        live: { ...(before.path === path && before.secret === secret && before.live), ...change },
+      })),
     );
     return () => stop.abort();
   }, [path, secret, pauseMs]);
-  return state.path === path ? state.live : {};
+  return shown(state, path, secret);
+}
+
+interface Kept<T> {
+  readonly path?: string;
+  readonly secret?: string;
+  readonly live: Live<T>;
+}
+
+/** Another token's refusal goes at once. Its value stays until the first response, so that forms keep what was typed. */
+function shown<T>(kept: Kept<T>, path: string | undefined, secret: string): Live<T> {
+  if (kept.path !== path) return {};
+  return kept.secret === secret ? kept.live : { value: kept.live.value };
 }
 
 interface Followed {
@@ -115,8 +136,14 @@ function pause(ms: number, stop: AbortSignal): Promise<void> {
 }
 
 export type Answer<T = unknown> =
-  | { readonly ok: true; readonly body: T; readonly index: string; readonly length: number }
-  | { readonly ok: false; readonly problem: Problem };
+  | {
+      readonly ok: true;
+      readonly body: T;
+      readonly index: string;
+      readonly length: number;
+      readonly headers?: Headers;
+    }
+  | { readonly ok: false; readonly problem: Problem; readonly headers?: Headers };
 
 interface Question {
   readonly secret: string;
@@ -134,18 +161,18 @@ export function useAnswer<T>(
   path: string | undefined,
   { version = '', timeoutMs = answerMsMax } = {},
 ): Live<T> {
-  const [state, setState] = useState<{ readonly path?: string; readonly live: Live<T> }>({ live: {} });
+  const [state, setState] = useState<Kept<T>>({ live: {} });
   const secret = token.use();
   useEffect(() => {
     if (path === undefined) return undefined;
     const stop = new AbortController();
     void ask(path, { secret, timeoutMs, signal: stop.signal }).then((answer) => {
       if (stop.signal.aborted) return;
-      setState({ path, live: answer.ok ? { value: answer.body as T } : { problem: answer.problem } });
+      setState({ path, secret, live: answer.ok ? { value: answer.body as T } : { problem: answer.problem } });
     });
     return () => stop.abort();
   }, [path, secret, version, timeoutMs]);
-  return state.path === path ? state.live : {};
+  return shown(state, path, secret);
 }
 
 /** The flags of a key are read as text: a number would round them, and saving would then change them. */
@@ -195,10 +222,14 @@ export async function askText(path: string, question: Question): Promise<Answer<
     });
     const text = await response.text();
     if (!response.ok) {
-      return { ok: false, problem: { status: response.status, text: text || `status ${response.status}` } };
+      return {
+        ok: false,
+        problem: { status: response.status, text: text || `status ${response.status}` },
+        headers: response.headers,
+      };
     }
     const found = response.headers.get('X-Consul-Index') ?? '';
-    return { ok: true, body: text, index: found, length: text.length };
+    return { ok: true, body: text, index: found, length: text.length, headers: response.headers };
   } catch {
     const text = late.aborted ? 'the gateway did not answer in time' : 'the gateway cannot be reached';
     return { ok: false, problem: { status: 0, text } };

@@ -16,7 +16,8 @@ import { visible } from './parts/text.ts';
 import { TokenButton } from './parts/token-button.tsx';
 import { TokenPrompt } from './parts/token-prompt.tsx';
 import { servesOtherDatacenters, usePlace, type PageName, type Place } from './place.ts';
-import { RightsProvider, useAskedRights } from './rights.ts';
+import { RightsProvider, useAskedRights, useMay } from './rights.ts';
+import { token } from './token.ts';
 
 const titles: Readonly<Record<PageName, string>> = {
   overview: 'Overview',
@@ -30,11 +31,27 @@ const titles: Readonly<Record<PageName, string>> = {
   reports: 'Report',
 };
 
+const operatorPages: readonly PageName[] = ['overview', 'members', 'migration', 'reports'];
+
+/** Counts logouts, after which a page must keep nothing that the token has read. */
+function useLogouts(): number {
+  const secret = token.use();
+  const seen = useRef({ secret, count: 0 });
+  const isLogout = secret === '' && seen.current.secret !== '';
+  seen.current = { secret, count: seen.current.count + (isLogout ? 1 : 0) };
+  return seen.current.count;
+}
+
 function App() {
   const place = usePlace();
   const rights = useAskedRights();
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
+  const logouts = useLogouts();
+  const isOperator = useMay('operator', 'read');
+  const readsAcls = useMay('acl', 'read');
+  const isOffered = (page: PageName): boolean =>
+    page === place.page || (page === 'access' ? readsAcls : isOperator || !operatorPages.includes(page));
   useLayoutEffect(() => {
     document.title = [place.page === 'access' ? '' : place.name, titles[place.page], rights.node]
       .filter((part) => part !== '')
@@ -59,11 +76,13 @@ function App() {
           </h1>
           <DatacenterSwitch place={place} />
           <nav aria-label="Pages" class="pages">
-            {shownPages(rights.migrates, place).map((page) => (
-              <Link key={page} to={{ page, name: '' }} current={page === place.page}>
-                {titles[page]}
-              </Link>
-            ))}
+            {shownPages(rights.migrates, place)
+              .filter(isOffered)
+              .map((page) => (
+                <Link key={page} to={{ page, name: '' }} current={page === place.page}>
+                  {titles[page]}
+                </Link>
+              ))}
           </nav>
           <TokenButton />
         </div>
@@ -75,7 +94,7 @@ function App() {
           </p>
         )}
         <TokenPrompt />
-        <Page key={`${place.datacenter} ${place.page} ${place.name}`} {...place} />
+        <Page key={`${logouts} ${place.datacenter} ${place.page} ${place.name}`} {...place} />
       </main>
     </RightsProvider>
   );

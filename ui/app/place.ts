@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { escapedPath } from './value.ts';
 
 /** Path under which the pages are served, with a slash at both ends. */
@@ -89,9 +89,25 @@ export function addressOf({ page, name, datacenter = shownDatacenter() }: Place)
 
 const moved = 'grapevine-moved';
 
-export function go(place: Place): void {
-  history.pushState(null, '', addressOf(place));
+/** `replace`: the present address leaves the history. */
+export function go(place: Place, { replace = false } = {}): void {
+  history[replace ? 'replaceState' : 'pushState'](null, '', addressOf(place));
   dispatchEvent(new Event(moved));
+}
+
+/** State that the address keeps in its query, such as a search. Empty: it is left out. */
+export function useParameter(name: string): readonly [string, (value: string) => void] {
+  const read = (): string => new URLSearchParams(location.search).get(name) ?? '';
+  const [value, setValue] = useState(read);
+  useMoves(() => setValue(read()));
+  const set = (next: string): void => {
+    setValue(next);
+    const address = new URL(location.href);
+    if (next === '') address.searchParams.delete(name);
+    else address.searchParams.set(name, next);
+    history.replaceState(null, '', address);
+  };
+  return [value, set];
 }
 
 /** The place that the address names, and a new rendering whenever it changes. */
@@ -101,14 +117,17 @@ export function usePlace(): Place {
     datacenter: shownDatacenter(),
   });
   const [place, setPlace] = useState(read);
-  useEffect(() => {
-    const look = (): void => setPlace(read());
+  useMoves(() => setPlace(read()));
+  return place;
+}
+
+function useMoves(look: () => void): void {
+  useLayoutEffect(() => {
     addEventListener('popstate', look);
     addEventListener(moved, look);
     return () => {
       removeEventListener('popstate', look);
       removeEventListener(moved, look);
     };
-  }, []);
-  return place;
+  }, [look]);
 }

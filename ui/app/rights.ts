@@ -2,6 +2,7 @@ import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
 import { ask } from './live.ts';
 import { base } from './place.ts';
+import { token } from './token.ts';
 
 /** Whether the gateway takes writes from this browser; ACLs may still refuse one. */
 export interface Rights {
@@ -48,4 +49,25 @@ export function useAskedRights(): Rights {
       .catch(() => {});
   }, []);
   return rights;
+}
+
+/** Whether the token has a permission. True until the gateway says otherwise: it checks every request anyway. */
+export function useMay(Resource: string, Access: string, Segment = ''): boolean {
+  const secret = token.use();
+  const [isAllowed, setAllowed] = useState(true);
+  useEffect(() => {
+    setAllowed(true);
+    // Without a token everything is offered, so that one can see what a login is good for.
+    if (secret === '') return undefined;
+    const stop = new AbortController();
+    const body = JSON.stringify([{ Resource, Access, Segment }]);
+    void ask('/v1/internal/acl/authorize', { secret, method: 'POST', body, signal: stop.signal }).then(
+      (answer) => {
+        if (answer.ok)
+          setAllowed((answer.body as readonly { readonly Allow: boolean }[] | null)?.[0]?.Allow !== false);
+      },
+    );
+    return () => stop.abort();
+  }, [secret, Resource, Access, Segment]);
+  return isAllowed;
 }

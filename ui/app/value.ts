@@ -30,17 +30,24 @@ export function keyPath(key: string): string {
   return `/v1/kv/${escapedPath(key)}`;
 }
 
-/**
- * A text field turns every line ending into `\n`. This gives each unchanged line its original ending back, and other lines the
- * ending that the original begins with.
- */
-export function withLineEndingsOf(original: string, edited: string): string {
-  const endings = new Map<string, string[]>();
-  const lines = [...original.matchAll(/([^\r\n]*)(\r\n|\r|\n)/gy)];
-  for (const [, line = '', ending = ''] of lines) {
-    if (!endings.has(line)) endings.set(line, []);
-    endings.get(line)?.push(ending);
-  }
-  const usual = lines[0]?.[2] ?? '\n';
-  return edited.replaceAll(/([^\n]*)\n/gy, (_, line: string) => line + (endings.get(line)?.shift() ?? usual));
+/** The folder that contains a key or folder; empty for the root. */
+export function folderOf(name: string): string {
+  return name.replace(/[^/]*\/?$/, '');
+}
+
+/** A text as the editor has it, with `\n` for every line ending. */
+export function withPlainEndings(text: string): string {
+  return text.replaceAll(/\r\n?/g, '\n');
+}
+
+export const formats = ['Text', 'JSON', 'YAML'] as const;
+export type Format = (typeof formats)[number];
+
+/** Guesses from the key's name, or else from how the value begins. `[section]` and `{{ template }}` are text. */
+export function formatOf(key: string, text: string): Format {
+  if (/\.json$/i.test(key)) return 'JSON';
+  if (/\.ya?ml$/i.test(key)) return 'YAML';
+  if (/^\s*(\{(?![{%])|\[\s*([[\]{"\d]|$))/.test(text)) return 'JSON';
+  const first = text.split('\n', 200).find((line) => !/^\s*(#|$)/.test(line)) ?? '';
+  return /^(---|[\w.-]+:)(\s|$)/.test(first) ? 'YAML' : 'Text';
 }

@@ -5,7 +5,7 @@ import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { go } from '../place.ts';
 import { useRights } from '../rights.ts';
-import { token } from '../token.ts';
+import { token, useStateOfToken } from '../token.ts';
 import { edited, idOf, singular, type AclEntry, type AclKind } from './entries.ts';
 import { Fields } from './fields.tsx';
 
@@ -28,7 +28,7 @@ function Form(props: {
 }) {
   const { kind, path, entry, isNew } = props;
   const { write } = useRights();
-  const [problem, setProblem] = useState<Problem>();
+  const [problem, setProblem] = useStateOfToken<Problem>();
   const send = async (method: 'PUT' | 'DELETE', body?: AclEntry): Promise<void> => {
     const secret = token.get();
     const answer = await ask(path, { secret, method, ...(body && { body: JSON.stringify(body) }) });

@@ -1,50 +1,95 @@
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import type { KeyEntry, Why } from '../consul.ts';
-import { ask, useAnswer, useLive, type Problem } from '../live.ts';
+import { EndSession } from '../keys/end-session.tsx';
+import { HomeNotice, useHome } from '../keys/home.tsx';
+import { useEditor } from '../keys/value-field.tsx';
+import { type Draft, ValueForm } from '../keys/value-form.tsx';
+import { useAnswer, useLive, type Problem } from '../live.ts';
 import { DeleteButton } from '../parts/delete-button.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
+import { send } from '../parts/write-dialog.tsx';
 import { go, shownDatacenter } from '../place.ts';
-import { useRights } from '../rights.ts';
-import { token } from '../token.ts';
-import { escapedPath, keyPath, readable, withLineEndingsOf } from '../value.ts';
+import { useMay, useRights } from '../rights.ts';
+import { useStateOfToken } from '../token.ts';
+import { escapedPath, folderOf, keyPath, readable } from '../value.ts';
 import { KeyHeading } from './keys.tsx';
 
 export function KeyPage({ name }: { readonly name: string }) {
   const entry = useLive<readonly [KeyEntry]>(keyPath(name));
+  const home = useHome(name);
+  const { write } = useRights();
+  const mayWrite = useMay('key', 'write', name);
+  const [draft, setDraft] = useState<Draft>();
   const isMissing = entry.problem?.status === 404;
   return (
     <>
       <KeyHeading name={name} />
-      {isMissing ? (
+      {home && <HomeNotice name={name} home={home} />}
+      {isMissing && (draft === undefined || entry.value === undefined) ? (
         <p class="card">There is no such key.</p>
       ) : (
-        <Loaded of={entry}>{([found]) => <KeyCard key={found.Key} entry={found} />}</Loaded>
+        <Loaded of={home === undefined ? {} : isMissing ? { value: entry.value } : entry}>
+          {([found]) => (
+            <KeyCard
+              entry={found}
+              isDeleted={isMissing}
+              isReadOnly={!write || !mayWrite || home !== null}
+              draft={draft}
+              onDraft={setDraft}
+            />
+          )}
+        </Loaded>
       )}
-      {shownDatacenter() === '' && <Origin name={name} version={entry.value?.[0].ModifyIndex} />}
+      {!mayWrite && home === null && <p class="hint">This token may not change the key.</p>}
+      {shownDatacenter() === '' && home === null && (
+        <Origin name={name} version={entry.value?.[0].ModifyIndex} />
+      )}
     </>
   );
 }
 
-function KeyCard({ entry }: { readonly entry: KeyEntry }) {
-  const value = readable(entry.Value);
+function KeyCard(props: {
+  readonly entry: KeyEntry;
+  readonly isDeleted: boolean;
+  readonly isReadOnly: boolean;
+  readonly draft: Draft | undefined;
+  readonly onDraft: (draft: Draft | undefined) => void;
+}) {
+  const { entry, isDeleted, isReadOnly } = props;
+  const editor = useEditor();
+  const [problem, setProblem] = useStateOfToken<Problem>();
+  const value = useMemo(() => readable(entry.Value), [entry.Value]);
+  const remove = async (): Promise<void> => {
+    const failure = await send({
+      method: 'DELETE',
+      path: `${keyPath(entry.Key)}?cas=${entry.ModifyIndex}`,
+      ifRefused: 'Somebody else has written this key meanwhile, so it was not deleted.',
+    });
+    setProblem(failure);
+    if (failure === undefined) go({ page: 'keys', name: folderOf(entry.Key) });
+  };
+  const deleteButton = !isReadOnly && !isDeleted && <DeleteButton onConfirm={() => void remove()} />;
   return (
     <article class="card item" aria-label="Value">
-      {entry.Session !== undefined && (
-        <p class="notice">
-          Locked by the session <code>{entry.Session}</code>: see{' '}
-          <Link to={{ page: 'locks', name: '' }}>locks</Link>.
-        </p>
-      )}
+      {entry.Session !== undefined && !isDeleted && <Lock key={entry.Session} session={entry.Session} />}
       {value.kind === 'text' ? (
-        <Editor entry={entry} text={value.text} />
+        <Loaded of={editor}>
+          {(loaded) => (
+            <ValueForm {...props} editor={loaded} text={value.text}>
+              {deleteButton}
+            </ValueForm>
+          )}
+        </Loaded>
       ) : (
         <>
           <p>Binary value, {value.length.toLocaleString('en')} bytes</p>
           <pre>{value.start}</pre>
+          <p class="row">{deleteButton}</p>
         </>
       )}
+      {problem !== undefined && <Trouble problem={problem} />}
       <p class="hint">
         Flags {entry.Flags}, version {entry.ModifyIndex}
       </p>
@@ -52,68 +97,21 @@ function KeyCard({ entry }: { readonly entry: KeyEntry }) {
   );
 }
 
-/** Edits a value. A change is stored only where nobody else has written since the editing began. */
-function Editor({ entry, text }: { readonly entry: KeyEntry; readonly text: string }) {
+function Lock({ session }: { readonly session: string }) {
   const { write } = useRights();
-  const [draft, setDraft] = useState<{ readonly text: string; readonly version: number }>();
-  const [problem, setProblem] = useState<Problem>();
-  const stored = draft === undefined ? text : withLineEndingsOf(text, draft.text);
-  const isChanged = stored !== text;
-  const isOvertaken = isChanged && draft?.version !== entry.ModifyIndex;
-
-  const send = async (method: 'PUT' | 'DELETE', body?: string): Promise<void> => {
-    const version = draft?.version ?? entry.ModifyIndex;
-    const flags = method === 'PUT' ? `&flags=${entry.Flags}` : '';
-    const answer = await ask(`${keyPath(entry.Key)}?cas=${version}${flags}`, {
-      secret: token.get(),
-      method,
-      ...(body === undefined ? {} : { body }),
-    });
-    if (!answer.ok) return setProblem(answer.problem);
-    if (answer.body !== true)
-      return setProblem({
-        status: 0,
-        text: 'Somebody else has written this key meanwhile: nothing was changed',
-      });
-    setProblem(undefined);
-    setDraft(undefined);
-    if (method === 'DELETE') go({ page: 'keys', name: entry.Key.slice(0, entry.Key.lastIndexOf('/') + 1) });
-    return undefined;
-  };
-
+  const [isEnding, setEnding] = useState(false);
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault();
-        void send('PUT', stored);
-      }}
-    >
-      <label>
-        Value
-        <textarea
-          rows={Math.min(24, Math.max(4, text.split('\n').length + 1))}
-          value={draft?.text ?? text}
-          readOnly={!write}
-          spellcheck={false}
-          onInput={(event) =>
-            setDraft({ text: event.currentTarget.value, version: draft?.version ?? entry.ModifyIndex })
-          }
-        />
-      </label>
-      {isOvertaken && <p class="notice">Somebody else has written this key since you began.</p>}
-      {problem !== undefined && <Trouble problem={problem} />}
+    <div class="notice row lock">
+      <span>
+        Locked by the session <code>{session}</code>: see <Link to={{ page: 'locks', name: '' }}>locks</Link>.
+      </span>
       {write && (
-        <p class="row">
-          <button type="submit" class="main" disabled={!isChanged}>
-            Save
-          </button>
-          <button type="button" disabled={draft === undefined} onClick={() => setDraft(undefined)}>
-            Discard
-          </button>
-          <DeleteButton onConfirm={() => void send('DELETE')} />
-        </p>
+        <button type="button" class="danger small quiet" onClick={() => setEnding(true)}>
+          End session
+        </button>
       )}
-    </form>
+      {isEnding && <EndSession id={session} onClose={() => setEnding(false)} />}
+    </div>
   );
 }
 

@@ -1,24 +1,50 @@
 import { useState } from 'preact/hooks';
-import { ask, useLive, type Live } from '../live.ts';
+import { DeleteFolder } from '../keys/delete-folder.tsx';
+import { HomeNotice, useHome } from '../keys/home.tsx';
+import { NewKey } from '../keys/new-key.tsx';
+import { useLive, type Live } from '../live.ts';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
-import { Loaded, Trouble } from '../parts/loaded.tsx';
+import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
-import { go } from '../place.ts';
-import { useRights } from '../rights.ts';
-import { token } from '../token.ts';
+import { useParameter } from '../place.ts';
+import { useMay, useRights } from '../rights.ts';
 import { keyPath } from '../value.ts';
 
 /** One level of the tree: the keys and folders directly below a prefix. */
 export function KeysPage({ prefix }: { readonly prefix: string }) {
-  const [search, setSearch] = useState('');
+  const [search, setSearch] = useParameter('filter');
+  const [action, setAction] = useState<'create' | 'delete'>();
+  const { write } = useRights();
+  const mayDelete = useMay('key', 'write-prefix', prefix);
+  const home = useHome(prefix);
+  const close = (): void => setAction(undefined);
   const names = asEmpty(useLive<readonly string[]>(`${keyPath(prefix)}?keys&separator=/`));
   const wanted = search.toLowerCase();
   const shown = (name: string): string => name.slice(prefix.length);
   return (
     <>
       <KeyHeading name={prefix} />
-      <NewKey prefix={prefix} />
+      {home && <HomeNotice name={prefix} home={home} />}
+      {write && home === null && (
+        <p class="row item">
+          <button
+            type="button"
+            class="main"
+            aria-expanded={action === 'create'}
+            onClick={() => setAction('create')}
+          >
+            New key
+          </button>
+          {prefix !== '' && mayDelete && (names.value?.length ?? 0) > 0 && (
+            <button type="button" class="danger quiet" onClick={() => setAction('delete')}>
+              Delete folder
+            </button>
+          )}
+        </p>
+      )}
+      {action === 'create' && <NewKey prefix={prefix} onClose={close} />}
+      {action === 'delete' && <DeleteFolder prefix={prefix} onClose={close} />}
       <Search label="Search here" value={search} onChange={setSearch} />
       <Loaded of={names}>
         {(all) => (
@@ -69,38 +95,5 @@ export function KeyHeading({ name }: { readonly name: string }) {
       })}
       {last !== '' && ` / ${visible(last)}`}
     </h2>
-  );
-}
-
-function NewKey({ prefix }: { readonly prefix: string }) {
-  const { write } = useRights();
-  const [name, setName] = useState('');
-  const [problem, setProblem] = useState<string>();
-  if (!write) return null;
-  const create = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    const key = prefix + name;
-    // With `cas=0` a key that exists is left as it is.
-    const answer = await ask(`${keyPath(key)}?cas=0`, { secret: token.get(), method: 'PUT', body: '' });
-    if (!answer.ok) setProblem(answer.problem.text);
-    else if (answer.body === false) setProblem(`${key} exists already`);
-    else go({ page: 'keys', name: key });
-  };
-  return (
-    <form class="card row item" onSubmit={(event) => void create(event)}>
-      <label class="grow">
-        New key below {prefix === '' ? 'the root' : visible(prefix)}
-        <input
-          type="text"
-          required
-          value={name}
-          autocomplete="off"
-          spellcheck={false}
-          onInput={(event) => setName(event.currentTarget.value)}
-        />
-      </label>
-      <button type="submit">Create</button>
-      {problem !== undefined && <Trouble problem={{ status: 0, text: problem }} />}
-    </form>
   );
 }

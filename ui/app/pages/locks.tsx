@@ -1,30 +1,25 @@
 import { useState } from 'preact/hooks';
-import type { HeldSession, KeyEntry } from '../consul.ts';
-import { ask, useLive, wholeCatalogMs, type Answer } from '../live.ts';
+import type { HeldSession } from '../consul.ts';
+import { EndSession } from '../keys/end-session.tsx';
+import { isIncomplete, useSessions } from '../keys/sessions.ts';
 import { Link } from '../parts/link.tsx';
-import { List } from '../parts/list.tsx';
+import { List, Search } from '../parts/list.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
-import { token } from '../token.ts';
+import { useParameter } from '../place.ts';
+import { useRights } from '../rights.ts';
 
 export function LocksPage() {
-  const sessions = useLive<readonly HeldSession[]>('/v1/grapevine/locks', wholeCatalogMs);
-  const [allKeys, setAllKeys] = useState<Answer>();
-  const readAllKeys = async (): Promise<void> => {
-    const answer = await ask('/v1/kv/?recurse', { secret: token.get() });
-    setAllKeys(
-      !answer.ok && answer.problem.status === 404 ? { ok: true, body: [], index: '', length: 0 } : answer,
-    );
-  };
-  const locked =
-    allKeys?.ok === true ? (allKeys.body as readonly KeyEntry[]).filter(({ Session }) => Session) : undefined;
+  const { sessions, hasPassthrough, locked, readAllKeys } = useSessions();
+  const [search, setSearch] = useParameter('filter');
+  const [ending, setEnding] = useState<string>();
   return (
     <>
       <h2>Locks and sessions</h2>
-      {sessions.value?.some(isIncomplete) === true && (
+      {hasPassthrough && (
         <div class="notice">
           Some keys are in passthrough. The gateways have no copy of them, so their locks are{' '}
-          {locked === undefined ? 'not listed.' : 'listed as they were when you read all keys.'}
+          {locked?.value === undefined ? 'not listed.' : 'listed as they were when you read all keys.'}
           <p class="row">
             <button type="button" onClick={() => void readAllKeys()}>
               Read all keys from Consul
@@ -32,30 +27,29 @@ export function LocksPage() {
           </p>
         </div>
       )}
-      {allKeys?.ok === false && <Trouble problem={allKeys.problem} />}
-      <Loaded of={sessions}>
-        {(all) => <Sessions all={all.map((session) => withLocks(session, locked))} />}
-      </Loaded>
+      {locked?.problem !== undefined && <Trouble problem={locked.problem} />}
+      <Search label="Search" value={search} onChange={setSearch} hint="A key, a session or a node" />
+      <Loaded of={sessions}>{(all) => <Sessions all={all} search={search} onEnd={setEnding} />}</Loaded>
+      {ending !== undefined && <EndSession id={ending} onClose={() => setEnding(undefined)} />}
     </>
   );
 }
 
-const isIncomplete = ({ KeysComplete }: HeldSession): boolean => KeysComplete === false;
-
-/** Completes the keys of a session from a list of all locked keys. */
-function withLocks(session: HeldSession, locked: readonly KeyEntry[] | undefined): HeldSession {
-  if (locked === undefined || !isIncomplete(session)) return session;
-  const held = locked.filter(({ Session }) => Session === session.Session).map(({ Key }) => Key);
-  return { ...session, Keys: [...new Set([...session.Keys, ...held])], KeysComplete: true };
-}
-
-function Sessions({ all }: { readonly all: readonly HeldSession[] }) {
+function Sessions(props: {
+  readonly all: readonly HeldSession[];
+  readonly search: string;
+  readonly onEnd: (id: string) => void;
+}) {
+  const { all, search, onEnd } = props;
+  const { write } = useRights();
+  const matches = ({ Keys, Name, Session, Node }: HeldSession): boolean =>
+    [...Keys, Name, Session, Node].some((text) => text.toLowerCase().includes(search.toLowerCase()));
   return (
     <List
       label="Sessions"
-      rows={all.toSorted((a, b) => b.Keys.length - a.Keys.length)}
+      rows={all.filter(matches).toSorted((a, b) => b.Keys.length - a.Keys.length)}
       keyOf={({ Session }) => Session}
-      empty="No sessions, so no locks"
+      empty={all.length === 0 ? 'No sessions, so no locks' : 'No session matches'}
       columns={[
         { title: 'Holds', cell: (session) => <HeldKeys session={session} /> },
         {
@@ -74,6 +68,20 @@ function Sessions({ all }: { readonly all: readonly HeldSession[] }) {
         {
           title: 'When it ends',
           cell: ({ Behavior }) => (Behavior === 'delete' ? 'keys are deleted' : 'locks are released'),
+        },
+        {
+          title: 'Action',
+          cell: ({ Session, Name }) => (
+            <button
+              type="button"
+              class="danger small"
+              disabled={!write}
+              aria-label={`End session ${visible(Name) || Session}`}
+              onClick={() => onEnd(Session)}
+            >
+              End session
+            </button>
+          ),
         },
       ]}
     />

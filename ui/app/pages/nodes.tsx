@@ -1,4 +1,3 @@
-import { useState } from 'preact/hooks';
 import type { Check, WholeNode } from '../consul.ts';
 import { useLive, wholeCatalogMs } from '../live.ts';
 import {
@@ -7,18 +6,19 @@ import {
   failingFirst,
   Health,
   HealthFilter,
-  type Status,
   statusOf,
+  useHealthFilter,
 } from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
+import { useParameter } from '../place.ts';
 
 export function NodesPage() {
-  const [search, setSearch] = useState('');
-  const [health, setHealth] = useState<Status>();
+  const [search, setSearch] = useParameter('filter');
+  const [health, setHealth] = useHealthFilter();
   const nodes = useLive<readonly WholeNode[]>('/v1/internal/ui/nodes', wholeCatalogMs);
   const wanted = search.toLowerCase();
   const matches = ({ Node, Address, Checks }: WholeNode): boolean =>

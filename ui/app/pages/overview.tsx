@@ -1,5 +1,5 @@
 import type { FleetStatus, Group, Member, Zone } from '../consul.ts';
-import { useLive } from '../live.ts';
+import { isDenied, useLive } from '../live.ts';
 import { MigrationSummary } from '../migration/summary.tsx';
 import { Chip } from '../parts/chip.tsx';
 import { Copies } from '../parts/copies.tsx';
@@ -11,6 +11,7 @@ import { useRights } from '../rights.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
+import { StartPage } from './start.tsx';
 
 const statusEveryMs = 1000;
 
@@ -26,6 +27,14 @@ export function OverviewPage() {
     migration.problem === undefined
       ? migration.value && migrationTroubles(migration.value)
       : unreadMigration(migration.problem.text);
+  if (isDenied(status.problem)) {
+    return (
+      <>
+        <h2>Overview</h2>
+        <StartPage />
+      </>
+    );
+  }
   return (
     <div class={status.problem === undefined || status.value === undefined ? '' : 'stale'}>
       <h2>Overview</h2>

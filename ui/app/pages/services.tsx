@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Instance, ServiceSummary } from '../consul.ts';
 import { useAnswer, useLive, wholeCatalogMs } from '../live.ts';
 import {
@@ -10,19 +10,21 @@ import {
   type Status,
   StatusChip,
   statusOf,
+  useHealthFilter,
 } from '../parts/health.tsx';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
 import { plural, visible } from '../parts/text.ts';
+import { useParameter } from '../place.ts';
 
 /** Whether a search is an expression of Consul's filters, such as `Service.Meta.team == web`. */
 const isExpression = (text: string): boolean => /==|!=|\s(in|contains|matches|is)\s/.test(text);
 
 export function ServicesPage() {
-  const [search, setSearch] = useState('');
-  const [health, setHealth] = useState<Status>();
+  const [search, setSearch] = useParameter('filter');
+  const [health, setHealth] = useHealthFilter();
   const filter = isExpression(search) ? `?filter=${encodeURIComponent(search)}` : '';
   const services = useLive<readonly ServiceSummary[]>(`/v1/internal/ui/services${filter}`, wholeCatalogMs);
   const wanted = filter === '' ? search.toLowerCase() : '';
@@ -103,21 +105,48 @@ function worstFirst(a: ServiceSummary, b: ServiceSummary): number {
 
 export function ServicePage({ name }: { readonly name: string }) {
   const instances = useLive<readonly Instance[]>(`/v1/health/service/${encodeURIComponent(name)}`);
-  const [health, setHealth] = useState<Status>();
-  const matches = ({ Checks }: Instance): boolean => health === undefined || health === statusOf(Checks);
+  const [health, setHealth] = useHealthFilter();
+  const [search, setSearch] = useParameter('filter');
+  const words = search.toLowerCase().split(/\s+/);
+  const searched = useMemo(
+    () => (instances.value ?? []).map((instance) => ({ instance, text: searchedText(instance) })),
+    [instances.value],
+  );
+  const found = searched
+    .filter(({ text }) => words.every((word) => text.includes(word)))
+    .map(({ instance }) => instance)
+    .filter(({ Checks }) => health === undefined || health === statusOf(Checks));
   return (
     <>
       <h2>
         <Link to={{ page: 'services', name: '' }}>Services</Link> / {visible(name)}
       </h2>
-      <HealthFilter value={health} onChange={setHealth} />
+      <div class="filters">
+        <Search
+          label="Search"
+          value={search}
+          onChange={setSearch}
+          hint="An ID, node, address, tag or metadata such as version=2. All words must match."
+        />
+        <HealthFilter value={health} onChange={setHealth} />
+      </div>
       <Loaded of={instances}>
         {(all) => (
           <>
-            {all.length > 0 && <p class="hint">{plural(all.length, 'instance')}</p>}
+            {all.length > 0 && (
+              <p role="status" class="item">
+                <span class="hint">
+                  {found.length < all.length && `${found.length.toLocaleString('en')} of `}
+                  {plural(all.length, 'instance')}
+                </span>{' '}
+                {found.length > 0 && (
+                  <Health counts={countsOf(found.map(({ Checks }) => statusOf(Checks)))} />
+                )}
+              </p>
+            )}
             <List
               label="Instances"
-              rows={failingFirst(all.filter(matches), ({ Checks }) => Checks)}
+              rows={failingFirst(found, ({ Checks }) => Checks)}
               keyOf={({ Node, Service }) => `${Node.Node} ${Service.ID}`}
               empty={all.length === 0 ? 'No instances' : 'No instance matches'}
               columns={[
@@ -138,6 +167,16 @@ export function ServicePage({ name }: { readonly name: string }) {
       </Loaded>
     </>
   );
+}
+
+function searchedText(instance: Instance): string {
+  const { Node, Service } = instance;
+  const meta = [Service.Meta, Node.Meta].flatMap((each) =>
+    Object.entries(each ?? {}).map((pair) => pair.join('=')),
+  );
+  return [Service.ID, Node.Node, Node.Address, addressOf(instance), ...(Service.Tags ?? []), ...meta]
+    .join(' ')
+    .toLowerCase();
 }
 
 function addressOf({ Node, Service }: Instance): string {

@@ -7,10 +7,12 @@ export function Dialog(props: {
   readonly onClose: () => void;
   readonly closeLabel?: string;
   readonly busy?: boolean;
+  /** The text may be long and has no controls, so the keyboard must be able to scroll it. */
+  readonly scrolls?: boolean;
   readonly buttons?: ComponentChildren;
   readonly children: ComponentChildren;
 }) {
-  const { title, onClose, closeLabel = 'Cancel', busy = false, buttons, children } = props;
+  const { title, onClose, closeLabel = 'Cancel', busy = false, scrolls = false, buttons, children } = props;
   const element = useRef<HTMLDialogElement>(null);
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
@@ -31,7 +33,7 @@ export function Dialog(props: {
         <h2 id="dialog-title" ref={heading} tabIndex={-1}>
           {title}
         </h2>
-        <div class="dialog-body" aria-live="polite">
+        <div class="dialog-body" aria-live="polite" {...(scrolls && { tabIndex: 0 })}>
           {children}
         </div>
         <div class="row end">

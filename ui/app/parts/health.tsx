@@ -1,4 +1,5 @@
 import type { Check } from '../consul.ts';
+import { useParameter } from '../place.ts';
 import { Chip, type Tone } from './chip.tsx';
 import { visible } from './text.ts';
 
@@ -49,6 +50,12 @@ export function Health({ counts }: { readonly counts: StatusCounts }) {
       ))}
     </span>
   );
+}
+
+/** The status that a list is narrowed to. The address keeps it. */
+export function useHealthFilter(): readonly [Status | undefined, (status: Status | undefined) => void] {
+  const [named, setNamed] = useParameter('status');
+  return [statuses.find((status) => status === named), (status) => setNamed(status ?? '')];
 }
 
 /** Chooses the status that a list is narrowed to. */

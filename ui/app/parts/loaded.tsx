@@ -24,7 +24,10 @@ export function Trouble({ problem }: { readonly problem: Problem }) {
   return (
     <p class="notice bad" role="alert">
       {visible(problem.text)}
-      {problem.status === 403 && ' Enter a token that has this permission with the button “Token”.'}
+      {problem.status === 403 &&
+        (problem.text.includes('ACL not found')
+          ? ': this token is unknown or has expired. Enter another with the button “Token”.'
+          : ' Enter a token that has this permission with the button “Token”.')}
     </p>
   );
 }

@@ -1,43 +1,54 @@
-import { useRef } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { token } from '../token.ts';
+import { Dialog } from './dialog.tsx';
+import { Remember } from './token-prompt.tsx';
 
-/** Takes the ACL token that requests of this tab carry. */
+/** Takes the ACL token that requests carry, and logs out. */
 export function TokenButton() {
   const secret = token.use();
-  const dialog = useRef<HTMLDialogElement>(null);
-  const field = useRef<HTMLInputElement>(null);
-  const use = (given: string): void => {
-    token.set(given.trim());
-    dialog.current?.close();
-  };
+  const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="small" onClick={() => dialog.current?.showModal()}>
+      <button type="button" class="small" onClick={() => setOpen(true)}>
         {secret === '' ? 'Token' : 'Token ✓'}
       </button>
-      <dialog ref={dialog} aria-labelledby="token-title">
-        <form
-          onSubmit={(event) => {
-            event.preventDefault();
-            use(field.current?.value ?? '');
-          }}
-        >
-          <h2 id="token-title">Token</h2>
-          <p class="hint">Its permissions determine what is shown. It is kept for this tab alone.</p>
-          <label>
-            Secret id
-            <input ref={field} type="password" autocomplete="off" defaultValue={secret} />
-          </label>
-          <p class="row end">
-            <button type="button" onClick={() => use('')}>
-              Use none
-            </button>
-            <button type="submit" class="main">
-              Use it
-            </button>
-          </p>
-        </form>
-      </dialog>
+      {secret !== '' && (
+        <button type="button" class="small" onClick={() => token.logOut()}>
+          Log out
+        </button>
+      )}
+      {isOpen && <TokenDialog onClose={() => setOpen(false)} />}
     </>
+  );
+}
+
+function TokenDialog({ onClose }: { readonly onClose: () => void }) {
+  const [secret, setSecret] = useState('');
+  const [remember, setRemember] = useState(false);
+  const logIn = (): void => {
+    token.logIn(secret.trim(), remember);
+    onClose();
+  };
+  return (
+    <Dialog
+      title="Token"
+      onClose={onClose}
+      buttons={
+        <button type="submit" class="main" disabled={secret.trim() === ''} onClick={logIn}>
+          Use it
+        </button>
+      }
+    >
+      <p class="hint">
+        Its permissions determine what is shown.
+        {token.get() !== '' &&
+          ` The present token is kept ${token.isRemembered() ? 'in this browser' : 'for this tab alone'}.`}
+      </p>
+      <label>
+        Secret ID
+        <input type="password" autocomplete="off" onInput={(event) => setSecret(event.currentTarget.value)} />
+      </label>
+      <Remember value={remember} onChange={setRemember} />
+    </Dialog>
   );
 }

@@ -1,4 +1,4 @@
-import { useRef } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
 
@@ -14,24 +14,43 @@ export function NothingVisible() {
 
 /** Asks for a token where ACLs deny by default, since lists would look empty without one. */
 export function TokenPrompt() {
-  const needsToken = useNeedsToken();
+  return useNeedsToken() ? <LoginForm /> : null;
+}
+
+function LoginForm() {
   const field = useRef<HTMLInputElement>(null);
-  if (!needsToken) return null;
+  const [remember, setRemember] = useState(false);
   return (
     <form
-      class="notice row"
+      class="notice"
       onSubmit={(event) => {
         event.preventDefault();
-        token.set(field.current?.value.trim() ?? '');
+        token.logIn(field.current?.value.trim() ?? '', remember);
       }}
     >
       <label class="grow">
         This datacenter has ACLs. Enter a token to see its services, keys and gateways.
         <input ref={field} type="password" autocomplete="off" required />
       </label>
-      <button type="submit" class="main">
-        Log in
-      </button>
+      <Remember value={remember} onChange={setRemember} />
+      <p class="row">
+        <button type="submit" class="main">
+          Log in
+        </button>
+      </p>
     </form>
+  );
+}
+
+export function Remember(props: { readonly value: boolean; readonly onChange: (value: boolean) => void }) {
+  return (
+    <label class="check">
+      <input
+        type="checkbox"
+        checked={props.value}
+        onChange={(event) => props.onChange(event.currentTarget.checked)}
+      />{' '}
+      Remember it in this browser until I log out
+    </label>
   );
 }

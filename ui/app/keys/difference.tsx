@@ -1,0 +1,28 @@
+import { useMemo } from 'preact/hooks';
+import { visible } from '../parts/text.ts';
+import type { Editor } from './value-field.tsx';
+
+const marked = (mark: string, lines: readonly string[]): string =>
+  lines.map((line) => `${mark} ${line.split('\t').map(visible).join('\t')}\n`).join('');
+
+/** The lines in which two values differ. */
+export function Difference(props: {
+  readonly editor: Editor;
+  readonly before: string;
+  readonly after: string;
+}) {
+  const { editor, before, after } = props;
+  const hunks = useMemo(() => editor.hunksOf(before, after), [editor, before, after]);
+  if (hunks.length === 0) return <p class="hint">Only line endings differ.</p>;
+  return hunks.map(({ line, above, removed, added, below }) => (
+    <div key={line}>
+      <p class="hint">Line {line}</p>
+      <pre class="difference">
+        {marked(' ', above)}
+        {removed.length > 0 && <del>{marked('-', removed)}</del>}
+        {added.length > 0 && <ins>{marked('+', added)}</ins>}
+        {marked(' ', below)}
+      </pre>
+    </div>
+  ));
+}
