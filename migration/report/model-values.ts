@@ -55,3 +55,11 @@ export const quantiles = z
   .meta({ id: 'quantiles', description: 'Milliseconds; null where nothing was measured.' });
 
 export const bothQuantiles = z.object({ source: quantiles, target: quantiles }).meta({ id: 'bothQuantiles' });
+
+export type Immutable<T> = T extends (infer Item)[]
+  ? number extends T['length']
+    ? readonly Immutable<Item>[]
+    : { readonly [K in keyof T]: Immutable<T[K]> }
+  : T extends object
+    ? { readonly [K in keyof T]: Immutable<T[K]> }
+    : T;

@@ -15,6 +15,7 @@ import {
   histogram,
   quantiles,
   bothQuantiles,
+  type Immutable,
 } from './model-values.ts';
 
 // The definition of a report. Its types and the published JSON Schema (docs/report-schema) are made from it. Minor versions
@@ -327,14 +328,6 @@ export const reportModel = z.object({
   gate: z.array(gate).optional(),
   notes: z.array(z.string()),
 });
-
-export type Immutable<T> = T extends (infer Item)[]
-  ? number extends T['length']
-    ? readonly Immutable<Item>[]
-    : { readonly [K in keyof T]: Immutable<T[K]> }
-  : T extends object
-    ? { readonly [K in keyof T]: Immutable<T[K]> }
-    : T;
 
 export type Report = Immutable<z.infer<typeof reportModel>>;
 export type ReportRate = Report['totals']['rate'];

@@ -1,6 +1,5 @@
 import { z } from 'zod';
-import type { Immutable } from '../model.ts';
-import { count, counts, time } from '../model-values.ts';
+import { count, counts, type Immutable, time } from '../model-values.ts';
 
 /** How many subjects of each type a gateway keeps, and a report lists. A full table drops an eighth. */
 export const subjectsMax = { token: 12_000, host: 6_000, service: 6_000, gateway: 1_000 } as const;

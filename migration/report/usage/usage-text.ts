@@ -1,6 +1,7 @@
 import { count, percent, plural, shownKey } from '../../../compat/cli/terminal/format.ts';
 import { clientText } from '../client-text.ts';
-import type { Immutable, Report } from '../model.ts';
+import type { Immutable } from '../model-values.ts';
+import type { Report } from '../model.ts';
 import type { UsageSummary } from './usage-model.ts';
 
 /** The suggested zones, and the clients and prefixes that need thought. Each list has `shownMax` lines at most. */

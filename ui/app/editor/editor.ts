@@ -1,5 +1,7 @@
-// The part of the pages that is loaded only where a value is edited. Other files import nothing but its types.
+import { createCodeView } from './code-view.ts';
+import { hunksOf, withLineEndingsOf } from './compare.ts';
+import { syntaxProblem } from './syntax.ts';
 
-export { createCodeView, type CodeView } from './code-view.ts';
-export { hunksOf, withLineEndingsOf } from './compare.ts';
-export { syntaxProblem } from './syntax.ts';
+/** The part of the pages that is loaded only where a value is edited. Other files import nothing but its types. */
+export const editor = { createCodeView, hunksOf, withLineEndingsOf, syntaxProblem };
+export type Editor = typeof editor;

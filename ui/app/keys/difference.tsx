@@ -1,6 +1,6 @@
 import { useMemo } from 'preact/hooks';
 import { visible } from '../parts/text.ts';
-import type { Editor } from './value-field.tsx';
+import type { Editor } from '../editor/editor.ts';
 
 const marked = (mark: string, lines: readonly string[]): string =>
   lines.map((line) => `${mark} ${line.split('\t').map(visible).join('\t')}\n`).join('');

@@ -1,16 +1,15 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type * as EditorModule from '../editor/editor.ts';
+import type { CodeView } from '../editor/code-view.ts';
+import type { Editor } from '../editor/editor.ts';
 import type { Live } from '../live.ts';
 import { visible } from '../parts/text.ts';
 import { type Format, formats } from '../value.ts';
-
-export type Editor = typeof EditorModule;
 
 export function useEditor(): Live<Editor> {
   const [editor, setEditor] = useState<Live<Editor>>({});
   useEffect(() => {
     import('../editor/editor.ts').then(
-      (value) => setEditor({ value }),
+      (loaded) => setEditor({ value: loaded.editor }),
       () =>
         setEditor({
           problem: { status: 0, text: 'The editor could not be loaded from the gateway. Reload the page.' },
@@ -33,7 +32,7 @@ export function ValueField(props: {
 }) {
   const { editor, text, format, isReadOnly, onFormat } = props;
   const host = useRef<HTMLDivElement>(null);
-  const view = useRef<EditorModule.CodeView | undefined>(undefined);
+  const view = useRef<CodeView | undefined>(undefined);
   const onChange = useRef(props.onChange);
   onChange.current = props.onChange;
   const [warning, setWarning] = useState<string>();

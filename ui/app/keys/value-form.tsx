@@ -5,7 +5,8 @@ import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { type Format, formatOf, keyPath, withPlainEndings } from '../value.ts';
 import { Difference } from './difference.tsx';
-import { type Editor, ValueField } from './value-field.tsx';
+import type { Editor } from '../editor/editor.ts';
+import { ValueField } from './value-field.tsx';
 
 /** What was typed, and the stored value with which it began. */
 export interface Draft {
