@@ -82,6 +82,11 @@ as_consul() { runuser -u consul -- "$@"; }
 copy() { as_consul sh -c 'cp -Pp --remove-destination "$1" "$2~" && { [ -L "$2~" ] || sync "$2~"; } && mv -T $3 "$2~" "$2"' sh "$@"; }
 
 save_files() {
+  # A directory that was root's must not return as Consul's: systemd reads consul.env as root.
+  if [ -d /etc/consul.d ]; then
+    mkdir -p $kept
+    if as_consul test -w /etc/consul.d; then touch $kept/directory-is-consuls; else rm -f $kept/directory-is-consuls; fi
+  fi
   for name in $package_files; do
     file=/etc/consul.d/$name
     if ! is_packaged $file; then
@@ -99,7 +104,7 @@ restore_files() {
   for name in $package_files; do
     file=/etc/consul.d/$name
     if exists $file || ! exists $kept/consul.d/$name || is_packaged $file; then continue; fi
-    exists /etc/consul.d || install -d -o consul -g consul -m 750 /etc/consul.d
+    exists /etc/consul.d || [ ! -e $kept/directory-is-consuls ] || install -d -o consul -g consul -m 750 /etc/consul.d
     if copy $kept/consul.d/$name $file -n; then
       echo "Restored $file, which was removed with Consul's package, as it was at the last start or reload"
     else
