@@ -149,10 +149,10 @@ export function compareReports(
   };
 }
 
-/** Whether both reports count responses, and one of them compares no reads under some rule, as after its cutover. */
+/** Whether both reports count responses, and one of them compares no reads, as after the cutover. */
 function isJudgedByResponses(a: Report, b: Report): boolean {
-  const [x, y] = [comparedRules(a).length, comparedRules(b).length];
-  return a.responses !== undefined && b.responses !== undefined && (x !== y || x === 0);
+  const hasNone = [a, b].some((report) => comparedRules(report).length === 0);
+  return a.responses !== undefined && b.responses !== undefined && hasNone;
 }
 
 /** What only one of the phases measures is neither missing nor better in the other. */

@@ -52,17 +52,26 @@ export async function withSubjectsOf(
 }
 
 /** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */
-async function unregistered({
+async function unregistered(context: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
+  const { view } = context.gateway;
+  const phase = context.phases.catalog?.phase;
+  const isAbsent = (service: string): boolean => {
+    const [instance] = view.liveByIndex(Kind.service, service);
+    return instance === undefined;
+  };
+  if (phase === 'final') return isAbsent;
+  const isAbsentAtConsul = await unregisteredAtConsul(context);
+  if (phase !== 'cutover') return isAbsentAtConsul;
+  // A service that Consul has, and that nobody has deleted here, was lost by the migration.
+  return (service) =>
+    isAbsent(service) &&
+    (view.deletedIndex(Kind.service, service) > 0 || isAbsentAtConsul?.(service) === true);
+}
+
+async function unregisteredAtConsul({
   gateway,
-  phases,
   consul,
 }: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
-  const phase = phases.catalog?.phase;
-  if (phase === 'cutover' || phase === 'final')
-    return (service) => {
-      const [instance] = gateway.view.liveByIndex(Kind.service, service);
-      return instance === undefined;
-    };
   const names = async (): Promise<ReadonlySet<string> | undefined> => {
     const answer = await consul?.ask({
       method: 'GET',

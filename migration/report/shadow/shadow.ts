@@ -169,13 +169,16 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   });
   const untilAudited = openAuditWait(context, queue.signal);
   const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
+  const startedMs = clock.fleetMs();
   const gatewayVersions = new GatewayVersions({
     view: gateway.view,
     monoMs: clock.monoMs,
     isRecorded: (key) => isSampledKey(key) && phases.ofKey(key) !== undefined,
     timeline: () => phases.source?.timeline,
     onOwnVersion: (stampUs) => {
-      if (isMigrating) subjects.arrived(gateway.nodeName, clock.fleetMs() - stampUs / 1000);
+      // What a gateway catches up on after its start has kept no watcher waiting.
+      const madeMs = stampUs / 1000;
+      if (isMigrating && madeMs >= startedMs) subjects.arrived(gateway.nodeName, clock.fleetMs() - madeMs);
     },
   });
   const sourceVersions = new SourceVersions(clock.monoMs());

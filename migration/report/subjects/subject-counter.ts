@@ -119,7 +119,9 @@ export class SubjectCounter {
     if (known !== undefined) return known;
     const text = copyOf(short);
     const name = type === 'token' ? (text === '' ? 'anonymous' : '') : nameOf(type, text);
-    const id = this.#redactor.keyHmac(type, type === 'token' ? text : name).slice(0, 16);
+    // Case does not matter to the catalog. It does to permissions, so the name keeps it.
+    const identity = type === 'token' ? text : type === 'service' ? name.toLowerCase() : name;
+    const id = this.#redactor.keyHmac(type, identity).slice(0, 16);
     const subject = this.table.subject(type, id, name);
     // One subject has many spellings.
     if (seen.size >= 2 * subjectsMax[type]) seen.clear();
@@ -130,9 +132,7 @@ export class SubjectCounter {
 
 function nameOf(type: SubjectType, sent: string): string {
   if (type === 'gateway') return sent;
-  return type === 'service'
-    ? unescape(sent).toLowerCase()
-    : unescape(sent).replace(/^::ffff:/, '') || 'local socket';
+  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || 'local socket';
 }
 
 /** A part of a string keeps the whole string in memory, which here is the head of a request. */

@@ -180,7 +180,8 @@ function lostIn(hosts: readonly Subject[]): number {
 function lostSessions(a: Report, b: Report): readonly Metric[] {
   const [before, after] = [losingHosts(a), losingHosts(b)];
   if (after.length === 0) return [];
-  const was = a.subjects === undefined ? 'not counted' : count(lostIn(before));
+  const isCounted = a.subjects?.uncounted.length === 0;
+  const was = !isCounted ? 'not counted' : count(lostIn(before));
   const change = `${lostText(after)}: their renewals got 404. Before: ${was}`;
   const metric = {
     name: 'lost-sessions',
@@ -192,7 +193,7 @@ function lostSessions(a: Report, b: Report): readonly Metric[] {
     isAbsent: false,
     isMinor: false,
   };
-  if (a.subjects === undefined) return [{ ...metric, verdict: 'unknown', why: `${change}.` }];
+  if (!isCounted) return [{ ...metric, verdict: 'unknown', why: `${change}.` }];
   const scale = Math.max(1, b.run.durationMs / Math.max(1, a.run.durationMs));
   // Where sessions are lost every day, the fleet or its worst host must lose clearly more.
   const exceeds = (now: number, usual: number): boolean => now >= 3 * usual * scale + 2;

@@ -48,7 +48,7 @@ const named = { type: z.enum(subjectTypes), id: text, name: text };
 export const subjectEvidenceSchema = z.object({
   fromMs: z.number(),
   toMs: z.number(),
-  rows: z.array(z.object({ ...named, counts })).max(100_000),
+  rows: z.array(z.object({ ...named, counts, steadiness: z.number() })).max(100_000),
   dropped: counts,
   loggedOut: z.array(text).max(100_000),
 });

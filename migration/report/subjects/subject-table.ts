@@ -103,7 +103,10 @@ export class SubjectTable {
     return {
       fromMs: inside[0]?.fromMs ?? nowMs,
       toMs: Math.min(nowMs, inside.at(-1)?.toMs ?? window.fromMs),
-      rows: [...sum.rows].map(([{ type, id, name }, counts]) => ({ type, id, name, counts })),
+      rows: [...sum.rows].map(([subject, counts]) => {
+        const { type, id, name } = subject;
+        return { type, id, name, counts, steadiness: steadiness(subject) };
+      }),
       dropped: sum.dropped,
       loggedOut: [...this.#known.token.values()].filter((each) => each.isLoggedOut).map(({ id }) => id),
     };

@@ -22,13 +22,15 @@ export function sumSubjects(
     told.flatMap(({ loggedOut }) => loggedOut.map((id): [string, string] => [id, 'logged-out'])),
   );
   for (const row of all)
-    if (isMissedService(row) && facts.isUnregistered(row.name)) ended.set(row.id, 'unregistered');
+    if (isMissedService(row) && facts.isUnregistered(row.name.toLowerCase()))
+      ended.set(row.id, 'unregistered');
 
   const sums = new Map<string, Row>();
   for (const row of all) {
     const sum = sums.get(row.id) ?? { ...row, counts: {} };
     sums.set(row.id, sum);
     sum.name ||= row.name;
+    sum.steadiness = Math.max(sum.steadiness, row.steadiness);
     for (const [key, count] of Object.entries(row.counts)) {
       const [kind, outcome = '', about = isMissing(outcome) ? row.id : ''] = key.split(':');
       const end = ended.get(about);
@@ -44,15 +46,17 @@ export function sumSubjects(
   const rows = subjectTypes.flatMap((type) => {
     const ranked = [...sums.values()]
       .filter((row) => row.type === type)
-      .map((row) => ({ row, size: sumOf(row.counts) }))
-      .toSorted((a, b) => b.size - a.size);
-    for (const { size } of ranked.slice(subjectsMax[type])) addCount(dropped, type, size);
-    return ranked.slice(0, subjectsMax[type]).map(({ row: { id, name, counts } }) => ({
-      type,
-      id,
-      ...(name !== '' && facts.mayName(type, name) && { name }),
-      counts: type === 'host' ? withLookUpsExplained(counts) : counts,
-    }));
+      .toSorted((a, b) => b.steadiness - a.steadiness);
+    for (const { counts } of ranked.slice(subjectsMax[type])) addCount(dropped, type, sumOf(counts));
+    const kept = ranked.slice(0, subjectsMax[type]).map((row) => ({ row, size: sumOf(row.counts) }));
+    return kept
+      .toSorted((a, b) => b.size - a.size)
+      .map(({ row: { id, name, counts } }) => ({
+        type,
+        id,
+        ...(name !== '' && facts.mayName(type, name) && { name }),
+        counts: type === 'host' ? withLookUpsExplained(counts) : counts,
+      }));
   });
   return {
     since: new Date(Math.min(...told.map(({ fromMs }) => fromMs))).toISOString(),
@@ -94,9 +98,17 @@ export function subjectsLess(outer: Subjects | undefined, inner: Subjects | unde
 }
 
 function countsLess(all: Readonly<Counts>, part: Readonly<Counts>): Counts {
-  return Object.fromEntries(
-    Object.entries(all)
-      .map(([key, count]) => [key, count - (part[key] ?? 0)] as const)
-      .filter(([, count]) => count > 0),
-  );
+  const rest: Counts = { ...all };
+  for (const [key, count] of Object.entries(part)) {
+    // A service may have been registered between the two reports, so that the same responses have two names.
+    const [kind, outcome] = key.split(':');
+    const names = outcome === 'unregistered' ? [key, `${kind}:empty`, `${kind}:NXDOMAIN`] : [key];
+    let left = count;
+    for (const name of names) {
+      const taken = Math.min(left, rest[name] ?? 0);
+      rest[name] = (rest[name] ?? 0) - taken;
+      left -= taken;
+    }
+  }
+  return Object.fromEntries(Object.entries(rest).filter(([, count]) => count > 0));
 }

@@ -5,8 +5,13 @@ import { diffHtml } from '../../../../migration/report/html/diff-html.ts';
 import type { Report } from '../../../../migration/report/model.ts';
 import { parseReport } from '../../../../migration/report/parse.ts';
 import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
-import { savedSubjectsSchema, subjectsMax } from '../../../../migration/report/subjects/subject-model.ts';
+import {
+  savedSubjectsSchema,
+  subjectsMax,
+  type Subjects,
+} from '../../../../migration/report/subjects/subject-model.ts';
 import { SubjectTable } from '../../../../migration/report/subjects/subject-table.ts';
+import { subjectsLess } from '../../../../migration/report/subjects/sum-subjects.ts';
 import { allTime } from '../../../../migration/report/evidence/window.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
@@ -228,6 +233,53 @@ test('5,000 hosts and 10,000 tokens fit, and made-up names and short-lived token
   expect(rows.length).toBeLessThanOrEqual(subjectsMax.token + subjectsMax.host + subjectsMax.service + 1);
   expect(reportText(report)).toMatch(/Not seen: the tokens of [\d,]+ responses/);
 }, 60_000);
+
+test('busy short-lived tokens at one gateway do not push the quiet steady ones of another out of the sum', () => {
+  const fleet = new CountingFleet();
+  for (const ms of [0, 3_600_000]) {
+    fleet.pass(ms);
+    for (let n = 0; n < 100; n += 1) fleet.send({ ...key, token: `t${n}`, gateway: 0 });
+  }
+  for (let n = 0; n < subjectsMax.token; n += 1) fleet.send({ ...key, token: `x${n}`, gateway: 1 }, 3);
+  const { rows, dropped } = must(fleet.report().subjects);
+  expect(rows.filter(({ name = '' }) => /^t\d+$/.test(name))).toHaveLength(100);
+  expect(dropped).toEqual({ token: 300 });
+}, 60_000);
+
+test('look-ups of a service that was registered between two nested reports are not new in the second', () => {
+  const subjectsOf = (counts: Record<string, number>): Subjects => ({
+    since: '',
+    until: '',
+    rows: [{ type: 'service', id: 'web', counts }],
+    dropped: {},
+    uncounted: [],
+  });
+  const rest = subjectsLess(
+    subjectsOf({ 'dns:ok': 50, 'dns:NXDOMAIN': 42 }),
+    subjectsOf({ 'dns:ok': 20, 'dns:unregistered': 40 }),
+  );
+  expect(rest?.rows[0]?.counts).toEqual({ 'dns:ok': 30, 'dns:NXDOMAIN': 2 });
+});
+
+test('lost sessions are not WORSE if a gateway of the first report could not count them', () => {
+  const fleet = new CountingFleet();
+  fleet.send(key, 3000);
+  const first = fleet.report();
+  fleet.send(key, 3000);
+  fleet.send({ ...key, path: 'PUT /v1/session/renew/a', got: '404' });
+  const subjects = { ...must(first.subjects), uncounted: ['gw-old'] };
+  const { metrics } = diff({ ...first, subjects }, fleet.report());
+  expect(metrics.find(({ name }) => name === 'lost-sessions')?.verdict).toBe('unknown');
+});
+
+test('a service is one subject in any case, and keeps the spelling by which its permission is checked', () => {
+  const fleet = new CountingFleet();
+  for (const name of ['Billing', 'billing'])
+    fleet.send({ ...key, path: `/v1/health/service/${name}`, gateway: 0 });
+  expect(fleet.report().subjects?.rows.filter(({ type }) => type === 'service')).toMatchObject([
+    { name: 'Billing', counts: { 'catalog-read:ok': 2 } },
+  ]);
+});
 
 test('counts survive the merging of spans and a restart of the gateway', () => {
   const fleet = new CountingFleet();
