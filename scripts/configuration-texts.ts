@@ -48,7 +48,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   node_meta: ['Metadata of the node: at most 64 pairs.', ''],
   'locality.region': ["Shown in the node's `Locality`. Gossip and zones go by `grapevine.region`.", ''],
   'locality.zone': ["The availability zone, shown in the node's `Locality`.", ''],
-  datacenter: ['The datacenter that this gateway serves.', '`dc1`'],
+  datacenter: ['The datacenter that this gateway serves.', 'that of `migration.source`, or `dc1`'],
   primary_datacenter: [
     'Shown in `agent/self`. If it names another datacenter, `/v1/acl/bootstrap` is refused. To replicate ACLs, [follow it](datacenters.md#acls).',
     'the datacenter',
@@ -145,7 +145,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`200`',
   ],
   'migration.limits.connections': [
-    'Most connections to Consul for requests of this gateway itself. Consul allows ' +
+    'Most connections to Consul for this gateway itself, and as many for its clients. Consul allows ' +
       '`http_max_conns_per_client` from one address.',
     '`64`',
   ],
@@ -450,7 +450,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'telemetry.filter_default': ['Show metrics that no rule of the filter names.', '`true`'],
   'telemetry.prefix_filter': ['Rules such as `+consul.kvs`, `-consul.api`: the longest prefix counts.', ''],
   'acl.enabled': [
-    'This gateway enforces the access control lists of its fleet (docs/security.md). The ACLs of `migration.source` apply even without this key, also after their import.',
+    'This gateway enforces the access control lists of its fleet (docs/security.md). The ACLs of `migration.source` apply even without this key, also after their import. Set it before you remove the source.',
     '`false`',
   ],
   'acl.default_policy': [

@@ -67,7 +67,7 @@ const replacements = [
     '`api.http`',
     'requests; `grapevine.gossip.forward_sent` counts forwarded writes',
   ],
-  ['client.rpc.failed, rpc.rate_limit.*', '`grapevine.gossip.forward_expired`', 'writes without an answer'],
+  ['client.rpc.failed', '`grapevine.gossip.forward_expired`', 'writes without an answer'],
   [
     'serf.member.flap, memberlist.msg.suspect',
     '`grapevine.gossip.swim_suspicions`',
