@@ -101,6 +101,11 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET migration/usage': read('prefixes, and the accessors and addresses of their clients'),
   'GET migration/quarantine': read('keys that were written on both sides'),
   'GET migration/acl-check': { requires: ['acl:write'], reveals: "whether Consul's ACLs can be imported" },
+  'PUT migration/acl-pause': {
+    requires: ['acl:write'],
+    reveals: 'the outcome',
+    changes: 'pauses writes of ACLs for their import',
+  },
   'PUT migration/step': write('the phase of a prefix or of the catalog', 'gates'),
   'PUT migration/pause': write('stops replication. The `agent_recovery` token may do this too'),
   'PUT migration/resume': write('resumes replication'),
