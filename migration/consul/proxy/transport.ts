@@ -93,6 +93,7 @@ export class Transport {
               port: Number(port ?? 443),
               tls: () => settings.tls,
               connectionsMax: watchConnectionsMax[watcher],
+              waitsForCrowd: watcher === 'clients',
             })
           : undefined,
       );

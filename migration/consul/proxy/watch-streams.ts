@@ -11,6 +11,11 @@ export interface WatchStreamsOptions {
   /** It is asked for each new connection, since a reload changes the certificates. */
   readonly tls: () => tls.ConnectionOptions;
   readonly connectionsMax: number;
+  /**
+   * Whether each further connection allows a ping one interval more. Thousands of new watches keep Consul busy for long, and closing
+   * their connections would send them all again. Replication cannot wait like that, because its lag relies on the pings.
+   */
+  readonly waitsForCrowd: boolean;
 }
 
 export interface WatchRequest {
@@ -114,7 +119,9 @@ export class WatchStreams {
   failed(): Promise<void> {
     return (this.#failing ??= this.#options.clock.sleep(othersFailMs).then(() => {
       this.#failing = undefined;
-      if (![...this.#connections].some(({ open }) => open > 0)) this.#rest(0);
+      // Watches that were sent again, and wait for a new connection, say nothing of the address.
+      const isAlive = [...this.#connections].some(({ open, session }) => open > 0 && !session.connecting);
+      if (!isAlive) this.#rest(0);
     }));
   }
 
@@ -163,7 +170,8 @@ export class WatchStreams {
     const pings = setInterval(() => {
       idle = connection.open === 0 ? idle + 1 : 0;
       if (session.destroyed) return;
-      if (++silent > silentPingsMax || idle > silentPingsMax)
+      const grace = this.#options.waitsForCrowd ? this.#connections.size - 1 : 0;
+      if (++silent > silentPingsMax + grace || idle > silentPingsMax)
         session.destroy(new Error('the connection is silent'));
       else if (!session.connecting) session.ping((error) => (silent = error === null ? 0 : silent));
     }, pingMs).unref();

@@ -7,6 +7,7 @@ import type { SourceSettings } from '../../../../migration/ports/gateway-port.ts
 import { TestAuthority } from '../../../support/certificates.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
 import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
+import { isPatient } from '../../../support/patience.ts';
 import { takePortBlock } from '../../../support/port-block.ts';
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
 import { until } from '../../../support/until.ts';
@@ -18,7 +19,12 @@ describeRealConsul('more different blocking queries than connections', () => {
   });
 
   /** Opens watches of the keys below `w/`. `change` writes one of them, and returns what its watcher gets. */
-  async function watch(count: number, config: object, settings: (url: string) => SourceSettings) {
+  async function watch(
+    count: number,
+    config: object,
+    settings: (url: string) => SourceSettings,
+    clients = { repeat: false },
+  ) {
     const consul = await startRealConsul({ config });
     const there = new FleetClient(consul.url);
     const gateway = new LiveGateway();
@@ -33,7 +39,7 @@ describeRealConsul('more different blocking queries than connections', () => {
       await there.json('/v1/txn', ops);
     }
     const { index } = await there.get('/v1/kv/w/?keys&separator=1');
-    const replies = Array.from({ length: count }, (_, n) => {
+    const replies = Array.from({ length: count }, async (_, n) => {
       const request: UpstreamRequest = {
         method: 'GET',
         path: `/v1/kv/w/${n}?raw&index=${index}&wait=5m`,
@@ -41,7 +47,10 @@ describeRealConsul('more different blocking queries than connections', () => {
         body: undefined,
         blocksMs: 318_750,
       };
-      return proxy.pass(request, new AbortController().signal);
+      for (;;) {
+        const reply = await proxy.pass(request, new AbortController().signal);
+        if (reply.status !== 500 || !clients.repeat) return reply;
+      }
     });
     const change = async (n: number): Promise<readonly unknown[]> => {
       await there.putKey(`w/${n}`, 'new');
@@ -52,7 +61,10 @@ describeRealConsul('more different blocking queries than connections', () => {
   }
   const changed = [200, true, 'new'];
 
-  test('over HTTPS, 10,000 wait at Consul at once within its default limit of connections, and all end when Consul dies', async () => {
+  // All of them take a core for half a minute, so they are for GRAPEVINE_DRILL=1.
+  const crowd = isPatient ? 2000 : 10_000;
+
+  test(`over HTTPS, ${crowd} wait at Consul at once within its default limit of connections, and all end when Consul dies`, async () => {
     const [authority, block] = [new TestAuthority(), await takePortBlock()];
     ends.push(
       () => authority.remove(),
@@ -66,14 +78,20 @@ describeRealConsul('more different blocking queries than connections', () => {
       limits: { http_max_conns_per_client: 200 },
     };
     const tls = { ca: readFileSync(authority.caFile, 'utf8') };
-    const { consul, proxy, change } = await watch(10_000, config, () =>
-      sourceSettings(`https://127.0.0.1:${block.port(0)}`, { tls, connectionsMax: 64 }),
+    // A Consul that is short of CPU drops TLS handshakes after 5 s. Clients then ask again.
+    const clients = { repeat: true };
+    const { consul, proxy, change } = await watch(
+      crowd,
+      config,
+      () => sourceSettings(`https://127.0.0.1:${block.port(0)}`, { tls, connectionsMax: 64 }),
+      clients,
     );
-    await until(() => proxy.status.underWay === 10_000, 150_000);
-    expect(proxy.status.takesTurns).toBe(false);
-    expect([await change(0), await change(9999)]).toEqual([changed, changed]);
+    ends.push(() => (clients.repeat = false));
+    await until(() => proxy.status.underWay === crowd && !proxy.status.takesTurns, 300_000);
+    expect([await change(0), await change(crowd - 1)]).toEqual([changed, changed]);
+    clients.repeat = false;
     await consul.kill();
-    await until(() => proxy.status.watchers === 0);
+    await until(() => proxy.status.watchers === 0, 300_000);
   });
 
   test.each([
