@@ -1,5 +1,7 @@
 import { z } from 'zod';
 import type { Phase } from '../../src/state/migration/phases.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
+import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
 import { missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
@@ -25,7 +27,7 @@ export interface HostFacts {
     readonly isAgentAlive: boolean;
     /** The names of the sessions on that agent's node. They end when it leaves. */
     readonly sessions: readonly string[];
-    /** The same for the light agent's node. Gateways of release 0.5 do not tell. */
+    /** The same for the light agent's node, at Consul and at the gateways. Gateways of release 0.5 do not tell. */
     readonly lightSessions?: readonly string[];
     /** Rules that the migration token lacks to register the host's services at Consul. */
     readonly missingRights: readonly string[];
@@ -36,7 +38,7 @@ export interface HostFacts {
 }
 
 export async function readHostFacts(
-  { phases, consul }: ConsulContext,
+  { gateway, phases, consul }: ConsulContext,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
   const [agent, shown, sessions, lightSessions, missingRights] = await Promise.all([
@@ -49,6 +51,7 @@ export async function readHostFacts(
   const phase = phases.catalog?.phase ?? null;
   if (agent === undefined || shown === undefined || !sessions.ok || missingRights === undefined)
     return { node, phase, consul: null };
+  const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
     Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));
   return {
@@ -57,7 +60,7 @@ export async function readHostFacts(
     consul: {
       isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
       sessions: sessions.value,
-      ...(lightSessions.ok && { lightSessions: lightSessions.value }),
+      ...(lightSessions.ok && { lightSessions: [...lightSessions.value, ...ownSessions] }),
       missingRights,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
