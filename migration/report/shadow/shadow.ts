@@ -169,7 +169,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   });
   const untilAudited = openAuditWait(context, queue.signal);
   const isSampledKey = (key: string): boolean => isSampled(key, percent, 'shadow');
-  const startedMs = clock.fleetMs();
+  const openedMs = clock.fleetMs();
   const gatewayVersions = new GatewayVersions({
     view: gateway.view,
     monoMs: clock.monoMs,
@@ -178,7 +178,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     onOwnVersion: (stampUs) => {
       // What a gateway catches up on after its start has kept no watcher waiting.
       const madeMs = stampUs / 1000;
-      if (isMigrating && madeMs >= startedMs) subjects.arrived(gateway.nodeName, clock.fleetMs() - madeMs);
+      if (isMigrating && madeMs >= openedMs) subjects.arrived(gateway.nodeName, clock.fleetMs() - madeMs);
     },
   });
   const sourceVersions = new SourceVersions(clock.monoMs());
