@@ -67,6 +67,8 @@ export class SourceLocks {
   readonly #refusals = new Map<string, string>();
   /** The keys whose lock reaches its goal with a write that is under way. */
   readonly #last = new Set<string>();
+  /** Keys that are due, and that the keeper holds between two transactions which count `LockIndex` up. */
+  readonly #counting = new Set<string>();
   /** The locks that a rollback frees, if the operator accepts losing locks. Undefined: no lock may be lost. */
   #lost: Set<string> | undefined;
   /**
@@ -155,7 +157,9 @@ export class SourceLocks {
     const keeper = this.#keeper.id;
     if (!this.#kept.has(key) || content === null) return write;
     this.#note(key, content, '');
-    const isHeld = keeper !== undefined && this.#goal !== 'restore' && !this.#due.has(key);
+    // The count of a lock that changes hands often would otherwise begin again each time, and never end.
+    const isTaken = !this.#due.has(key) || this.#counting.has(key);
+    const isHeld = keeper !== undefined && this.#goal !== 'restore' && isTaken;
     return isHeld && content.value.length <= valueBytesMax
       ? { ...write, ops: [{ verb: 'lock', session: keeper }] }
       : write;
@@ -214,6 +218,8 @@ export class SourceLocks {
     for (const { key, content, ops } of writes) {
       const last = ops?.at(-1);
       const isKept = last?.verb === 'lock' && last.session === this.#keeper.id;
+      if (isKept && this.#goal === 'prepare') this.#counting.add(key);
+      else this.#counting.delete(key);
       if (isKept && this.explains(key, content)) this.#leftBehind.set(key, [content]);
       else if (this.#goal === 'prepare' && !this.#kept.has(key)) this.#leftBehind.delete(key);
       if (this.#last.delete(key)) this.#settle(key);
@@ -222,6 +228,7 @@ export class SourceLocks {
 
   /** To be called when a write of `writeOf` or `keeping` cannot be made. */
   refused(key: string, why: string): undefined {
+    this.#counting.delete(key);
     const { gateway } = this.#options;
     const keeper = this.#keeper.id;
     if (keeper !== undefined && why.includes('invalid session') && why.includes(keeper)) {
@@ -290,6 +297,7 @@ export class SourceLocks {
     this.#lost = undefined;
     this.#due.clear();
     this.#refusals.clear();
+    this.#counting.clear();
     this.#last.clear();
     for (const key of keys) this.#due.set(key, 0);
     this.#options.wake();
@@ -319,6 +327,7 @@ export class SourceLocks {
   }
 
   #lookAgain(key: string): void {
+    this.#counting.delete(key);
     this.#refusals.delete(key);
     this.#last.delete(key);
     this.#due.set(key, 0);
@@ -329,6 +338,7 @@ export class SourceLocks {
     if (this.#goal === 'prepare' && (this.#here(key) ?? free).session === '') this.#miscounted.delete(key);
     this.#due.delete(key);
     this.#refusals.delete(key);
+    this.#counting.delete(key);
   }
 
   /** `session`: who may hold the key at Consul, if its end may delete the key. */

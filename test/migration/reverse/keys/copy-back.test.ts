@@ -531,6 +531,35 @@ describeRealConsul('after a cutover', () => {
       },
     );
 
+    test('a rollback restores a high LockIndex of a lock that changes hands before each request to the source', async () => {
+      const id = await session();
+      await lock('held', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      let count = 1;
+      const changeHands = async (): Promise<void> => {
+        const write = { kind: 'kv-put', key: `${prefix}held`, value: Buffer.from('v'), flags: 0n } as const;
+        count += 1;
+        await Promise.all(
+          (['release', 'acquire'] as const).map((kind) =>
+            gateway.propose({ ...write, mode: { kind, session: id } }),
+          ),
+        );
+      };
+      for (let n = 0; n < 200; n++) await changeHands();
+      const { ask } = proxy;
+      proxy.ask = async (question) => {
+        await changeHands();
+        return ask.call(proxy, question);
+      };
+      expect(await part.prepareLocks(prefix, 30_000)).toBe(true);
+      proxy.ask = ask;
+      expect(await part.drained(prefix, 30_000)).toBe(true);
+      await part.handOver(prefix, false);
+      const entries: unknown = await (await fetch(`${consul.url}/v1/kv/${prefix}held`)).json();
+      expect(entries).toMatchObject([{ LockIndex: count, Session: id }]);
+    });
+
     test('the source takes over a lock with the session that holds it, and the keeper has it before, and after a rollback that is called off', async () => {
       const id = await session();
       await lock('leader', id, true);
