@@ -259,13 +259,13 @@ export class Fleet {
     if (tombstoneMs === undefined) return;
     for (const gateway of this.up) {
       const { now, machine } = gateway;
-      const stableStamp = machine?.stableStamp(now);
+      const needed = [machine?.stableStamp(now), this.migration.process(gateway)?.tombstonesNeededFrom];
       this.clients.command(
         gateway,
         {
           kind: 'collect-tombstones',
           belowIndex: gateway.process.port.now().wallUs - tombstoneMs * 1000,
-          ...(stableStamp !== undefined && { stableStamp }),
+          stableStamp: Math.min(...needed.filter((each) => each !== undefined)),
           limit: 1000,
         },
         () => {},

@@ -94,6 +94,10 @@ export class MigrationProcess {
     return gateway.run !== run;
   }
 
+  get tombstonesNeededFrom(): number | undefined {
+    return this.#migration.tombstonesNeededFrom();
+  }
+
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
   order(what: MigrationOrder, body: object, done: (status: number, body: unknown) => void): void {
     this.#enter(async () => {

@@ -349,6 +349,8 @@ export class Migration {
       const rule = this.ruleOf(gateway, prefix);
       if (!gateway.isUp || rule === undefined) return;
       if (rule.term !== before?.term && authorityOf(rule.phase) === 'source') return;
+      // Here tombstones go within seconds. A real relay would have to be delayed by the 15 minutes for which they stay.
+      if (this.#fleet.observer.hasCollected(gateway, record)) return;
       this.count('late relay');
       this.#fleet.clients.command(
         gateway,

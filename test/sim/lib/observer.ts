@@ -124,6 +124,12 @@ export class Observer {
     return this.#fleet.seenUpTo(gateway, groupOrigin(this.#fleet.group.id));
   }
 
+  /** Whether the gateway had a tombstone of this register, and has removed it. */
+  hasCollected(gateway: SimGateway, register: Pick<Row, 'kind' | 'key'>): boolean {
+    const wasDeleted = this.#life(gateway).newest.get(registerName(register))?.value === null;
+    return wasDeleted && gateway.store.get(register.kind, register.key) === undefined;
+  }
+
   wasRestored(nodeId: string): boolean {
     return [...this.#lives].some(([gateway, { number }]) => gateway.nodeId === nodeId && number > 0);
   }
