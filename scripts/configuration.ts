@@ -36,7 +36,9 @@ function isReloaded(name: string): boolean {
 
 function row({ name, kind }: ConfigKey): string {
   const [meaning, byDefault] = keyTexts[name] ?? ['', ''];
-  return `| \`${name}\` | ${kind.replaceAll('|', '\\|')} | ${byDefault} | ${meaning} | ${isReloaded(name) ? 'reload' : ''} |`;
+  // The examples of error messages stand once, above the table.
+  const short = kind.replace(/^an? /, '').replace(/(?<=duration|template) such as .*/, '');
+  return `| \`${name}\` | ${short.replaceAll('|', '\\|')} | ${byDefault} | ${meaning} | ${isReloaded(name) ? 'reload' : ''} |`;
 }
 
 const flagRows = agentOptions().map((option) => {
@@ -58,8 +60,7 @@ gateway, and names the keys that have no effect.
 - **Order.** A later value replaces an earlier one; lists are joined, and maps are merged. First come lists given by flags,
   then files in the order of \`-config-file\` and \`-config-dir\`, then other flags, and last \`-hcl\`. Of a directory, the
   \`.json\` and \`.hcl\` files are read, in the order of their names.
-- **JSON and HCL.** Consul's files are HCL 1, which the maintained npm packages for HCL do not read. The parser in
-  \`compat/config/hcl.ts\` reads the part of HCL 1 that Consul's files use. There is no interpolation, as in Consul.
+- **JSON and HCL 1** are read. There is no interpolation, as in Consul.
 - **Durations** are written as in Go (\`10s\`, \`1h30m\`).
 - **Addresses** may be go-sockaddr templates (\`{{ GetPrivateIP }}\`), with all its functions and with Go's \`if\`, \`with\`,
   \`range\` and variables. They see only interfaces that are up and have a carrier. \`printf\` takes no widths, and Go's functions

@@ -94,7 +94,7 @@ function table(texts: MetricTexts): readonly string[] {
         labels.length === 0
           ? ''
           : `, label${labels.length > 1 ? 's' : ''} ${labels.map((label) => `\`${label}\``).join(', ')}`;
-      return `| \`${name}\` | ${of}${labelled} | ${help.replaceAll('|', '\\|')} |`;
+      return `| \`${name}\` | ${of}${labelled} | ${help.replace(', in the pool of the datacenter', '').replaceAll('|', '\\|')} |`;
     }),
     '',
   ];
@@ -107,9 +107,6 @@ const text = [
   'A dashboard or an alert that uses these keeps working.',
   '',
   ...table(consulTexts),
-  '`api.http` is counted and not timed: two readings of the clock and their bookkeeping cost 0.3 to 0.6 µs of the 28 µs that',
-  'a small GET takes, for a number that a client measures better. Writes are timed, where the disk decides.',
-  '',
   '## In place of other metrics of Consul',
   '',
   'Alerts on these fall silent with Grapevine. What to alert on is in [operations.md](operations.md#what-to-alert-on).',
@@ -135,7 +132,9 @@ const text = [
   ...table(fleetTexts),
   '## Of gossip',
   '',
-  ...table(gossipTexts),
+  'Metrics with `lan_` count in the pool of the datacenter. Each has a twin with `wan_`, for the pool of all datacenters.',
+  '',
+  ...table(Object.fromEntries(Object.entries(gossipTexts).filter(([name]) => !name.includes('.wan_')))),
   '## Of a migration',
   '',
   'Only where `migration` is configured. [migration.md](migration.md) explains phases and gates.',
