@@ -31,6 +31,7 @@ data:
       "client_addr": "0.0.0.0",
       "bootstrap_expect": 3,
       "retry_join": ["grapevine-gossip"],
+      "retry_interval": "2s",
       "acl": { "enabled": true, "default_policy": "deny", "enable_token_persistence": true },
       "telemetry": { "prometheus_retention_time": "60s", "disable_hostname": true }
     }
@@ -152,12 +153,16 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/grapevine }
+            # `snapshot inspect` and `kv undo` unpack archives here.
+            - { name: tmp, mountPath: /tmp }
             - { name: config, mountPath: /etc/grapevine.d, readOnly: true }
             - { name: gossip-key, mountPath: /etc/grapevine-gossip.d, readOnly: true }
             - { name: tls, mountPath: /etc/grapevine-tls.d, readOnly: true }
             - { name: migration, mountPath: /etc/grapevine-migration.d, readOnly: true }
             - { name: consul, mountPath: /etc/grapevine-consul.d, readOnly: true }
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: config
           configMap: { name: grapevine }
         - name: gossip-key
