@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
+import { describeNeeding } from '../support/tools.ts';
 
 let dir: string;
 let block: PortBlock;
@@ -141,13 +142,15 @@ describe('grapevine agent', () => {
     expect(await agent.exited).toBe(0);
   });
 
-  test('runs although a full disk refuses its pid file, and says so', async () => {
-    const pid_file = join(dir, 'pid');
-    symlinkSync('/dev/full', pid_file);
-    const agent = new Agent({ pid_file });
-    await agent.printed('gateway is running');
-    expect(agent.output).toMatch(/pid_file .* cannot be written: ENOSPC/);
-    expect((await fetch(url('agent/self'))).status).toBe(200);
+  describeNeeding(['Linux'], 'with /dev/full', () => {
+    test('runs although a full disk refuses its pid file, and says so', async () => {
+      const pid_file = join(dir, 'pid');
+      symlinkSync('/dev/full', pid_file);
+      const agent = new Agent({ pid_file });
+      await agent.printed('gateway is running');
+      expect(agent.output).toMatch(/pid_file .* cannot be written: ENOSPC/);
+      expect((await fetch(url('agent/self'))).status).toBe(200);
+    });
   });
 
   test('goes on with a start that waits only for timers, as a swap does before it opens ports', async () => {

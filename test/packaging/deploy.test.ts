@@ -9,7 +9,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { buildProgram } from '../../bin/cli/main.ts';
 import { metricNames } from '../../compat/agent/metric-texts/all.ts';
 import { projectRoot } from '../support/agent-process.ts';
-import { describeWithTool } from '../support/tools.ts';
+import { describeNeeding } from '../support/tools.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 
 const root = projectRoot();
@@ -114,6 +114,14 @@ describe('the manifests for Kubernetes', () => {
     ]);
   });
 
+  test('give the servers a place for temporary files, and let them find each other soon', () => {
+    expect(container?.volumeMounts).toContainEqual({ name: 'tmp', mountPath: '/tmp' });
+    expect(pod?.volumes).toContainEqual({ name: 'tmp', emptyDir: {} });
+    expect(JSON.parse(find<ConfigMap>('ConfigMap').data?.['grapevine.json'] ?? '')).toMatchObject({
+      retry_interval: '2s',
+    });
+  });
+
   test('name only ports, volumes and labels that are there', () => {
     const ports = new Set(container?.ports?.map(({ name }) => name));
     for (const name of ['grapevine', 'grapevine-gossip']) {
@@ -133,7 +141,7 @@ describe('the manifests for Kubernetes', () => {
   });
 });
 
-describeWithTool('systemd-analyze', 'the unit of systemd', () => {
+describeNeeding(['systemd-analyze'], 'the unit of systemd', () => {
   test.each(['grapevine.service', 'grapevine-agent.service'])(
     '%s is one that systemd understands',
     (name) => {
@@ -197,7 +205,7 @@ describe('dashboards and alerts', () => {
   });
 });
 
-describeWithTool('promtool', 'dashboards and alerts', () => {
+describeNeeding(['promtool'], 'dashboards and alerts', () => {
   test('are understood by Prometheus, and alert when they should', () => {
     const rules = [...expressionsOf().values()].map((expr, i) => ({
       record: `panel:${i}`,

@@ -1,9 +1,10 @@
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import { type Links, type LinksOptions, openLinks } from './link-relay.ts';
+import { describeNeeding } from './tools.ts';
 
 // Addresses of this process alone, so that test processes side by side do not meet.
 const net = `127.${100 + (process.pid % 100)}.${Math.floor(process.pid / 100) % 250}`;
@@ -55,7 +56,7 @@ async function sentUntilReceived(from: UdpSocket, to: Endpoint, at: UdpSocket): 
   return arrived.finally(() => clearInterval(timer));
 }
 
-describe('datagrams', () => {
+describeNeeding(['Linux'], 'datagrams', () => {
   test('arrive after the delay of their direction, as coming from what the sender advertises', async () => {
     const links = await open();
     const [a, b] = [await udp(`${net}.1`), await udp(`${net}.2`)];
@@ -137,7 +138,7 @@ describe('datagrams', () => {
   });
 });
 
-describe('connections', () => {
+describeNeeding(['Linux'], 'connections', () => {
   let server: Server;
   let accepted: Promise<Socket>;
   beforeEach(async () => {
@@ -264,13 +265,15 @@ describe('connections', () => {
   });
 });
 
-test('links refuse nodes that share an address, and leave nothing open behind', async () => {
-  const twice = [node('a', 1), { ...node('b', 2), address: `${net}.1` }];
-  await expect(openLinks({ nodes: twice, delayMs })).rejects.toThrow('of its own');
-  const first = await open();
-  await expect(openLinks({ nodes, delayMs })).rejects.toMatchObject({ code: 'EADDRINUSE' });
-  await first.close();
-  const again = await open();
-  expect(again.advertiseFor('c')).toEqual({ address: `${net}.103`, port });
-  expect(() => again.cut('a', 'nobody')).toThrow('no node of these links');
+describeNeeding(['Linux'], 'links', () => {
+  test('refuse nodes that share an address, and leave nothing open behind', async () => {
+    const twice = [node('a', 1), { ...node('b', 2), address: `${net}.1` }];
+    await expect(openLinks({ nodes: twice, delayMs })).rejects.toThrow('of its own');
+    const first = await open();
+    await expect(openLinks({ nodes, delayMs })).rejects.toMatchObject({ code: 'EADDRINUSE' });
+    await first.close();
+    const again = await open();
+    expect(again.advertiseFor('c')).toEqual({ address: `${net}.103`, port });
+    expect(() => again.cut('a', 'nobody')).toThrow('no node of these links');
+  });
 });

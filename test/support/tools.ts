@@ -11,6 +11,23 @@ export function describeAsRoot(title: string, fn: () => void): void {
   describeIf(process.getuid?.() === 0, 'root', title, fn);
 }
 
+/**
+ * `describe` for tests that need `Linux`, `namespaces` that this user may make, or programs by their names. Where one is
+ * missing they are left out, with the reason in the title. With GRAPEVINE_REQUIRE_CONSUL=1, as in CI, that is an error.
+ */
+export function describeNeeding(needs: readonly string[], title: string, fn: () => void): void {
+  const missing = needs.filter((need) => !has(need)).join(', ');
+  if (missing !== '' && process.env['GRAPEVINE_REQUIRE_CONSUL'] === '1')
+    throw new Error(`${title}: needs ${missing}`);
+  describeIf(missing === '', missing, title, fn);
+}
+
+function has(need: string): boolean {
+  if (need === 'Linux') return process.platform === 'linux';
+  if (need === 'namespaces') return spawnSync('unshare', ['-rnm', 'true']).status === 0;
+  return spawnSync(need, ['--version']).error === undefined;
+}
+
 function describeIf(isThere: boolean, needed: string, title: string, fn: () => void): void {
   const { describe, test } = globalThis as unknown as {
     describe: typeof jestDescribe;

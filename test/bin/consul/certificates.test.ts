@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'grapevine-ca-'));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -18,13 +19,15 @@ function create(dc: string) {
   return runCommand(node, [...before, ...args], { cwd: directory });
 }
 
-test.each([
-  ['rsa', 'rsa:2048'],
-  ['p384', 'ec -pkeyopt ec_paramgen_curve:P-384'],
-])('a CA that OpenSSL made with a key of %s signs certificates', async (name, key) => {
-  openssl(`req -x509 -nodes -subj /CN=own -keyout ca.key -out ca.pem -newkey ${key}`);
-  expect(await create(name)).toMatchObject({ code: 0, stderr: '' });
-  expect(openssl(`verify -CAfile ca.pem ${name}-client-consul-0.pem`)).toContain(': OK');
+describeNeeding(['openssl'], 'a CA of OpenSSL', () => {
+  test.each([
+    ['rsa', 'rsa:2048'],
+    ['p384', 'ec -pkeyopt ec_paramgen_curve:P-384'],
+  ])('a CA that OpenSSL made with a key of %s signs certificates', async (name, key) => {
+    openssl(`req -x509 -nodes -subj /CN=own -keyout ca.key -out ca.pem -newkey ${key}`);
+    expect(await create(name)).toMatchObject({ code: 0, stderr: '' });
+    expect(openssl(`verify -CAfile ca.pem ${name}-client-consul-0.pem`)).toContain(': OK');
+  });
 });
 
 test('a key that is no PEM is refused with the reason', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
 let dir: string;
 beforeAll(() => {
@@ -46,18 +47,20 @@ curl -s -X PUT http://127.0.0.1:8500/v1/agent/check/register \\
   -d '{"Name": "far", "HTTP": "http://far.test/", "Interval": "4s", "Timeout": "4s"}'
 until curl -s http://127.0.0.1:8500/v1/agent/checks | grep -o '"Output":"[^"][^"]*'; do sleep 0.1; done`;
 
-test('a host is up whose first address takes a second, and whose last cannot be reached', async () => {
-  const place = ['--map-root-user', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-  const agent = [...gatewayCommand(), 'agent', '-dev'];
-  const { stdout } = await runCommand('unshare', [
-    ...place,
-    'sh',
-    '-c',
-    network,
-    'sh',
-    dir,
-    slowServer,
-    ...agent,
-  ]);
-  expect(stdout.trim()).toBe('"Output":"HTTP GET http://far.test/: 200 OK Output: far');
+describeNeeding(['namespaces', 'ip', 'python3', 'curl'], 'a check of a name', () => {
+  test('a host is up whose first address takes a second, and whose last cannot be reached', async () => {
+    const place = ['--map-root-user', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+    const agent = [...gatewayCommand(), 'agent', '-dev'];
+    const { stdout } = await runCommand('unshare', [
+      ...place,
+      'sh',
+      '-c',
+      network,
+      'sh',
+      dir,
+      slowServer,
+      ...agent,
+    ]);
+    expect(stdout.trim()).toBe('"Output":"HTTP GET http://far.test/: 200 OK Output: far');
+  });
 });

@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
 /** Asks each address of a server for all addresses, and prints the address that the answer is from. */
 const program = `
@@ -19,11 +20,13 @@ const program = `
   }
   await listener.close();`;
 
-test('an answer over UDP leaves from the address that was asked, where the server listens on all', async () => {
-  // In a network of its own, which has these addresses and reaches nothing else.
-  const network =
-    'ip link set lo up && ip address add 10.9.9.8/32 dev lo && ip address add 10.9.9.9/32 dev lo && exec "$@"';
-  const node = [process.execPath, '--input-type=module', '--eval', program];
-  const result = await runCommand('unshare', ['-rn', 'sh', '-c', network, 'sh', ...node]);
-  expect(result.stdout.trim().split('\n')).toEqual(['127.0.0.1', '10.9.9.8', '10.9.9.9']);
+describeNeeding(['namespaces', 'ip'], 'on a host with several addresses', () => {
+  test('an answer over UDP leaves from the address that was asked, where the server listens on all', async () => {
+    // In a network of its own, which has these addresses and reaches nothing else.
+    const network =
+      'ip link set lo up && ip address add 10.9.9.8/32 dev lo && ip address add 10.9.9.9/32 dev lo && exec "$@"';
+    const node = [process.execPath, '--input-type=module', '--eval', program];
+    const result = await runCommand('unshare', ['-rn', 'sh', '-c', network, 'sh', ...node]);
+    expect(result.stdout.trim().split('\n')).toEqual(['127.0.0.1', '10.9.9.8', '10.9.9.9']);
+  });
 });

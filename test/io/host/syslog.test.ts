@@ -9,6 +9,7 @@ import type { LogLine } from '../../../src/kernel/log-line.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../../support/port-block.ts';
 import { consulBinary, describeRealConsul } from '../../support/real-consul.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
 /** Prints each datagram. */
 const listener = `
@@ -64,36 +65,42 @@ const line = (message: string): LogLine => ({
   fields: { port: 1 },
 });
 
-test('a line that cannot be sent is told once, and lines arrive when syslog is there again', async () => {
-  const problems: string[] = [];
-  const path = join(dir, 'log');
-  const write = await openSyslog(16, (why) => problems.push(why), [path]);
-  write(line('lost'));
-  write(line('lost too'));
-  expect(problems).toEqual([`there is no ${path}`]);
-  await startSyslog();
-  write(line('arrives'));
-  await heard('arrives');
-  expect(said).toMatch(/^<132>Nov {2}2 \d\d:04:05 consul\[\d+\]: \S+Z \[WARN\] {2}agent: arrives: port=1\n$/);
+describeNeeding(['Linux', 'python3'], 'the socket of syslog', () => {
+  test('a line that cannot be sent is told once, and lines arrive when syslog is there again', async () => {
+    const problems: string[] = [];
+    const path = join(dir, 'log');
+    const write = await openSyslog(16, (why) => problems.push(why), [path]);
+    write(line('lost'));
+    write(line('lost too'));
+    expect(problems).toEqual([`there is no ${path}`]);
+    await startSyslog();
+    write(line('arrives'));
+    await heard('arrives');
+    expect(said).toMatch(
+      /^<132>Nov {2}2 \d\d:04:05 consul\[\d+\]: \S+Z \[WARN\] {2}agent: arrives: port=1\n$/,
+    );
+  });
 });
 
-describeRealConsul('enable_syslog', () => {
-  test.each(['consul', 'grapevine'])(
-    '%s sends its log to the facility, under the name consul',
-    async (program) => {
-      await startSyslog();
-      const command = program === 'consul' ? [consulBinary()] : gatewayCommand();
-      const [http, dns, server, lan, wan] = [0, 1, 2, 3, 4].map((i) => block.port(i));
-      const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} grpc = -1 }`;
-      const config = `${ports} enable_syslog = true syslog_facility = "local3" log_level = "INFO"`;
-      const agent = [...command, 'agent', '-dev', '-hcl', config];
-      const place = ['--map-root-user', '--mount', 'sh', '-c', withDevLog, 'sh', dir];
-      children.push(spawn('unshare', [...place, ...agent], { stdio: 'ignore' }));
-      // Facility 19 is LOCAL3, and INFO is sent as notice (5).
-      await heard('<157>');
-      expect(said.split('\n')[0]).toMatch(
-        /^<15[67]>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d consul\[\d+\]: \S+Z \[INFO\] {2}agent[a-z.]*: \S/,
-      );
-    },
-  );
+describeNeeding(['namespaces', 'python3'], 'with a /dev/log of its own', () => {
+  describeRealConsul('enable_syslog', () => {
+    test.each(['consul', 'grapevine'])(
+      '%s sends its log to the facility, under the name consul',
+      async (program) => {
+        await startSyslog();
+        const command = program === 'consul' ? [consulBinary()] : gatewayCommand();
+        const [http, dns, server, lan, wan] = [0, 1, 2, 3, 4].map((i) => block.port(i));
+        const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} grpc = -1 }`;
+        const config = `${ports} enable_syslog = true syslog_facility = "local3" log_level = "INFO"`;
+        const agent = [...command, 'agent', '-dev', '-hcl', config];
+        const place = ['--map-root-user', '--mount', 'sh', '-c', withDevLog, 'sh', dir];
+        children.push(spawn('unshare', [...place, ...agent], { stdio: 'ignore' }));
+        // Facility 19 is LOCAL3, and INFO is sent as notice (5).
+        await heard('<157>');
+        expect(said.split('\n')[0]).toMatch(
+          /^<15[67]>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d consul\[\d+\]: \S+Z \[INFO\] {2}agent[a-z.]*: \S/,
+        );
+      },
+    );
+  });
 });
