@@ -15,20 +15,27 @@ RUN npm run build
 
 FROM node:26-slim
 ENV NODE_ENV=production
+# Health checks that were written for Consul's image call curl.
+RUN if command -v apt-get > /dev/null; then \
+    apt-get update && apt-get install -y --no-install-recommends ca-certificates curl && rm -rf /var/lib/apt/lists/*; \
+  else echo 'Warning: the base image has no apt-get, so curl is not installed.'; fi
 WORKDIR /grapevine
 COPY package.json LICENSE README.md CHANGELOG.md SECURITY.md ./
 COPY docs docs
 COPY --from=build /grapevine/dist dist
+COPY bin/docker-entrypoint.sh /usr/local/bin/
 RUN ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine \
-  && mkdir -p /var/lib/grapevine && chown node:node /var/lib/grapevine
+  && ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/consul \
+  && install -d -o node -g node /var/lib/grapevine /consul /consul/config /consul/data
 USER node
 # A first start, so that those of the containers find what it compiled.
 RUN timeout --preserve-status 5 grapevine agent -dev > /dev/null
+# /consul/data is no volume here, so that the agent can tell whether the user has mounted it.
 VOLUME /var/lib/grapevine
 # HTTP, DNS, gossip inside the datacenter and between datacenters
 EXPOSE 8500 8600/tcp 8600/udp 8301/tcp 8301/udp 8302/tcp 8302/udp
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s \
-  CMD ["node", "-e", "require('http').get('http://127.0.0.1:8500/v1/grapevine/ready', (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
+  CMD ["node", "-e", "const host = require('os').networkInterfaces()[process.env.CONSUL_CLIENT_INTERFACE]?.[0].address ?? '127.0.0.1'; require('http').get(`http://${host}:8500/v1/grapevine/ready`, (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["grapevine"]
-CMD ["agent", "-server", "-bootstrap", "-data-dir=/var/lib/grapevine", "-client=0.0.0.0"]
+ENTRYPOINT ["docker-entrypoint.sh"]
+CMD ["agent", "-server", "-bootstrap", "-ui", "-client=0.0.0.0"]

@@ -1,6 +1,5 @@
 # A Consul with data, clients at work, and four gateways in two regions: a migration to step through.
 #
-#   echo "GOSSIP_KEY=$(openssl rand -base64 32)" > .env
 #   docker compose up --build --detach
 #
 # The UI is at http://127.0.0.1:8510/ui/migration, and Consul's at http://127.0.0.1:8500. Both ask for the token that
@@ -15,11 +14,12 @@
 # `docker compose logs clients` shows what clients notice, and `docker compose down --volumes` removes everything.
 #
 # The gateways run the files of deploy/fleet, with TLS and ACLs. It is still for trying things out: the UIs and Consul use plain HTTP,
-# and all containers can read all secrets. Without GOSSIP_KEY gossip is not encrypted, and `migrate finish` refuses to import the ACLs.
+# and all containers can read all secrets. The gossip key is made at the first start, unless GOSSIP_KEY gives one.
 
+# The service `secrets` builds it for all.
 x-image: &image
-  build: .
   image: grapevine:local
+  pull_policy: never
 
 x-gateway: &gateway
   <<: *image
@@ -32,14 +32,16 @@ x-gateway: &gateway
       condition: service_completed_successfully
 
 # Docker creates a missing working_dir for root. Without nocopy it gives that owner to the empty volume, and `secrets` cannot write.
+# With z, SELinux lets containers read a directory of the host.
 x-mounts:
   - &secrets secrets:/etc/grapevine.d:ro,nocopy
-  - &fleet ./deploy/fleet:/fleet:ro
-  - &demo ./scripts/demo:/grapevine/demo:ro
+  - &fleet ./deploy/fleet:/fleet:ro,z
+  - &demo ./scripts/demo:/grapevine/demo:ro,z
 
 x-files:
   - &server -config-file=/fleet/server.hcl
   - &migration -config-file=/fleet/migration.hcl
+  - &gossip -config-file=/etc/grapevine.d/gossip.json
   - &eu -config-file=/fleet/eu.hcl
   - &us -config-file=/fleet/us.hcl
 
@@ -47,9 +49,7 @@ x-files:
 x-settings: &settings >-
   -hcl=client_addr = "0.0.0.0"
   ports { http = 8500 }
-  encrypt = "${GOSSIP_KEY:-}"
   retry_join = ["eu-1", "eu-2", "eu-3"]
-  grapevine { allow_plaintext_gossip = true }
   migration { source = "http://consul:8500" shadow { percent = 100 } limits { hold = "10s" } }
 
 # The demo's data and clients. The image's health check is for gateways.
@@ -66,7 +66,10 @@ x-script: &script
 services:
   # A new volume belongs to the image's user only where the image has a directory of that user.
   secrets:
-    <<: *image
+    build: .
+    image: grapevine:local
+    environment:
+      GOSSIP_KEY: '${GOSSIP_KEY:-}'
     entrypoint: ['sh', '/grapevine/demo/compose-secrets.sh']
     command: ['eu-1', 'eu-2', 'eu-3', 'us-1']
     working_dir: /var/lib/grapevine
@@ -101,28 +104,28 @@ services:
   # The three servers of region eu found the datacenter together, as a group that survives the loss of one.
   eu-1:
     <<: *gateway
-    command: ['agent', '-node=eu-1', *server, *migration, *eu, *settings]
+    command: ['agent', '-node=eu-1', *server, *migration, *gossip, *eu, *settings]
     ports:
       - '127.0.0.1:8510:8500'
     volumes: ['eu-1-data:/var/lib/grapevine', *secrets, *fleet]
 
   eu-2:
     <<: *gateway
-    command: ['agent', '-node=eu-2', *server, *migration, *eu, *settings]
+    command: ['agent', '-node=eu-2', *server, *migration, *gossip, *eu, *settings]
     ports:
       - '127.0.0.1:8520:8500'
     volumes: ['eu-2-data:/var/lib/grapevine', *secrets, *fleet]
 
   eu-3:
     <<: *gateway
-    command: ['agent', '-node=eu-3', *server, *migration, *eu, *settings]
+    command: ['agent', '-node=eu-3', *server, *migration, *gossip, *eu, *settings]
     ports:
       - '127.0.0.1:8530:8500'
     volumes: ['eu-3-data:/var/lib/grapevine', *secrets, *fleet]
 
   us-1:
     <<: *gateway
-    command: ['agent', '-node=us-1', *server, *migration, *us, *settings]
+    command: ['agent', '-node=us-1', *server, *migration, *gossip, *us, *settings]
     ports:
       - '127.0.0.1:8540:8500'
     volumes: ['us-1-data:/var/lib/grapevine', *secrets, *fleet]

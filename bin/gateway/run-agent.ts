@@ -126,6 +126,9 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
     finish(1);
   } else if (stopping === undefined) {
     log.info(config.gateways.length > 0 ? 'light agent is running' : 'gateway is running');
+    // Testcontainers waits for these words.
+    if (process.env['GRAPEVINE_IMAGE_VOLUMES'] !== undefined)
+      log.info('Consul agent running! (Grapevine serves its API)');
     if (process.pid === 1) {
       collectOrphans((why) =>
         log.warn({ why }, 'dead processes cannot be collected: start the container with --init'),

@@ -1,7 +1,12 @@
 #!/bin/sh
 # The service `secrets` of docker-compose.yml. In its working directory it makes what an operator would make for the files of
-# deploy/fleet: a CA, a certificate for the gateways, and two tokens. Consul's container runs as another user, so all may read them.
+# deploy/fleet: a gossip key, a CA, a certificate for the gateways, and two tokens. Consul's container runs as another user, so all
+# may read them.
 set -eu
+if [ -n "${GOSSIP_KEY:-}" ] || [ ! -s gossip.json ]; then
+  key=${GOSSIP_KEY:-$(grapevine keygen)}
+  echo "{ \"encrypt\": \"$key\" }" >gossip.json
+fi
 [ ! -e consul.json ] || exit 0
 rm -rf tls && mkdir tls && cd tls
 grapevine tls ca create

@@ -31,13 +31,19 @@ describe('docker-compose.yml', () => {
     expect(Object.keys(services)).toEqual(['secrets', 'consul', 'seed', ...gateways, 'clients']);
     expect(Object.keys(services['clients']?.depends_on ?? {})).toEqual(['seed', 'eu-1']);
     for (const name of gateways) {
-      expect(services[name]).toMatchObject({ build: '.', image: 'grapevine:local' });
+      expect(services[name]).toMatchObject({ image: 'grapevine:local', pull_policy: 'never' });
       expect(services[name]?.depends_on).toEqual({ seed: { condition: 'service_completed_successfully' } });
       // Gateways are asked by the check of their image.
       expect(services[name]?.healthcheck).toBeUndefined();
     }
     for (const name of ['secrets', 'seed', 'clients'])
       expect(services[name]?.healthcheck).toEqual({ disable: true });
+  });
+
+  test('builds the image once, and lets SELinux share what it mounts from the host', () => {
+    expect(Object.keys(services).filter((name) => services[name]?.build !== undefined)).toEqual(['secrets']);
+    const mounts = Object.values(services).flatMap((service) => service.volumes);
+    for (const mount of mounts.filter((each) => each.startsWith('.'))) expect(mount).toMatch(/:ro,z$/);
   });
 
   test('publishes on loopback only, each port once: both UIs use plain HTTP', () => {
@@ -70,16 +76,15 @@ describe('docker-compose.yml', () => {
         migration: { sources: ['http://consul:8500'] },
         ignoredKeys: [],
       });
-      expect(decideGossip(config, 'lan', false)).toMatchObject({ kind: 'open', bind: '0.0.0.0' });
+      expect(decideGossip(config, 'lan', true)).toMatchObject({ kind: 'open', bind: '0.0.0.0' });
     }
   });
 
-  test('encrypts gossip with a key that whoever runs it makes, and has none itself', async () => {
+  test('encrypts gossip with a key that is given or made at the start, and has none itself', () => {
     const key = randomBytes(32).toString('base64');
-    for (const name of gateways) {
-      const config = await configOf(agentArgs(readCompose({ GOSSIP_KEY: key }), name));
-      expect(config.gossip.encryptKey).toBe(key);
-    }
+    expect(readCompose({ GOSSIP_KEY: key }).services['secrets']?.environment).toEqual({ GOSSIP_KEY: key });
+    for (const name of gateways)
+      expect(agentArgs(compose, name)).toContain('-config-file=/etc/grapevine.d/gossip.json');
     const example = readFileSync(join(root, '.env.example'), 'utf8');
     expect(example).toMatch(/^GOSSIP_KEY=$/m);
     for (const text of [composeText(), example]) expect(text).not.toMatch(/[A-Za-z0-9+/]{22,}=/);
@@ -105,11 +110,11 @@ describe('the Dockerfile', () => {
   });
 
   test('runs the program from where it is put, without privileges', () => {
-    expect(textOf(imageStage, 'RUN')).toContain(
+    expect(imageStage.map(({ text }) => text).join('\n')).toContain(
       'ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine',
     );
     expect(copiesFromContext(imageStage)).toContainEqual(['package.json', 'package.json']);
-    expect(execForm(textOf(imageStage, 'ENTRYPOINT'))).toEqual(['grapevine']);
+    expect(execForm(textOf(imageStage, 'ENTRYPOINT'))).toEqual(['docker-entrypoint.sh']);
     expect(textOf(imageStage, 'USER')).toBe('node');
   });
 

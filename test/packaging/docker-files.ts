@@ -21,6 +21,7 @@ const composeForm = z.strictObject({
     z.strictObject({
       image: z.string(),
       build: z.string().optional(),
+      pull_policy: z.literal('never').optional(),
       command: z.union([z.string(), texts]),
       entrypoint: texts.optional(),
       working_dir: z.string().optional(),
@@ -75,7 +76,8 @@ export async function configOf(args: readonly string[]): Promise<AgentConfig> {
   for (const option of agentOptions()) command.addOption(option);
   const [agent, ...given] = args;
   const fileFlag = '-config-file=/fleet/';
-  const flags = given.filter((flag) => !flag.startsWith(fileFlag));
+  // Other files are made when the containers start.
+  const flags = given.filter((flag) => !flag.startsWith('-config-file='));
   const paths = given.flatMap((flag) =>
     flag.startsWith(fileFlag) ? join(projectRoot(), 'deploy/fleet', flag.slice(fileFlag.length)) : [],
   );

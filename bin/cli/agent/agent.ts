@@ -19,7 +19,8 @@ export function registerAgent(program: Command): void {
         'SIGHUP reloads services and checks, SIGUSR1 prints metrics, SIGINT and SIGTERM stop it.\n' +
         'SIGALRM stops it for a restart: it does not leave, so its node keeps its sessions and locks.',
     );
-  const loadConfig = addAgentFlags(command);
+  // Only the entry point of the container image sets this variable.
+  const loadConfig = addAgentFlags(command, process.env['GRAPEVINE_IMAGE_VOLUMES']);
   command
     .addHelpText(
       'after',
@@ -41,7 +42,10 @@ without starting anything.`,
 }
 
 /** Adds the flags of `consul agent`. Returns how to load the configuration that they give; undefined after errors, which it prints. */
-export function addAgentFlags(command: Command): () => Promise<AgentConfig | undefined> {
+export function addAgentFlags(
+  command: Command,
+  imageVolumes?: string,
+): () => Promise<AgentConfig | undefined> {
   // One list for both flags: their order among each other decides which file wins.
   const paths: string[] = [];
   const collect = (path: string): readonly string[] => {
@@ -73,22 +77,27 @@ export function addAgentFlags(command: Command): () => Promise<AgentConfig | und
       listFlag('hcl', 'text', 'Configuration in HCL; wins over files and flags.').helpGroup(configuration),
     );
   for (const option of agentOptions()) command.addOption(option);
-  return () => load(command.opts(), paths);
+  return () => load(command.opts(), paths, imageVolumes);
 }
 
 async function load(
   options: Readonly<Record<string, unknown>>,
   paths: readonly string[],
+  imageVolumes: string | undefined,
 ): Promise<AgentConfig | undefined> {
   allowSlowAddresses();
   const { loadAgentConfig } = await import('../../../compat/config/load-config.ts');
   const given = loadOptions(options, paths);
-  let loaded = await loadAgentConfig(given);
+  let loaded =
+    imageVolumes === undefined
+      ? await loadAgentConfig(given)
+      : await (await import('./in-image.ts')).loadInImage(given, imageVolumes);
   if (loaded.ok) {
+    const { loadOptions: used } = loaded.value;
     const { adoptedDatacenter } = await import('../../gateway/adopt-datacenter.ts');
     const datacenter = await adoptedDatacenter(loaded.value, (text) => console.error(`==> ${text}`));
     if (datacenter !== undefined)
-      loaded = await loadAgentConfig({ ...given, flags: { ...given.flags, datacenter } });
+      loaded = await loadAgentConfig({ ...used, flags: { ...used.flags, datacenter } });
   }
   if (!loaded.ok) {
     const { renderProblems } = await import('../../../compat/config/problems.ts');
