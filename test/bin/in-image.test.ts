@@ -8,8 +8,6 @@ import { renderProblems } from '../../compat/config/problems.ts';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 import { describeNeeding } from '../support/tools.ts';
 
-// What needs mounts, users or process 1 is in test/packaging/docker.test.ts.
-
 let place: string;
 beforeEach(() => void (place = mkdtempSync(join(tmpdir(), 'grapevine-image-'))));
 afterEach(() => rmSync(place, { recursive: true }));
