@@ -12,6 +12,7 @@ import { findTarget, openClient } from '../../compat/cli/shared/http-client.ts';
 import { Api, jsonOf } from '../../compat/cli/shared/api.ts';
 import type { ClientFlags } from '../../compat/cli/shared/client-flags.ts';
 import { TestAuthority } from '../support/certificates.ts';
+import { describeNeeding } from '../support/tools.ts';
 
 describe('where the client connects', () => {
   const shown = (flags: ClientFlags, env: Record<string, string> = {}): string => {
@@ -120,28 +121,30 @@ describe('requests', () => {
     });
   });
 
-  test('over HTTPS need the CA of the certificate, and say so without it', async () => {
-    const authority = new TestAuthority();
-    const { certFile, keyFile } = authority.issue('gateway');
-    const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile) };
-    const secure = createTlsServer(tls, (_request, response) => response.end('here'));
-    await once(secure.listen(0, '127.0.0.1'), 'listening');
-    const httpAddr = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
-    const ask = async (flags: ClientFlags): Promise<string> => {
-      const client = openClient({ httpAddr, ...flags }, {});
-      const answer = client.ok ? await client.value.request('GET', '/') : client;
-      return answer.ok ? answer.value.body.toString() : answer.error;
-    };
-    try {
-      expect(await ask({ caFile: authority.caFile })).toBe('here');
-      expect(await ask({})).toMatch(
-        /x509: certificate signed by unknown authority \(name its CA with -ca-file/,
-      );
-    } finally {
-      secure.close();
-      secure.closeAllConnections();
-      authority.remove();
-    }
+  describeNeeding(['openssl'], 'with TLS', () => {
+    test('over HTTPS need the CA of the certificate, and say so without it', async () => {
+      const authority = new TestAuthority();
+      const { certFile, keyFile } = authority.issue('gateway');
+      const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile) };
+      const secure = createTlsServer(tls, (_request, response) => response.end('here'));
+      await once(secure.listen(0, '127.0.0.1'), 'listening');
+      const httpAddr = `https://127.0.0.1:${(secure.address() as AddressInfo).port}`;
+      const ask = async (flags: ClientFlags): Promise<string> => {
+        const client = openClient({ httpAddr, ...flags }, {});
+        const answer = client.ok ? await client.value.request('GET', '/') : client;
+        return answer.ok ? answer.value.body.toString() : answer.error;
+      };
+      try {
+        expect(await ask({ caFile: authority.caFile })).toBe('here');
+        expect(await ask({})).toMatch(
+          /x509: certificate signed by unknown authority \(name its CA with -ca-file/,
+        );
+      } finally {
+        secure.close();
+        secure.closeAllConnections();
+        authority.remove();
+      }
+    });
   });
 
   test('answers that are no JSON are shown', () => {

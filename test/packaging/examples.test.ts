@@ -9,6 +9,7 @@ import { decodeFragment } from '../../compat/config/decode-fragment.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { defaultThresholds } from '../../migration/report/thresholds.ts';
 import { projectRoot } from '../support/agent-process.ts';
+import { describeNeeding } from '../support/tools.ts';
 
 const root = projectRoot();
 const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
@@ -83,45 +84,47 @@ test('every metric that the documents name is counted', () => {
   expect(named.problems).toEqual([]);
 });
 
-test('every file and script of the project that the documents name is there', () => {
-  const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], {
-    cwd: root,
-    encoding: 'utf8',
-  }).split('\n');
-  const paths = problems(
-    /`((?:src|compat|migration|bin|ui|test|bench|scripts|deploy)\/[a-zA-Z0-9_./-]+)`/g,
-    ([, path = '']) =>
-      files.some((file) => file === path || file.startsWith(`${path.replace(/\/$/, '')}/`))
-        ? undefined
-        : path,
-  );
-  expect(paths.found).toBeGreaterThan(30);
-  expect(paths.problems).toEqual([]);
-  const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
-    scripts: Record<string, string>;
-  };
-  const named = problems(/npm run ([a-z:-]+)/g, ([, name = '']) =>
-    scripts[name] === undefined ? name : undefined,
-  );
-  expect(named.found).toBeGreaterThan(10);
-  expect(named.problems).toEqual([]);
-});
-
-test('every environment variable that the documents name is read somewhere', () => {
-  const code = execFileSync(
-    'git',
-    ['grep', '-hoE', '(GRAPEVINE|CONSUL)_[A-Z_]+', '--', '*.ts', '*.js', '*.sh'],
-    {
+describeNeeding(['git'], 'in a clone', () => {
+  test('every file and script of the project that the documents name is there', () => {
+    const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], {
       cwd: root,
       encoding: 'utf8',
-    },
-  );
-  const known = new Set(code.split('\n'));
-  const named = problems(/\b(?:GRAPEVINE|CONSUL)_[A-Z_]+/g, ([name = '']) =>
-    known.has(name) ? undefined : name,
-  );
-  expect(named.found).toBeGreaterThan(10);
-  expect(named.problems).toEqual([]);
+    }).split('\n');
+    const paths = problems(
+      /`((?:src|compat|migration|bin|ui|test|bench|scripts|deploy)\/[a-zA-Z0-9_./-]+)`/g,
+      ([, path = '']) =>
+        files.some((file) => file === path || file.startsWith(`${path.replace(/\/$/, '')}/`))
+          ? undefined
+          : path,
+    );
+    expect(paths.found).toBeGreaterThan(30);
+    expect(paths.problems).toEqual([]);
+    const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+      scripts: Record<string, string>;
+    };
+    const named = problems(/npm run ([a-z:-]+)/g, ([, name = '']) =>
+      scripts[name] === undefined ? name : undefined,
+    );
+    expect(named.found).toBeGreaterThan(10);
+    expect(named.problems).toEqual([]);
+  });
+
+  test('every environment variable that the documents name is read somewhere', () => {
+    const code = execFileSync(
+      'git',
+      ['grep', '-hoE', '(GRAPEVINE|CONSUL)_[A-Z_]+', '--', '*.ts', '*.js', '*.sh'],
+      {
+        cwd: root,
+        encoding: 'utf8',
+      },
+    );
+    const known = new Set(code.split('\n'));
+    const named = problems(/\b(?:GRAPEVINE|CONSUL)_[A-Z_]+/g, ([name = '']) =>
+      known.has(name) ? undefined : name,
+    );
+    expect(named.found).toBeGreaterThan(10);
+    expect(named.problems).toEqual([]);
+  });
 });
 
 const units: Readonly<Record<string, number>> = {

@@ -10,6 +10,7 @@ import { checkKind } from '../../../compat/checks/probe.ts';
 import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
+import { describeNeeding } from '../../support/tools.ts';
 import { makeCertificate } from './certificate.ts';
 import { closedPort, listen, type TestServer } from './servers.ts';
 
@@ -33,7 +34,7 @@ function run(body: JsonObject) {
   return probe(new AbortController().signal);
 }
 
-describe('an H2PING check', () => {
+describeNeeding(['openssl'], 'an H2PING check', () => {
   let secure: TestServer;
   let plain: TestServer;
   beforeAll(async () => {

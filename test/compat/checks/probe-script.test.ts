@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { emptyCheck } from '../../../compat/checks/definition.ts';
 import { scriptProbe } from '../../../compat/checks/probe-script.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
 let dir: string;
 
@@ -46,19 +47,21 @@ describe('a script', () => {
     expect(output).toBe('Captured 30 of 13893 bytes\n...\n2995\n2996\n2997\n2998\n2999\n3000\n');
   });
 
-  test('a script that takes too long is killed with all its child processes', async () => {
-    const pidFile = join(dir, 'pid');
-    const result = await shell(`echo part; sleep 300 & echo $! > ${pidFile}; wait`, 2e9);
-    expect(result).toMatchObject({
-      status: 'critical',
-      output: 'Timed out (2s) running check\n\npart\n',
+  describeNeeding(['Linux'], 'with /proc', () => {
+    test('a script that takes too long is killed with all its child processes', async () => {
+      const pidFile = join(dir, 'pid');
+      const result = await shell(`echo part; sleep 300 & echo $! > ${pidFile}; wait`, 2e9);
+      expect(result).toMatchObject({
+        status: 'critical',
+        output: 'Timed out (2s) running check\n\npart\n',
+      });
+      await result.settled;
+      const child = Number(readFileSync(pidFile, 'utf8'));
+      // The whole process group got SIGKILL. The test cannot wait for a process that is not its own child, so it looks
+      // again and again.
+      while (alive(child)) await new Promise((resolve) => setImmediate(resolve));
+      expect(child).toBeGreaterThan(0);
     });
-    await result.settled;
-    const child = Number(readFileSync(pidFile, 'utf8'));
-    // The whole process group got SIGKILL. The test cannot wait for a process that is not its own child, so it looks
-    // again and again.
-    while (alive(child)) await new Promise((resolve) => setImmediate(resolve));
-    expect(child).toBeGreaterThan(0);
   });
 
   test('after a timeout without output, the output is only the timeout', async () => {

@@ -11,78 +11,81 @@ import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { Query } from '../../../compat/wire/query.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { until } from '../../support/until.ts';
+import { describeNeeding } from '../../support/tools.ts';
 
-const authority = new TestAuthority();
-const { certFile, keyFile } = authority.issue('server', 'server.dc1.consul', '127.0.0.1');
-const closing: (() => void)[] = [];
-afterEach(() => closing.splice(0).forEach((close) => close()));
-afterAll(() => authority.remove());
+describeNeeding(['openssl'], 'the client of a light agent', () => {
+  const authority = new TestAuthority();
+  const { certFile, keyFile } = authority.issue('server', 'server.dc1.consul', '127.0.0.1');
+  const closing: (() => void)[] = [];
+  afterEach(() => closing.splice(0).forEach((close) => close()));
+  afterAll(() => authority.remove());
 
-function newClient(): GatewayClient {
-  const unset = { caPath: undefined, certFile: undefined, keyFile: undefined, serverName: undefined };
-  const client = new GatewayClient({ ...unset, caFile: authority.caFile, minVersion: 'TLSv1.2' });
-  closing.push(() => client.close());
-  return client;
-}
+  function newClient(): GatewayClient {
+    const unset = { caPath: undefined, certFile: undefined, keyFile: undefined, serverName: undefined };
+    const client = new GatewayClient({ ...unset, caFile: authority.caFile, minVersion: 'TLSv1.2' });
+    closing.push(() => client.close());
+    return client;
+  }
 
-/** Responds to the protocol with `answer`, if there is one, and holds the requests of clients. */
-async function gatewayWith(answer: object | undefined) {
-  const gateway = { url: '', handshakes: 0, held: new Map<string, ServerResponse>() };
-  const server = createServer(
-    { cert: readFileSync(certFile), key: readFileSync(keyFile) },
-    ({ url = '' }, res) => {
-      if (!url.includes('/agents/')) gateway.held.set(url, res);
-      else if (answer !== undefined) res.end(JSON.stringify(answer));
+  /** Responds to the protocol with `answer`, if there is one, and holds the requests of clients. */
+  async function gatewayWith(answer: object | undefined) {
+    const gateway = { url: '', handshakes: 0, held: new Map<string, ServerResponse>() };
+    const server = createServer(
+      { cert: readFileSync(certFile), key: readFileSync(keyFile) },
+      ({ url = '' }, res) => {
+        if (!url.includes('/agents/')) gateway.held.set(url, res);
+        else if (answer !== undefined) res.end(JSON.stringify(answer));
+      },
+    ).on('secureConnection', () => (gateway.handshakes += 1));
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    closing.push(() => server.close().closeAllConnections());
+    gateway.url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    return gateway;
+  }
+
+  test('heartbeats over HTTPS share one connection', async () => {
+    const [gateway, client] = [await gatewayWith({ kind: 'detached' }), newClient()];
+    for (let n = 0; n < 5; n++)
+      expect(await client.heartbeat(gateway.url, { id: '' }, 60_000)).toEqual({ kind: 'detached' });
+    expect(gateway.handshakes).toBe(1);
+  });
+
+  test.each<[string, Move['fault'], object | undefined, number]>([
+    ['responds again', 'silent', { isSound: false }, 200],
+    ['stays silent', 'silent', undefined, 500],
+    ['still cannot write', 'hindered', { isSound: false }, 500],
+  ])(
+    'after a move from a gateway that %s, a renewal is sent again and a write is not',
+    async (_, fault, answer, status) => {
+      const [from, to] = [await gatewayWith(answer), await gatewayWith({})];
+      const link = { isAttached: true, gateway: from.url, beat: () => undefined };
+      const proxy = new GatewayProxy({
+        client: newClient(),
+        link: link as unknown as GatewayLink,
+        nodeName: 'host',
+        settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
+        usesCache: false,
+        responseHeaders: {},
+      });
+      const paths = ['/v1/kv/a', '/v1/session/renew/id'] as const;
+      const request = {
+        method: 'PUT',
+        query: Query.empty,
+        token: '',
+        body: Buffer.alloc(0),
+        header: () => undefined,
+      };
+      const replies = paths.map(
+        (path) => proxy.pass({ ...request, path, remoteAddress: '' } as unknown as ApiRequest).reply,
+      );
+      await until(() => from.held.size === 2);
+      link.gateway = to.url;
+      proxy.moved({ from: from.url, to: to.url, fault });
+      await until(() => to.held.size > 0);
+      to.held.get(paths[1])?.end();
+      if (status === 200) from.held.get(paths[0])?.end();
+      expect(await Promise.all(replies)).toMatchObject([{ status }, { status: 200 }]);
+      expect([...to.held.keys()]).toEqual([paths[1]]);
     },
-  ).on('secureConnection', () => (gateway.handshakes += 1));
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  closing.push(() => server.close().closeAllConnections());
-  gateway.url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return gateway;
-}
-
-test('heartbeats over HTTPS share one connection', async () => {
-  const [gateway, client] = [await gatewayWith({ kind: 'detached' }), newClient()];
-  for (let n = 0; n < 5; n++)
-    expect(await client.heartbeat(gateway.url, { id: '' }, 60_000)).toEqual({ kind: 'detached' });
-  expect(gateway.handshakes).toBe(1);
+  );
 });
-
-test.each<[string, Move['fault'], object | undefined, number]>([
-  ['responds again', 'silent', { isSound: false }, 200],
-  ['stays silent', 'silent', undefined, 500],
-  ['still cannot write', 'hindered', { isSound: false }, 500],
-])(
-  'after a move from a gateway that %s, a renewal is sent again and a write is not',
-  async (_, fault, answer, status) => {
-    const [from, to] = [await gatewayWith(answer), await gatewayWith({})];
-    const link = { isAttached: true, gateway: from.url, beat: () => undefined };
-    const proxy = new GatewayProxy({
-      client: newClient(),
-      link: link as unknown as GatewayLink,
-      nodeName: 'host',
-      settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
-      usesCache: false,
-      responseHeaders: {},
-    });
-    const paths = ['/v1/kv/a', '/v1/session/renew/id'] as const;
-    const request = {
-      method: 'PUT',
-      query: Query.empty,
-      token: '',
-      body: Buffer.alloc(0),
-      header: () => undefined,
-    };
-    const replies = paths.map(
-      (path) => proxy.pass({ ...request, path, remoteAddress: '' } as unknown as ApiRequest).reply,
-    );
-    await until(() => from.held.size === 2);
-    link.gateway = to.url;
-    proxy.moved({ from: from.url, to: to.url, fault });
-    await until(() => to.held.size > 0);
-    to.held.get(paths[1])?.end();
-    if (status === 200) from.held.get(paths[0])?.end();
-    expect(await Promise.all(replies)).toMatchObject([{ status }, { status: 200 }]);
-    expect([...to.held.keys()]).toEqual([paths[1]]);
-  },
-);
