@@ -25,7 +25,7 @@ COPY docs docs
 COPY --from=build /grapevine/dist dist
 COPY bin/docker-entrypoint.sh /usr/local/bin/
 RUN ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine \
-  && ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/consul \
+  && ln -s /grapevine/dist/bin/grapevine.js /bin/consul \
   && install -d -o node -g node /var/lib/grapevine /consul /consul/config /consul/data
 USER node
 # A first start, so that those of the containers find what it compiled.
