@@ -34,7 +34,7 @@ RUN timeout --preserve-status 5 grapevine agent -dev > /dev/null
 VOLUME /var/lib/grapevine
 # HTTP, DNS, gossip inside the datacenter and between datacenters
 EXPOSE 8500 8600/tcp 8600/udp 8301/tcp 8301/udp 8302/tcp 8302/udp
-HEALTHCHECK --interval=10s --timeout=3s --start-period=60s \
+HEALTHCHECK --interval=10s --timeout=20s --start-period=120s \
   CMD ["node", "-e", "const host = require('os').networkInterfaces()[process.env.CONSUL_CLIENT_INTERFACE]?.[0].address ?? '127.0.0.1'; require('http').get(`http://${host}:8500/v1/grapevine/ready`, (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["docker-entrypoint.sh"]

@@ -45,12 +45,12 @@ x-files:
   - &eu -config-file=/fleet/eu.hcl
   - &us -config-file=/fleet/us.hcl
 
-# What an operator adds to those files.
+# What an operator adds to those files. The limits are wide, because all containers share one machine.
 x-settings: &settings >-
   -hcl=client_addr = "0.0.0.0"
   ports { http = 8500 }
   retry_join = ["eu-1", "eu-2", "eu-3"]
-  migration { source = "http://consul:8500" shadow { percent = 100 } limits { hold = "10s" } }
+  migration { source = "http://consul:8500" shadow { percent = 100 } limits { hold = "10s" lag = "30s" } }
 
 # The demo's data and clients. The image's health check is for gateways.
 x-script: &script
@@ -91,8 +91,8 @@ services:
     healthcheck:
       test: ['CMD', 'consul', 'operator', 'raft', 'list-peers', '-token-file=/etc/grapevine.d/root.token']
       interval: 5s
-      timeout: 3s
-      retries: 12
+      timeout: 20s
+      retries: 24
 
   seed:
     <<: *script
