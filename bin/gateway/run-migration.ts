@@ -10,6 +10,7 @@ import { openMigrator, type Migrator } from '../../migration/migrator.ts';
 import type { GatewayPort, PartMetrics, Leadership } from '../../migration/ports/gateway-port.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { evidenceFile } from '../../migration/report/shadow/evidence-store.ts';
@@ -54,6 +55,9 @@ const decodeBounds = {
 /** How often a wait for another gateway's log looks, beside at each commit. */
 const seenPollMs = 50;
 
+/** How long a stop waits for the migration's work. Docker kills a process 10 s after its signal. */
+const stopMsMax = 5000;
+
 type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /**
@@ -72,6 +76,15 @@ export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMi
   });
   return {
     ...migrator,
+    // Requests to a Consul that does not respond would hold up the stop. What they leave undone is repaired as after a crash.
+    stop: async () => {
+      const stopped = migrator.stop().then(() => true);
+      if ((await inTime(parts.fleet.port.clock, stopMsMax, stopped)) === true) return;
+      parts.log.warn(
+        {},
+        `the migration's work did not end within ${stopMsMax / 1000} s: stopping without it`,
+      );
+    },
     serve: async (body, from) => {
       const call: unknown = decode(body, decodeBounds);
       if (!isCall(call)) throw new Error('malformed call');

@@ -1,6 +1,9 @@
-import { afterEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { RunningCommand } from '../../clients/support/running-command.ts';
-import { describeRealConsul } from '../../support/real-consul.ts';
+import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
+import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
+import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { until } from '../../support/until.ts';
 import { sameServer, type Program } from './support.ts';
 
 /** Ends at the first signal, and prints which it was. */
@@ -92,5 +95,36 @@ describeRealConsul('the commands that lock and watch run get the signals that th
       command.signal('SIGTERM');
       expect(await command.exited()).toBe(0);
     }
+  });
+});
+
+describeRealConsul('a gateway whose Consul has stopped responding', () => {
+  let consul: AgentProcess;
+  let gateway: AgentProcess;
+  beforeAll(async () => {
+    consul = await startRealConsul();
+    // A stop that waited for its requests to Consul would outlast the test.
+    const migration = { source: consul.url, limits: { timeout: '1h' } };
+    gateway = await startGateway({ config: { log_level: 'info', migration } });
+  });
+  afterAll(async () => {
+    await consul.kill();
+    await Promise.all([gateway.stop(), consul.stop()]);
+  });
+
+  test('ends with 0 at SIGTERM during a rehearsal and a dual write', async () => {
+    const [program, ...before] = gatewayCommand();
+    const run = [...before, 'migrate', 'run', '-to', 'dual', `-http-addr=${gateway.url}`];
+    expect(await runCommand(program, run)).toMatchObject({ code: 0 });
+    const put = (path: string): Promise<unknown> =>
+      fetch(`${gateway.url}/v1/${path}`, { method: 'PUT', body: '{}' }).catch(() => undefined);
+    const rehearsal = put('grapevine/migration/rehearse');
+    await until(() => gateway.output().includes('prefix=_gw/rehearsal/ from=passthrough to=mirror'));
+    process.kill(consul.pid, 'SIGSTOP');
+    const write = put('kv/a');
+    await fetch(`${gateway.url}/v1/grapevine/ready`);
+    process.kill(gateway.pid, 'SIGTERM');
+    expect(await gateway.exited()).toBe(0);
+    await Promise.all([rehearsal, write]);
   });
 });
