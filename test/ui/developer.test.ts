@@ -245,6 +245,32 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     expect(await (await api('kv/shop/old?keys')).json()).toEqual(['shop/older']);
   });
 
+  test.each([
+    ['key', () => put('kv/shop/busy/new', 'x'), 'Delete 2 keys', 'No key is locked'],
+    ['lock', () => lock({ Name: 'late' }, 'shop/busy/a'), 'Delete 1 key', '1 key is locked'],
+  ])('is asked again if a folder gains a %s while the question is open', async (_, gain, label, locks) => {
+    await put('kv/shop/busy/a', 'x');
+    await open('keys/shop/busy/');
+    await press(button('Delete folder'));
+    await tabTo(button('Delete 1 key'));
+    await gain();
+    await page.keyboard.press('Enter');
+    await dialog().getByText('nothing was deleted').waitFor();
+    await dialog().getByText(locks).waitFor();
+    expect(await valueOf('shop/busy/a')).toBeDefined();
+    await press(button(label));
+    await dialog().waitFor({ state: 'detached' });
+    expect((await api('kv/shop/busy/?keys')).status).toBe(404);
+  });
+
+  test('is not led to the parent folder by a folder that is named ..', async () => {
+    await put('txn', [{ KV: { Verb: 'set', Key: 'shop/odd/../a', Value: '' } }]);
+    await open('keys/shop/odd/');
+    await press(page.getByRole('link', { name: '../' }));
+    await page.getByText('shop/odd/../ cannot be opened').waitFor();
+    expect(await button('Delete folder').count()).toBe(0);
+  });
+
   test('ends a session after a question that names what it deletes', async () => {
     const id = await lock({ Name: 'cron', Behavior: 'delete' }, 'shop/cron/a', 'shop/cron/b', 'secret/c');
     await open('locks');
@@ -341,10 +367,15 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     expect(await page.getByRole('alert').count()).toBe(0);
   });
 
-  test('has the token remembered only on request, and logs out of all tabs', async () => {
+  test('has the token remembered only on request, and logs out of all tabs, also of one that is elsewhere', async () => {
     const address = `${gateway.url}/ui/keys/common/motd`;
     await page.goto(address);
     await logIn(developer);
+    const away = await context.newPage();
+    page = away;
+    await page.goto(address);
+    await logIn(developer);
+    await page.goto('about:blank');
     page = await context.newPage();
     await page.goto(address);
     await logIn(developer, { remember: true });
@@ -352,9 +383,13 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     await page.goto(address);
     await value().waitFor();
     await press(button('Log out'));
+    await away.goBack();
     for (page of context.pages()) {
       await page.getByText('Nothing is visible without a token.').waitFor();
-      expect(await page.evaluate('localStorage.length + sessionStorage.length')).toBe(0);
+      expect(await page.evaluate('JSON.stringify([localStorage, sessionStorage])')).not.toContain(developer);
     }
+    await logIn(developer);
+    await page.reload();
+    await value().waitFor();
   });
 });

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { ReferenceFleet } from '../support/reference/fleet.ts';
@@ -89,6 +90,10 @@ describeBrowser('the UI of the reference fleet', describe, () => {
     await page.getByText(/This is a read-only copy, [\d.]+ s old\. Its home is dc1/).waitFor();
     await page.getByRole('textbox', { name: 'Value' }).waitFor();
     expect(await page.getByRole('button', { name: /Delete|Save/ }).count()).toBe(0);
+    await page.evaluate(accessibilityChecker);
+    expect(await page.evaluate('axe.run().then((found) => found.violations.map(({ id }) => id))')).toEqual(
+      [],
+    );
     await picture(page, 'followed-key');
     await page.getByRole('link', { name: 'Open it in dc1' }).press('Enter');
     await page.getByRole('button', { name: 'Delete' }).waitFor();

@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import { MigrationPage } from './migration/page.tsx';
 import { AccessPage } from './pages/access.tsx';
 import { KeyPage } from './pages/key.tsx';
-import { KeysPage } from './pages/keys.tsx';
+import { KeysPage, UnreachableKey } from './pages/keys.tsx';
 import { LocksPage } from './pages/locks.tsx';
 import { MembersPage } from './pages/members.tsx';
 import { NodePage, NodesPage } from './pages/nodes.tsx';
@@ -18,6 +18,7 @@ import { TokenPrompt } from './parts/token-prompt.tsx';
 import { servesOtherDatacenters, usePlace, type PageName, type Place } from './place.ts';
 import { RightsProvider, useAskedRights, useMay } from './rights.ts';
 import { token } from './token.ts';
+import { isRewritten } from './value.ts';
 
 const titles: Readonly<Record<PageName, string>> = {
   overview: 'Overview',
@@ -116,6 +117,7 @@ function Page({ page, name }: Place) {
     case 'nodes':
       return name === '' ? <NodesPage /> : <NodePage name={name} />;
     case 'keys':
+      if (isRewritten(name)) return <UnreachableKey name={name} />;
       return name === '' || name.endsWith('/') ? <KeysPage prefix={name} /> : <KeyPage name={name} />;
     case 'locks':
       return <LocksPage />;

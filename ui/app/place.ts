@@ -1,5 +1,5 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { escapedPath } from './value.ts';
+import { escapedPath, isRewritten } from './value.ts';
 
 /** Path under which the pages are served, with a slash at both ends. */
 export const base = document.documentElement.dataset['base'] ?? '/ui/';
@@ -84,7 +84,9 @@ export function shownDatacenter(): string {
 export function addressOf({ page, name, datacenter = shownDatacenter() }: Place): string {
   const query =
     datacenter !== '' && servesOtherDatacenters(page) ? `?dc=${encodeURIComponent(datacenter)}` : '';
-  return `${base}${page}${name === '' ? '' : `/${escapedPath(name)}`}${query}`;
+  // With its slashes escaped, the name stays as it is.
+  const path = isRewritten(name) ? encodeURIComponent(name) : escapedPath(name);
+  return `${base}${page}${name === '' ? '' : `/${path}`}${query}`;
 }
 
 const moved = 'grapevine-moved';

@@ -1,27 +1,30 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 
 const storageKey = 'grapevine-token';
+/** The time of the browser's last logout. A tab keeps the one that it saw at its login. */
+const logoutKey = 'grapevine-logout';
 const listeners = new Set<() => void>();
-const logouts = new BroadcastChannel('grapevine-logout');
 
 function changed(): void {
   for (const listener of listeners) listener();
 }
 
-function forget(): void {
-  sessionStorage.removeItem(storageKey);
-  changed();
+/** A tab that is closed, discarded or on another page during a logout gets no event, and returns with its storage. */
+function tokenOfTab(): string | null {
+  if (sessionStorage.getItem(logoutKey) !== localStorage.getItem(logoutKey))
+    sessionStorage.removeItem(storageKey);
+  return sessionStorage.getItem(storageKey);
 }
 
-logouts.addEventListener('message', forget);
 addEventListener('storage', changed);
+addEventListener('pageshow', changed);
 
 /**
  * The ACL token that requests carry: this tab's own, or else the one that the browser remembers. It is never in an address
  * or a cookie, which other ports of the host would receive.
  */
 export const token = {
-  get: (): string => sessionStorage.getItem(storageKey) ?? localStorage.getItem(storageKey) ?? '',
+  get: (): string => tokenOfTab() ?? localStorage.getItem(storageKey) ?? '',
 
   isRemembered: (): boolean => localStorage.getItem(storageKey) === token.get(),
 
@@ -31,6 +34,9 @@ export const token = {
       sessionStorage.removeItem(storageKey);
     } else {
       if (localStorage.getItem(storageKey) === secret) localStorage.removeItem(storageKey);
+      const lastLogout = localStorage.getItem(logoutKey);
+      if (lastLogout === null) sessionStorage.removeItem(logoutKey);
+      else sessionStorage.setItem(logoutKey, lastLogout);
       sessionStorage.setItem(storageKey, secret);
     }
     changed();
@@ -39,9 +45,8 @@ export const token = {
   /** Applies to all tabs. */
   logOut(): void {
     localStorage.removeItem(storageKey);
-    // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a channel has no target origin
-    logouts.postMessage(null);
-    forget();
+    localStorage.setItem(logoutKey, String(Date.now()));
+    changed();
   },
 
   /** The token, and a new rendering whenever it changes. */

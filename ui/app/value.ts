@@ -26,6 +26,11 @@ export function escapedPath(name: string): string {
   return name.split('/').map(encodeURIComponent).join('/');
 }
 
+/** Whether browsers or servers rewrite an address with this name, so that it would reach another key or folder. */
+export function isRewritten(name: string): boolean {
+  return /(^|\/)\.{1,2}(\/|$)|^\/|\/\//.test(name);
+}
+
 export function keyPath(key: string): string {
   return `/v1/kv/${escapedPath(key)}`;
 }

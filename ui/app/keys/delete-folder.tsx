@@ -1,23 +1,43 @@
+import { useState } from 'preact/hooks';
 import type { KeyEntry } from '../consul.ts';
-import { useLive, wholeCatalogMs } from '../live.ts';
+import { ask, type Problem, useAnswer } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { plural, visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
+import { token } from '../token.ts';
 import { folderOf, keyPath } from '../value.ts';
 import { KeyNames } from './key-names.tsx';
 
-/** The count is complete, because only a token that may write every key of a folder can delete the folder. */
+const withHolder = ({ Key, Session }: KeyEntry): string => `${Session ?? ''} ${Key}`;
+
+/**
+ * The count is complete, because only a token that may write every key of a folder can delete the folder. The question does
+ * not change while it is read: it is asked again if the folder has gained a key or a lock.
+ */
 export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }) {
   const path = `${keyPath(prefix)}?recurse`;
-  const entries = useLive<readonly KeyEntry[]>(path, wholeCatalogMs);
+  const [round, setRound] = useState(0);
+  const entries = useAnswer<readonly KeyEntry[]>(path, { version: String(round) });
+  const check = async (): Promise<Problem | undefined> => {
+    const now = await ask(path, { secret: token.get() });
+    if (!now.ok && now.problem.status !== 404) return now.problem;
+    const named = new Set(entries.value?.map(withHolder));
+    if (now.ok && (now.body as readonly KeyEntry[]).every((entry) => named.has(withHolder(entry))))
+      return undefined;
+    setRound(round + 1);
+    return {
+      status: 0,
+      text: 'The folder has changed meanwhile, so nothing was deleted. Read the question again.',
+    };
+  };
   const count = entries.problem === undefined ? entries.value?.length : undefined;
   return (
     <WriteDialog
       title={`Delete the folder ${visible(prefix)}?`}
       label={count ? `Delete ${plural(count, 'key')}` : 'Delete'}
       isDanger
-      write={count ? { method: 'DELETE', path } : undefined}
+      write={count ? { method: 'DELETE', path, check } : undefined}
       onDone={() => go({ page: 'keys', name: folderOf(prefix) })}
       onClose={onClose}
     >

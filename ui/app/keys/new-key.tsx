@@ -5,11 +5,8 @@ import { visible } from '../parts/text.ts';
 import { send } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { useStateOfToken } from '../token.ts';
-import { type Format, formatOf, keyPath } from '../value.ts';
+import { type Format, formatOf, isRewritten, keyPath } from '../value.ts';
 import { useEditor, ValueField } from './value-field.tsx';
-
-/** Browsers and servers rewrite an address with such a part, so another key would be written. */
-const rewritten = /(^|\/)\.{1,2}(\/|$)|^\/|\/\//;
 
 /** Stores name and value in one write, which leaves an existing key as it is. */
 export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }) {
@@ -24,7 +21,7 @@ export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly 
   const isFolder = name.endsWith('/');
   const create = async (): Promise<void> => {
     if (!field.current?.reportValidity()) return;
-    const failure = rewritten.test(name)
+    const failure = isRewritten(name)
       ? { status: 0, text: 'No part of a name can be empty, “.” or “..”. Choose another name.' }
       : await send({
           method: 'PUT',

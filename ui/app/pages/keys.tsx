@@ -72,6 +72,19 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
   );
 }
 
+/** Stands in place of a page whose buttons would act on another key or folder than the one that it names. */
+export function UnreachableKey({ name }: { readonly name: string }) {
+  return (
+    <>
+      <KeyHeading name="" />
+      <p class="card">
+        <code>{visible(name)}</code> cannot be opened: a part of it is empty, “.” or “..”, so its address
+        leads to another key. Use <code>/v1/txn</code> for such a key.
+      </p>
+    </>
+  );
+}
+
 /** Consul answers 404 for a prefix without keys. */
 function asEmpty(live: Live<readonly string[]>): Live<readonly string[]> {
   return live.problem?.status === 404 ? { value: [] } : live;

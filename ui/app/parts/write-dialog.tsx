@@ -11,14 +11,19 @@ export interface Write {
   readonly body?: string;
   /** What it means when the gateway responds with `false`. */
   readonly ifRefused?: string;
+  /** For a write that has no `cas`: a last look at what it destroys. A problem stops the write. */
+  readonly check?: () => Promise<Problem | undefined>;
 }
 
 /** Sends a write to which the gateway responds with `true` or `false`. Returns undefined if it was applied. */
 export async function send({
   path,
   ifRefused = 'Nothing was changed.',
+  check,
   ...request
 }: Write): Promise<Problem | undefined> {
+  const objection = await check?.();
+  if (objection !== undefined) return objection;
   const answer = await ask(path, { secret: token.get(), ...request });
   if (!answer.ok) return answer.problem;
   return answer.body === true ? undefined : { status: 0, text: ifRefused };
