@@ -292,6 +292,7 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
   test('frees a stuck lock on the page of its key', async () => {
     await lock({ Name: 'stuck' }, 'shop/leader');
     await open('keys/shop/leader');
+    await page.getByText(/Locked by the session .* \(stuck\) on \S+:/).waitFor();
     await press(button('End session'));
     await dialog().getByText('This releases 1 lock, and deletes no key').waitFor();
     await press(button('End the session'));

@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
-import type { KeyEntry, Why } from '../consul.ts';
+import type { KeyEntry, HeldSession, Why } from '../consul.ts';
 import { EndSession } from '../keys/end-session.tsx';
 import { HomeNotice, useHome } from '../keys/home.tsx';
 import { useEditor } from '../keys/value-field.tsx';
@@ -9,6 +9,7 @@ import { DeleteButton } from '../parts/delete-button.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
+import { visible } from '../parts/text.ts';
 import { send } from '../parts/write-dialog.tsx';
 import { go, shownDatacenter } from '../place.ts';
 import { useMay, useRights } from '../rights.ts';
@@ -100,10 +101,21 @@ function KeyCard(props: {
 function Lock({ session }: { readonly session: string }) {
   const { write } = useRights();
   const [isEnding, setEnding] = useState(false);
+  const [holder] =
+    useAnswer<readonly Pick<HeldSession, 'Name' | 'Node'>[] | null>(
+      `/v1/session/info/${encodeURIComponent(session)}`,
+    ).value ?? [];
   return (
     <div class="notice row lock">
       <span>
-        Locked by the session <code>{session}</code>: see <Link to={{ page: 'locks', name: '' }}>locks</Link>.
+        Locked by the session <code>{session}</code>
+        {holder !== undefined && (
+          <>
+            {holder.Name !== '' && ` (${visible(holder.Name)})`} on{' '}
+            <Link to={{ page: 'nodes', name: holder.Node }}>{visible(holder.Node)}</Link>
+          </>
+        )}
+        : see <Link to={{ page: 'locks', name: '' }}>locks</Link>.
       </span>
       {write && (
         <button type="button" class="danger small quiet" onClick={() => setEnding(true)}>

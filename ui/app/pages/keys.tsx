@@ -50,7 +50,7 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
         {(all) => (
           <List
             label="Keys"
-            rows={all.filter((name) => shown(name).toLowerCase().includes(wanted))}
+            rows={all.filter((name) => shown(name).toLowerCase().includes(wanted)).toSorted(foldersFirst)}
             keyOf={(name) => name}
             empty={all.length === 0 ? 'No keys here' : 'Nothing here matches'}
             columns={[
@@ -70,6 +70,10 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
       </Loaded>
     </>
   );
+}
+
+function foldersFirst(a: string, b: string): number {
+  return Number(b.endsWith('/')) - Number(a.endsWith('/'));
 }
 
 /** Stands in place of a page whose buttons would act on another key or folder than the one that it names. */

@@ -87,7 +87,8 @@ function Instances({ service, filter }: { readonly service: ServiceSummary; read
     return <Health counts={countsOf(instances.map(({ Checks }) => statusOf(Checks)))} />;
   return (
     <span class="hint">
-      {InstanceCount}, not all passing{problem && `: ${visible(problem.text)}`}
+      <StatusChip status={worstOf(service)} /> {InstanceCount.toLocaleString('en')}, not all passing
+      {problem && `: ${visible(problem.text)}`}
     </span>
   );
 }

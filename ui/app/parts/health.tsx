@@ -45,7 +45,7 @@ export function Health({ counts }: { readonly counts: StatusCounts }) {
     <span class="chips">
       {shown.map((status) => (
         <Chip key={status} tone={toneOf(status)}>
-          {counts[status]} {status}
+          {counts[status].toLocaleString('en')} {status}
         </Chip>
       ))}
     </span>

@@ -9,14 +9,16 @@ export function TokenButton() {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="small" onClick={() => setOpen(true)}>
-        {secret === '' ? 'Token' : 'Token ✓'}
-      </button>
-      {secret !== '' && (
-        <button type="button" class="small" onClick={() => token.logOut()}>
-          Log out
+      <span class="account">
+        <button type="button" class="small" onClick={() => setOpen(true)}>
+          {secret === '' ? 'Token' : 'Token ✓'}
         </button>
-      )}
+        {secret !== '' && (
+          <button type="button" class="small" onClick={() => token.logOut()}>
+            Log out
+          </button>
+        )}
+      </span>
       {isOpen && <TokenDialog onClose={() => setOpen(false)} />}
     </>
   );
