@@ -1,4 +1,5 @@
 import { EventEmitter } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { callerWith } from '../compat/acl/access-control.ts';
 import { allowsAll } from '../compat/acl/authorizer.ts';
 import { countResponse } from '../compat/http/count-response.ts';
@@ -6,10 +7,17 @@ import type { Exchange } from '../compat/http/exchange.ts';
 import { ResponseCounts, type ResponseSink } from '../compat/wire/response-counts.ts';
 import { Redactor } from '../migration/report/rules/redactor.ts';
 import { SubjectCounter } from '../migration/report/subjects/subject-counter.ts';
+import { startRealConsul } from '../test/support/real-consul.ts';
+import { Clients, type Round } from './migration/clients.ts';
+import { type MigratingGateway, startMigratingGateway, until } from './migration/migrating-gateway.ts';
 
-// The CPU time that counting adds to a response during a migration, without sockets.
+// `npm run build && node bench/counting.ts`: the CPU time of counting a response, as a share of all that a migrating gateway spends
+// on a request. A gateway cannot turn counting off, so counting is measured here, without sockets. The gateway is a real one, and
+// gets the cheapest requests: reads of a small key, without TLS or ACLs.
 
 const requests = 200_000;
+const roundMs = 5000;
+const body = 'x'.repeat(1000);
 
 function microsOf(sink: ResponseSink | undefined, clients: number): number {
   const all = Array.from({ length: clients }, (_, n) => ({
@@ -30,7 +38,9 @@ function microsOf(sink: ResponseSink | undefined, clients: number): number {
           writableFinished: true,
           statusCode: 200,
         });
-        countResponse(sink, { req, res } as unknown as Exchange);
+        const exchange = { req, res } as unknown as Exchange;
+        countResponse(sink, exchange);
+        exchange.res.onBody?.(body);
         res.emit('close');
       }
   };
@@ -41,12 +51,12 @@ function microsOf(sink: ResponseSink | undefined, clients: number): number {
   return (user + system) / requests;
 }
 
-for (const clients of [10, 10_000]) {
+function countingMicros(clients: number): number {
   const sent = new ResponseCounts();
   const subjects = new SubjectCounter(
     { nodeName: 'gw', datacenter: 'dc1' },
     new Redactor('redacted', 'per-run', new Uint8Array(32)),
-    0,
+    () => 0,
   );
   subjects.open(undefined);
   const sink: ResponseSink = {
@@ -55,8 +65,52 @@ for (const clients of [10, 10_000]) {
       if (asker !== undefined) subjects.add(each, asker);
     },
   };
-  const [off, byKind, bySubject] = [undefined, sent, sink].map((each) => microsOf(each, clients).toFixed(2));
-  console.log(
-    `${clients} tokens, µs for a response: ${off} without counting, ${byKind} by kind, ${bySubject} by subject too`,
-  );
+  return microsOf(sink, clients) - microsOf(undefined, clients);
+}
+
+/** Linux counts in hundredths of a second. */
+function cpuMicros(pid: number): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? [];
+  return (Number(fields[11]) + Number(fields[12])) * 10_000;
+}
+
+async function requestMicros({ url, pid }: MigratingGateway['gateway']): Promise<number> {
+  const clients = await Clients.open({ host: '127.0.0.1', port: Number(new URL(url).port) }, 32);
+  const round = (): Promise<Round> => clients.round(roundMs, (wire, n) => wire.get(`/v1/kv/app/${n % 100}`));
+  await round();
+  const before = cpuMicros(pid);
+  const { tookMs } = await round();
+  clients.close();
+  return (cpuMicros(pid) - before) / tookMs.length;
+}
+
+const costs = [10, 10_000].map((tokens) => ({ tokens, micros: countingMicros(tokens) }));
+const consul = await startRealConsul();
+let migrating: MigratingGateway | undefined;
+try {
+  for (let n = 0; n < 100; n += 1)
+    await (await fetch(`${consul.url}/v1/kv/app/${n}`, { method: 'PUT', body: 'x' })).text();
+  migrating = await startMigratingGateway(consul.url);
+  for (const steps of [[], ['mirror', 'dual', 'shadow'], ['local-reads'], ['cutover']] as const) {
+    for (const phase of steps) {
+      const order = { prefix: 'app/', phase, override: true, reason: 'a bench has no time' };
+      const { client } = migrating;
+      await until(phase, 120, async () =>
+        /"result":\s*"done"/.test(
+          (await client.put('/v1/grapevine/migration/step', JSON.stringify(order))).text,
+        ),
+      );
+    }
+    const whole = await requestMicros(migrating.gateway);
+    const shares = costs.map(
+      ({ tokens, micros }) =>
+        `${((100 * micros) / whole).toFixed(1)} % (${micros.toFixed(2)} µs) with ${tokens} tokens`,
+    );
+    console.log(
+      `${steps.at(-1) ?? 'passthrough'}: of ${whole.toFixed(1)} µs for a request, counting takes ${shares.join(', ')}`,
+    );
+  }
+} finally {
+  await migrating?.stop();
+  await consul.stop();
 }
