@@ -6,6 +6,7 @@ import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText } from './number-text.ts';
 import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
 import { subjectGaps } from './subjects/subject-text.ts';
+import { seenWritesText } from './traffic.ts';
 
 // What clients would notice, in sentences that need no statistics.
 
@@ -203,7 +204,7 @@ export function bypassTexts({ operations }: Report): readonly string[] {
   const { bypassed = [], bypassWrites = 0, lastBypassAt } = operations ?? {};
   if (bypassed.length === 0 && lastBypassAt !== undefined)
     return [
-      `At least ${plural(bypassWrites ?? 0, 'write')}, the last at ${clockText(lastBypassAt)} (-reveal names the keys)`,
+      `${seenWritesText(bypassWrites ?? 0)}. The last was at ${clockText(lastBypassAt)} (-reveal names the keys)`,
     ];
   return bypassed
     .slice(0, 5)

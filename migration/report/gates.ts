@@ -5,7 +5,7 @@ import type { ReportGateName } from './gate-names.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits, Thresholds } from './thresholds.ts';
-import { isWindowWhole, recentMs, wantedRate, windowMsMin } from './traffic.ts';
+import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
 
 /**
  * Checks whether a report allows a cutover. `nowMs`: wall clock, for the age of the report. A gate whose figure is not
@@ -395,9 +395,10 @@ function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
       title: 'Writes that bypass the gateways',
       value: operations?.bypassWrites,
       max: limits.bypassWritesMax,
-      // Replication sees only the last of several quick writes to a key, and a contested key counts once.
       observed: (writes) =>
-        `${writes === 0 ? 'no write' : `at least ${plural(writes, 'write')}`} bypassed the gateways`,
+        writes === 0
+          ? 'no write bypassed the gateways'
+          : `writes bypassed the gateways (${seenWritesText(writes)})`,
       remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
       lastAt: operations?.lastBypassAt,
     }),

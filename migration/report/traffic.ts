@@ -1,3 +1,4 @@
+import { count } from '../../compat/cli/terminal/format.ts';
 import type { Report } from './model.ts';
 import type { GateLimits } from './thresholds.ts';
 
@@ -29,4 +30,9 @@ export function windowMsMin(limits: GateLimits): number | null {
 /** Whether a whole window was looked at: what its clients did not do in it they hardly do. */
 export function isWindowWhole({ coverage }: Report, limits: GateLimits): boolean {
   return limits.followTraffic && (coverage.continuousMs ?? 0) >= Math.max(1, windowMsMin(limits) ?? dayMs);
+}
+
+/** Replication sees only the last of several quick writes to a key, and a contested key counts once. */
+export function seenWritesText(writes: number): string {
+  return `${count(writes)} seen; many writes to one key may count as one`;
 }

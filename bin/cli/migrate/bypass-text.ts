@@ -1,4 +1,5 @@
 import { printable } from '../../../compat/cli/shared/table.ts';
+import { seenWritesText } from '../../../migration/report/traffic.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 
 const keysShown = 10;
@@ -14,7 +15,7 @@ export function bypassLines({ gateways }: Pick<StatusBody, 'gateways'>): readonl
   const unknown = new Set(writes.filter(isOriginUnknown).map(({ key, atMs }) => `${atMs} ${key}`)).size;
   const headings = [
     recent > unknown &&
-      `Writes that bypassed the gateways in the last 10 minutes: at least ${recent - unknown}. Point these clients at a gateway.`,
+      `Writes that bypassed the gateways in the last 10 minutes: ${seenWritesText(recent - unknown)}. Point these clients at a gateway.`,
     unknown > 0 &&
       `Writes at Consul whose origin is not known: ${unknown}. A gateway was lost or restarted at that time, and may have made them.`,
   ];

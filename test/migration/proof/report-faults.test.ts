@@ -151,7 +151,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
         )
         .finally(() => clearInterval(writing));
       expect(stdout).toMatch(
-        /waiting before cutover[^]*report-bypass-writes: at least \d+ writes? bypassed the gateways, last at \d\d:\d\d:\d\d UTC; .* wait (9|10) min/,
+        /waiting before cutover[^]*report-bypass-writes: writes bypassed the gateways \(\d+ seen; many writes to one key may count as one\), last at \d\d:\d\d:\d\d UTC; .* wait (9|10) min/,
       );
       expect([code, stderr]).toEqual([
         1,
