@@ -8,6 +8,7 @@ import {
   timeClassOf,
 } from '../wire/response-counts.ts';
 import type { Exchange } from './exchange.ts';
+import { isEmptyCatalog, queryResultOf } from './found-in-body.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */
 const kinds = new Map<string, readonly [read: RequestKind, write?: RequestKind]>([
@@ -28,7 +29,10 @@ const waiting =
 
 const servicePath = /^\/v1\/(?:health|catalog)\/(?:service|connect)\/([^?]+)/;
 const checksPath = /^\/v1\/health\/(?:state|checks)\//;
+const executePath = /^\/v1\/query\/[^?]+\/execute(?:\?|$)/;
 const sessionPath = /^\/v1\/session\/(renew|destroy)\/([^?]+)/;
+
+type Found = Pick<Asker, 'service' | 'isEmpty'>;
 
 /** Counts the response to a request once it is sent, or its client has left. */
 export function countResponse(sink: ResponseSink | undefined, { req, res }: Exchange): void {
@@ -41,6 +45,11 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
   const kind = method === 'GET' ? read : write;
   // A closed socket no longer knows its address.
   const host = hostOf(req);
+  let found: Found | undefined;
+  // A list of checks in some state, or of a service's checks, is empty on a good day.
+  if (kind === 'catalog-read' && !checksPath.test(url))
+    res.onBody = (body) => (found = { service: undefined, isEmpty: isEmptyCatalog(body) });
+  else if (kind === 'query' && executePath.test(url)) res.onBody = (body) => (found = queryResultOf(body));
   res.on('close', () =>
     sink.add(
       {
@@ -50,7 +59,7 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
         fromMs: sinceMs === undefined ? null : timeClassOf(performance.now() - sinceMs),
         count: 1,
       },
-      askerOf(kind, url, host, res),
+      askerOf(kind, url, host, res, found),
     ),
   );
 }
@@ -63,14 +72,19 @@ function hostOf({ headers, socket }: Exchange['req']): string {
   return first !== '' && isIP(first) !== 0 ? first : (socket.remoteAddress ?? '');
 }
 
-function askerOf(kind: RequestKind, url: string, host: string, { asked, isEmpty }: Exchange['res']): Asker {
+function askerOf(
+  kind: RequestKind,
+  url: string,
+  host: string,
+  { asked }: Exchange['res'],
+  found: Found | undefined,
+): Asker {
   const caller = asked?.caller;
   const token = asked?.token === '' && caller?.shares === '' ? undefined : asked?.token;
-  if (kind === 'catalog-read') {
-    const service = servicePath.exec(url)?.[1];
+  if (kind === 'catalog-read' || kind === 'query') {
+    const service = found?.service ?? servicePath.exec(url)?.[1];
     const datacenter = /[?&]dc=([^&]+)/.exec(url)?.[1];
-    // A list of checks in some state, or of a service's checks, is empty on a good day.
-    return { host, token, caller, service, datacenter, isEmpty: isEmpty === true && !checksPath.test(url) };
+    return { host, token, caller, service, datacenter, isEmpty: found?.isEmpty };
   }
   if (kind === 'session') {
     const [, verb, id] = sessionPath.exec(url) ?? [];

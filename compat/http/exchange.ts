@@ -30,8 +30,8 @@ export interface HttpResponse {
   isForwarded?: boolean;
   /** The request that this responds to, once its token is resolved. */
   asked?: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  /** Set if the body is no longer than `[]`, `{}` or `null` with a line break. */
-  isEmpty?: boolean;
+  /** Is shown a body that is sent in one piece, which may be compressed. */
+  onBody?: ((body: string | Uint8Array) => void) | undefined;
   readonly headersSent: boolean;
   readonly writableFinished: boolean;
   /** This and `flushHeaders` are left out where the response is sent in one piece. */

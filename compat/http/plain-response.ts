@@ -28,7 +28,7 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   statusCode = 200;
   isForwarded = false;
   asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  isEmpty = false;
+  onBody: ((body: string | Uint8Array) => void) | undefined;
   headersSent = false;
   writableFinished = false;
   destroyed = false;

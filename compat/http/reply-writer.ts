@@ -34,6 +34,7 @@ export function pushHeaders(into: FlatHeaders, headers: Readonly<Record<string, 
 export function writeReply(req: HttpRequest, res: HttpResponse, reply: Reply, headers: FlatHeaders): void {
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   pushHeaders(headers, reply.headers);
+  if (reply.stored === undefined) res.onBody?.(reply.body);
   if (reply.stored !== undefined) {
     sendStored(req, res, reply.status, headers, reply.stored);
     reply.stored.release();
@@ -56,6 +57,7 @@ export function writeShared(
     sendStored(req, res, answer.status, headers, stored);
     return;
   }
+  res.onBody?.(answer.body);
   if (answer.body.length < gzipBytesMin) {
     send(res, answer.status, headers, answer.body, (shared.byteLength ??= byteLength(answer.body)));
     return;
@@ -126,7 +128,7 @@ function sendStored(
 /** Sends an answer of the source Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
-  res.isEmpty = body instanceof Uint8Array && isEmptyBody(body);
+  if (body instanceof Uint8Array) res.onBody?.(body);
   // Blocking queries that share one at the source get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
   else sendProxied(res, passed);
@@ -168,15 +170,6 @@ function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply)
   });
 }
 
-const emptyBytesMax = 'null\n'.length;
-
-/** Consul before 1.9 compresses even `[]`. A gzip stream ends with the length of its content. */
-function isEmptyBody(body: string | Uint8Array): boolean {
-  if (body.length <= emptyBytesMax) return true;
-  if (typeof body === 'string' || body.length > 40 || body[0] !== 0x1f || body[1] !== 0x8b) return false;
-  return Buffer.from(body).readUInt32LE(body.length - 4) <= emptyBytesMax;
-}
-
 function byteLength(body: string | Uint8Array): number {
   return typeof body === 'string' ? Buffer.byteLength(body) : body.length;
 }
@@ -193,7 +186,6 @@ function send(
   contentLength: number,
 ): void {
   if (res.destroyed || res.headersSent) return;
-  res.isEmpty = isEmptyBody(body);
   headers.push('Content-Length', String(contentLength));
   res.writeHead(status, headers);
   res.end(body);

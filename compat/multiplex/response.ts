@@ -29,7 +29,7 @@ export class MultiplexedResponse extends EventEmitter {
   statusCode = 200;
   isForwarded = false;
   asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  isEmpty = false;
+  onBody: ((body: string | Uint8Array) => void) | undefined;
   headersSent = false;
   writableFinished = false;
   writableLength = 0;

@@ -19,6 +19,7 @@ import { CommandFailure } from '../../compat/cli/shared/failure.ts';
 import { finishedText } from '../../src/state/migration/commands.ts';
 import type { StatusBody } from '../status.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
+import { unservedWarnings } from './unserved-warnings.ts';
 
 /** How a run reaches a gateway and its operator. */
 export interface RunHost {
@@ -73,6 +74,7 @@ export class StepRunner {
   readonly #host: RunHost;
   readonly #flags: RunOptions;
   readonly #confirmed = new Set<Phase>();
+  readonly #reportedBefore = new Set<Phase>();
   readonly #warned = new Set<string>();
   /** How often in a row the step of each subject was refused. */
   readonly #refusals = new Map<string, number>();
@@ -140,7 +142,10 @@ export class StepRunner {
     await this.#untilAllMayCutOver(rules, all, next.value);
     const { from, gates, actions } = await this.untilGreen(next.value);
     if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
-    if (phases.indexOf(from) < phases.indexOf(to)) await this.confirm(next.value.phase, subjects, gates);
+    if (phases.indexOf(from) < phases.indexOf(to)) {
+      await this.#warnOfUnserved(next.value.phase);
+      await this.confirm(next.value.phase, subjects, gates);
+    }
     // These steps compare all data first, which takes minutes in a large store.
     if (authorityOf(from) !== authorityOf(next.value.phase))
       this.say(`${subjectText(next.value)}: comparing both sides, and then pausing writes for the step`);
@@ -272,6 +277,13 @@ export class StepRunner {
 
   #warn(gates: readonly Gate[]): void {
     for (const { detail, warns } of gates) if (warns === true) this.#warnOnce(detail);
+  }
+
+  /** Once before each of the two phases that change who serves clients. */
+  async #warnOfUnserved(phase: Phase): Promise<void> {
+    if ((phase !== 'local-reads' && phase !== 'cutover') || this.#reportedBefore.has(phase)) return;
+    this.#reportedBefore.add(phase);
+    for (const text of await unservedWarnings((path) => this.ask('GET', path))) this.#warnOnce(text);
   }
 
   #warnOnce(text: string): void {

@@ -7,7 +7,7 @@ import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
 import { type SubjectChanges, subjectChangesOf } from './subjects/subject-metrics.ts';
-import { subjectGaps } from './subjects/subject-text.ts';
+import { hiddenNamesTexts, losingHosts, subjectGaps } from './subjects/subject-text.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
 import { gateMetricsOf } from './gate-metrics.ts';
 import { harmMetricsOf } from './harm-metrics.ts';
@@ -138,6 +138,7 @@ export function compareReports(
   const exitCode = result === 'worse' ? 1 : result === 'unknown' ? 4 : 0;
   return {
     ...shared,
+    notes: [...hiddenNamesTexts([...harmed, ...losingHosts(b)]), ...notes],
     result,
     exitCode,
     metrics,

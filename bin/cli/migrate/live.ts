@@ -1,4 +1,6 @@
 import type { Command } from 'commander';
+import { terminalText } from '../../../compat/cli/terminal/format.ts';
+import { unservedWarnings } from '../../../migration/operators/unserved-warnings.ts';
 import { closeConnectionsText } from '../../../migration/steps/phase-order.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { PlanProgress } from '../../../migration/operators/plan.ts';
@@ -160,6 +162,9 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
       const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
       if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
         console.log(`Warning: ${closeConnectionsText}`);
+      // A step to local-reads may be a rollback, which must not wait for a report.
+      if (flags.json !== true && (phase === 'cutover' || (phase === 'local-reads' && dryRun === true)))
+        await warnOfUnserved(flags);
       process.exitCode = await sendOrder<StepReport>(
         flags,
         'Error stepping',
@@ -176,6 +181,11 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
             : result === 'done',
       );
     });
+}
+
+async function warnOfUnserved(flags: PhaseFlags): Promise<void> {
+  for (const text of await unservedWarnings((path) => new Api(flags).own('GET', path)))
+    console.log(terminalText(`Warning: ${text}`));
 }
 
 function registerStatus(migrate: Command): void {

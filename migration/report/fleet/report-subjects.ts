@@ -6,6 +6,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { EvidenceSnapshot } from '../evidence/snapshot.ts';
 import type { Report } from '../model.ts';
+import { localSocket, type Subject } from '../subjects/subject-model.ts';
 import { mostlyFailing } from '../subjects/subject-text.ts';
 import { isMissedService, sumSubjects, type SubjectFacts } from '../subjects/sum-subjects.ts';
 import { tokenDescriptions } from './report-clients.ts';
@@ -24,9 +25,8 @@ export async function withSubjectsOf(
   const subjects = sumSubjects(parts, {
     isUnregistered: (isAnyMissed ? await unregistered(context) : undefined) ?? (() => false),
     mayName: (type, name) =>
-      type === 'service'
-        ? reveals && caller.rights.allows('service', name, 'read')
-        : type !== 'host' || isIP(name) !== 0 || caller.rights.allows('node', name, 'read'),
+      !isOfCatalog({ type, name }) ||
+      (reveals && caller.rights.allows(type === 'host' ? 'node' : 'service', name, 'read')),
   });
   if (subjects === undefined) return report;
   // Only some descriptions are fetched: first those of the tokens that a text may name.
@@ -42,13 +42,18 @@ export async function withSubjectsOf(
     const description = row.type === 'token' ? descriptions.get(row.name ?? '') : undefined;
     return description ? { ...row, description } : row;
   });
-  const namesServices = rows.some(({ type, name }) => type === 'service' && name !== undefined);
   const { run } = report;
   return {
     ...report,
-    run: namesServices ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
+    run: rows.some(isOfCatalog) ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
     subjects: { ...subjects, rows },
   };
+}
+
+/** Whether a subject has the name of a service or a node. Addresses, accessor IDs and gateways are in clear in every report. */
+function isOfCatalog({ type, name }: Pick<Subject, 'type' | 'name'>): boolean {
+  if (name === undefined) return false;
+  return type === 'service' || (type === 'host' && isIP(name) === 0 && name !== localSocket);
 }
 
 /** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */

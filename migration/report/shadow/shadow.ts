@@ -153,7 +153,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
   };
   const evidence = new Evidence(identity, clock.fleetMs());
 
-  const subjects = new SubjectCounter(gateway, redactor, clock.fleetMs());
+  const subjects = new SubjectCounter(gateway, redactor, () => clock.fleetMs());
 
   const queue = new BackgroundQueue({
     concurrencyMax: shadowLimits.concurrencyMax,
@@ -332,7 +332,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
     settleMs: number,
     withSubjects = false,
   ): Promise<EvidencePart> => {
-    const counted = withSubjects && { subjects: subjects.table.within(window, clock.fleetMs()) };
+    const counted = withSubjects && { subjects: subjects.within(window) };
     return { ...(await settledEvidence(window, settleMs)), ...counted };
   };
   serve(gateway, calls.evidence, (asked) =>

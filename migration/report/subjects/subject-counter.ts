@@ -1,12 +1,19 @@
 import { unescape } from 'node:querystring';
 import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
+import type { EvidenceWindow } from '../evidence/window.ts';
 import type { Redactor } from '../rules/redactor.ts';
+import { EndedSessions } from './ended-sessions.ts';
 import { classOf, lateMs } from './outcomes.ts';
-import { subjectsMax, type SavedSubjects, type SubjectType } from './subject-model.ts';
+import {
+  localSocket,
+  type SavedSubjects,
+  type SubjectEvidence,
+  subjectsMax,
+  type SubjectType,
+} from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
 
 const nameLengthMax = 128;
-const sessionsMax = 20_000;
 const waitingMax = 20_000;
 
 /** Counts each response for its token, host, service and gateway. It is on the path of every request. */
@@ -22,19 +29,20 @@ export class SubjectCounter {
     gateway: new Map(),
   };
   #secret: Uint8Array | undefined;
-  /** Sessions that were destroyed, or counted as lost, the oldest first. */
-  readonly #endedSessions = new Set<string>();
+  readonly #nowMs: () => number;
+  readonly #endedSessions = new EndedSessions();
   /** Responses from before `open`. */
   #waiting: (readonly [ResponseCount, Asker])[] | undefined = [];
 
   constructor(
     gateway: { readonly nodeName: string; readonly datacenter: string },
     redactor: Redactor,
-    nowMs: number,
+    nowMs: () => number,
   ) {
     this.#gateway = gateway;
     this.#redactor = redactor;
-    this.table = new SubjectTable(nowMs, (type) => this.#seen[type].clear());
+    this.#nowMs = nowMs;
+    this.table = new SubjectTable(nowMs(), (type) => this.#seen[type].clear());
   }
 
   /** To be called once the gateways have agreed on the secret from which ids are made. */
@@ -61,7 +69,10 @@ export class SubjectCounter {
     const service =
       asker.service !== undefined && isLocal ? this.#subject('service', asker.service) : undefined;
     const token = asker.token === undefined ? undefined : this.#subject('token', asker.token);
-    let outcome = this.#outcomeOf(response.outcome, asker);
+    const host = this.#subject('host', asker.host);
+    const gateway = by === 'agent' ? undefined : this.#subject('gateway', this.#gateway.nodeName);
+    let outcome = response.outcome === 'ok' && asker.isEmpty === true ? 'empty' : response.outcome;
+    if (kind === 'session') outcome = this.#followSession(outcome, asker, [host, token, gateway]);
     if (token !== undefined) outcome = this.#followToken(token, outcome, asker);
     const isServed = classOf(outcome) === 'served';
     const isMissing = outcome === 'empty' || outcome === 'NXDOMAIN';
@@ -69,8 +80,8 @@ export class SubjectCounter {
     const key = about === undefined ? keyOf(kind, outcome) : `${kind}:${outcome}:${about.id}`;
     if (token !== undefined) table.add(token, key, count, isServed);
     if (service !== undefined) table.add(service, key, count, isServed);
-    table.add(this.#subject('host', asker.host), key, count, isServed);
-    if (by !== 'agent') table.add(this.#subject('gateway', this.#gateway.nodeName), key, count, isServed);
+    table.add(host, key, count, isServed);
+    if (gateway !== undefined) table.add(gateway, key, count, isServed);
   }
 
   /** A change of a key has reached a gateway, and so its watchers, at least `afterMs` after it was made. */
@@ -80,21 +91,31 @@ export class SubjectCounter {
     this.table.add(this.#subject('gateway', nodeName), isLate ? 'change:late' : 'change:ok', 1, !isLate);
   }
 
-  #outcomeOf(sent: string, { isEmpty, renews, destroys }: Asker): string {
-    if (sent === '404' && renews !== undefined) return this.#endSession(renews) ? 'lost' : sent;
-    if (sent !== 'ok') return sent;
-    if (destroys !== undefined) this.#endSession(destroys);
-    return isEmpty === true ? 'empty' : sent;
+  within(window: EvidenceWindow): SubjectEvidence {
+    const counted = this.table.within(window, this.#nowMs());
+    return { ...counted, endedSessions: this.#endedSessions.toldWith(counted) };
   }
 
-  /** Returns whether that is news. */
-  #endSession(id: string): boolean {
-    const ended = this.#endedSessions;
-    const short = id.slice(0, 36);
-    if (ended.has(short)) return false;
-    if (ended.size >= sessionsMax) for (const old of [...ended].slice(0, sessionsMax / 8)) ended.delete(old);
-    ended.add(copyOf(short));
-    return true;
+  /** Notes the end of a session, and returns the outcome to count. */
+  #followSession(outcome: string, asker: Asker, subjects: readonly (KnownSubject | undefined)[]): string {
+    const session = outcome === '404' ? asker.renews : outcome === 'ok' ? asker.destroys : undefined;
+    if (session === undefined) return outcome;
+    const end = {
+      id: this.#idOf('session', session.toLowerCase()),
+      client: this.#idOf('client', `${asker.host} ${asker.token}`),
+      atMs: this.#nowMs(),
+      spanMs: this.table.spanMs,
+    };
+    if (outcome === '404') {
+      const lostFor = subjects.flatMap((each) => each?.id ?? []);
+      return this.#endedSessions.missed({ ...end, lostFor }) ? 'lost' : outcome;
+    }
+    this.#endedSessions.destroyed(end);
+    return outcome;
+  }
+
+  #idOf(type: string, identity: string): string {
+    return this.#redactor.keyHmac(type, identity).slice(0, 16);
   }
 
   /** Notes what a request says of its token, and returns the outcome to count. */
@@ -121,8 +142,7 @@ export class SubjectCounter {
     const name = type === 'token' ? (text === '' ? 'anonymous' : '') : nameOf(type, text);
     // Case does not matter to the catalog. It does to permissions, so the name keeps it.
     const identity = type === 'token' ? text : type === 'service' ? name.toLowerCase() : name;
-    const id = this.#redactor.keyHmac(type, identity).slice(0, 16);
-    const subject = this.table.subject(type, id, name);
+    const subject = this.table.subject(type, this.#idOf(type, identity), name);
     // One subject has many spellings.
     if (seen.size >= 2 * subjectsMax[type]) seen.clear();
     seen.set(text, subject);
@@ -132,7 +152,7 @@ export class SubjectCounter {
 
 function nameOf(type: SubjectType, sent: string): string {
   if (type === 'gateway') return sent;
-  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || 'local socket';
+  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || localSocket;
 }
 
 /** A part of a string keeps the whole string in memory, which here is the head of a request. */

@@ -167,7 +167,7 @@ function causeOf({ kind, outcome }: Harm): string {
     return 'these requests do not reach Consul or a leader, or exceed a limit (see the logs of the host and its gateway)';
   if (kind === 'dns')
     return 'the DNS token (`acl.tokens.dns`) lacks a permission, or a service has no healthy instance';
-  return kind === 'catalog-read'
+  return kind === 'catalog-read' || kind === 'query'
     ? 'a token may no longer read a service or its nodes, or the service has no healthy instance'
     : 'what the client asks for was deleted, or its token may no longer see it';
 }

@@ -6,6 +6,9 @@ export const subjectsMax = { token: 12_000, host: 6_000, service: 6_000, gateway
 export type SubjectType = keyof typeof subjectsMax;
 export const subjectTypes = ['token', 'host', 'service', 'gateway'] as const satisfies readonly SubjectType[];
 
+/** The name of the host of clients without an address. */
+export const localSocket = 'local socket';
+
 const subject = z
   .object({
     type: z.string().describe('token, host, service or gateway.'),
@@ -45,12 +48,23 @@ export type Subject = Subjects['rows'][number];
 const text = z.string().max(512);
 const named = { type: z.enum(subjectTypes), id: text, name: text };
 
+const endedSession = z.object({
+  /** HMACs: of the session, and of the host and token that asked. */
+  id: text,
+  client: text,
+  atMs: z.number(),
+  /** The subjects for which it is counted as lost in the window. Left out: it was destroyed. */
+  lostFor: z.array(text).max(4).optional(),
+});
+export type EndedSession = z.infer<typeof endedSession>;
+
 export const subjectEvidenceSchema = z.object({
   fromMs: z.number(),
   toMs: z.number(),
   rows: z.array(z.object({ ...named, counts, steadiness: z.number() })).max(100_000),
   dropped: counts,
   loggedOut: z.array(text).max(100_000),
+  endedSessions: z.array(endedSession).max(100_000),
 });
 export type SubjectEvidence = z.infer<typeof subjectEvidenceSchema>;
 

@@ -46,6 +46,11 @@ export class SubjectTable {
     return this.#nowMs;
   }
 
+  /** The start of the span that counts now. */
+  get spanMs(): number {
+    return this.#current.fromMs;
+  }
+
   subject(type: SubjectType, id: string, name: string): KnownSubject {
     const known = this.#known[type];
     let subject = known.get(id);
@@ -93,7 +98,7 @@ export class SubjectTable {
       this.#mergeTwo(Math.max(toMs, nowMs), restartsMs);
   }
 
-  within(window: EvidenceWindow, nowMs: number): SubjectEvidence {
+  within(window: EvidenceWindow, nowMs: number): Omit<SubjectEvidence, 'endedSessions'> {
     const inside = this.#spans(nowMs).filter(
       ({ fromMs, toMs }) =>
         toMs > window.fromMs && fromMs < (window.toMs ?? Infinity) && !restartedBefore(window, fromMs),

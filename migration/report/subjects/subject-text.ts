@@ -45,8 +45,9 @@ const outcomeTexts = new Map([
   ['hidden', 'NXDOMAIN for a name that the DNS token may not read'],
 ]);
 
-/** Subjects with one cause: the same kind of request got the same outcome. */
+/** Subjects with one cause. */
 export interface Harm {
+  /** Of the most requests. */
   readonly kind: string;
   readonly outcome: string;
   /** The subjects of the type that explains it best. */
@@ -72,32 +73,74 @@ function shareText(tallies: readonly Tally[]): string {
   return `${sum('unserved')} of ${sum('of')}`;
 }
 
+/** Splits rows by the type of their subject. The type that explains them best comes first. */
+function byType(rows: readonly Unserved[]): readonly (readonly Unserved[])[] {
+  return groupBy(rows, ({ subject }) => subject.type).toSorted(
+    (a, b) => Number(isPlace(a)) - Number(isPlace(b)) || hitsOf(b) - hitsOf(a) || a.length - b.length,
+  );
+}
+
+function subjectsOf(rows: readonly Unserved[]): readonly Subject[] {
+  return [...new Map(rows.map(({ subject }) => [subject.id, subject])).values()];
+}
+
+function outcomeOf([first]: readonly Unserved[]): string {
+  return first === undefined ? '' : mainOutcome(first.now);
+}
+
+/**
+ * One refusal or failure has one cause for all kinds of requests. A missing key and a missing service have not. But different
+ * outcomes of one class have one cause if they hit the same subjects, as NXDOMAIN and an empty list do for one service.
+ */
+function byCause(rows: readonly Unserved[]): readonly (readonly Unserved[])[] {
+  const alike = groupBy(rows, (row) => {
+    const outcome = outcomeOf([row]);
+    return classOf(outcome) === 'empty' ? `${row.kind}:${outcome}` : outcome;
+  });
+  return groupBy(alike, (group) => {
+    const ids = subjectsOf(byType(group).find(isOfService) ?? byType(group)[0] ?? []).map(({ id }) => id);
+    const outcome = outcomeOf(group);
+    return `${outcome === 'late' ? outcome : classOf(outcome)} ${ids.toSorted().join()}`;
+  }).map((groups) => groups.flat());
+}
+
+function isOfService([first]: readonly Unserved[]): boolean {
+  return first?.subject.type === 'service';
+}
+
+/** `64 of 64 reads of keys and 9 of 9 transactions got 403`. */
+function whatText(rows: readonly Unserved[]): string {
+  const shares = (of: readonly Unserved[]): string => shareText(of.map(({ now }) => now));
+  if (rows[0]?.kind === 'change') return `${shares(rows)} changes arrived ${msText(lateMs)} late or more`;
+  const kinds = groupBy(rows, ({ kind }) => kind);
+  const requests =
+    kinds.length > namesShown
+      ? `${shares(rows)} requests of ${kinds.length} kinds`
+      : kinds.map((same) => `${shares(same)} ${kindName(same[0]?.kind ?? '')}`).join(' and ');
+  const outcomes = [outcomeOf(rows), ...rows.flatMap(({ now }) => [...now.outcomes.keys()])];
+  return `${requests} got ${[...new Set(outcomes.map((each) => outcomeTexts.get(each) ?? each))].join(' or ')}`;
+}
+
 /** The largest first. */
 export function harmsOf(all: readonly Unserved[]): readonly Harm[] {
-  const sorted = all.toSorted((a, b) => b.now.unserved - a.now.unserved);
-  return groupBy(sorted, ({ kind, now }) => `${kind}:${mainOutcome(now)}`).flatMap((group) => {
-    const [best = [], ...others] = groupBy(group, ({ subject }) => subject.type).toSorted(
-      (a, b) => Number(isPlace(a)) - Number(isPlace(b)) || hitsOf(b) - hitsOf(a) || a.length - b.length,
-    );
-    const [first] = best;
-    if (first === undefined) return [];
-    const outcomes = new Set([
-      mainOutcome(first.now),
-      ...best.flatMap(({ now }) => [...now.outcomes.keys()]),
-    ]);
-    const got = new Set([...outcomes].map((each) => outcomeTexts.get(each) ?? each));
+  return byCause(all.toSorted((a, b) => b.now.unserved - a.now.unserved)).map((group) => {
+    const [best = [], ...others] = byType(group);
     return {
-      kind: first.kind,
-      outcome: mainOutcome(first.now),
-      who: subjectsText(best.map(({ subject }) => subject)).replace(/^./, (letter) => letter.toUpperCase()),
-      what: `${shareText(best.map(({ now }) => now))} ${first.kind === 'change' ? `changes arrived ${msText(lateMs)} late or more` : `${kindName(first.kind)} got ${[...got].join(' or ')}`}`,
+      kind: best[0]?.kind ?? '',
+      outcome: outcomeOf(best),
+      who: subjectsText(subjectsOf(best)).replace(/^./, (letter) => letter.toUpperCase()),
+      what: whatText(best),
       before: shareText(best.flatMap(({ before }) => before ?? [])),
-      also:
-        others.length === 0
-          ? ''
-          : `. The same for ${subjectsText(others.flat().map(({ subject }) => subject))}`,
+      also: others.length === 0 ? '' : `. The same for ${subjectsText(subjectsOf(others.flat()))}`,
     };
   });
+}
+
+/** For texts that show a service or a node by its HMAC. Empty: none of these subjects is shown so. */
+export function hiddenNamesTexts(subjects: readonly Pick<Subject, 'type' | 'name'>[]): readonly string[] {
+  return subjects.some(({ type, name }) => name === undefined && type !== 'token')
+    ? ['`migrate report -reveal` names the hosts and services that your token may read.']
+    : [];
 }
 
 export function lostOf({ counts }: Subject): number {
@@ -116,21 +159,22 @@ export function lostText(hosts: readonly Subject[]): string {
   return `${plural(lost, 'session was', 'sessions were')} lost, with any locks, on ${subjectsText(hosts)}`;
 }
 
+const catalogKinds = new Set(['dns', 'catalog-read', 'query']);
+
 /** A key that does not exist is an ordinary answer. An empty catalog is not. */
 export function mostlyFailing(subjects: readonly Subject[]): readonly Unserved[] {
   return subjects.flatMap((subject) =>
     [...talliesOf(subject.counts)]
       .filter(([, now]) => now.unserved >= mostlyMin && now.unserved > now.of / 2)
-      .filter(
-        ([kind, now]) => classOf(mainOutcome(now)) !== 'empty' || kind === 'dns' || kind === 'catalog-read',
-      )
+      .filter(([kind, now]) => classOf(mainOutcome(now)) !== 'empty' || catalogKinds.has(kind))
       .map(([kind, now]) => ({ subject, kind, now })),
   );
 }
 
 /** Who is not served, for the first screen of one report. */
 export function unservedTexts(report: Report): readonly string[] {
-  const harms = harmsOf(mostlyFailing(report.subjects?.rows ?? []));
+  const failing = mostlyFailing(report.subjects?.rows ?? []);
+  const harms = harmsOf(failing);
   const hosts = losingHosts(report);
   return [
     ...(hosts.length === 0 ? [] : [`${lostText(hosts)}.`]),
@@ -138,6 +182,7 @@ export function unservedTexts(report: Report): readonly string[] {
     ...(harms.length > linesShown
       ? [`and ${count(harms.length - linesShown)} more; see \`subjects\` in the JSON`]
       : []),
+    ...hiddenNamesTexts([...hosts, ...subjectsOf(failing)]),
   ];
 }
 

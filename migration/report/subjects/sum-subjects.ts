@@ -1,4 +1,5 @@
 import type { EvidencePart } from '../evidence/snapshot.ts';
+import { falseLosses } from './ended-sessions.ts';
 import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
 import { subjectsMax, subjectTypes, type SubjectEvidence, type Subjects } from './subject-model.ts';
 
@@ -41,6 +42,10 @@ export function sumSubjects(
       );
     }
   }
+  for (const [id, many] of falseLosses(told.flatMap(({ endedSessions }) => endedSessions))) {
+    const sum = sums.get(id);
+    if (sum !== undefined) sum.counts = recounted(sum.counts, 'session:lost', 'session:404', many);
+  }
   const dropped: Counts = {};
   for (const each of told) addCounts(dropped, each.dropped);
   const rows = subjectTypes.flatMap((type) => {
@@ -78,11 +83,16 @@ export function isMissedService({ type, counts }: Row): boolean {
 
 /** A light agent counts its DNS answers without their names. But it reads the catalog for each, and those reads have names. */
 function withLookUpsExplained(counts: Counts): Counts {
-  const { 'dns:NXDOMAIN': unknown = 0, ...others } = counts;
-  const explained = Math.min(unknown, counts['catalog-read:unregistered'] ?? 0);
-  if (explained === 0) return counts;
-  addCount(others, 'dns:unregistered', explained);
-  if (unknown > explained) addCount(others, 'dns:NXDOMAIN', unknown - explained);
+  return recounted(counts, 'dns:NXDOMAIN', 'dns:unregistered', counts['catalog-read:unregistered'] ?? 0);
+}
+
+/** Moves up to `most` responses from one key to another. */
+function recounted(counts: Counts, from: string, to: string, most: number): Counts {
+  const { [from]: held = 0, ...others } = counts;
+  const moved = Math.min(held, most);
+  if (moved === 0) return counts;
+  addCount(others, to, moved);
+  if (held > moved) addCount(others, from, held - moved);
   return others;
 }
 

@@ -79,7 +79,8 @@ describeRealConsul('the report of a gateway with a light agent', () => {
     await call(host, '/v1/health/service/web?tag=none');
     await call(host, '/v1/session/renew/00000000-0000-4000-8000-000000000001', {});
     const { subjects } = await report();
-    expect(subjects?.rows.find(({ name }) => name === host.nodeName)?.counts).toMatchObject({
+    const revealed = JSON.parse(await call(gateway, `${base}/report?reveal=true`)) as Report;
+    expect(revealed.subjects?.rows.find(({ name }) => name === host.nodeName)?.counts).toMatchObject({
       'kv-read:404': 1,
       'dns:ok': 1,
       'catalog-read:empty': 2,
@@ -90,7 +91,7 @@ describeRealConsul('the report of a gateway with a light agent', () => {
       id: expect.any(String),
       counts: { 'catalog-read:unregistered': 1 },
     });
-    expect(await call(gateway, `${base}/report?reveal=true`)).toContain('"typo"');
+    expect(JSON.stringify(revealed)).toContain('"typo"');
 
     const before = await report();
     expect(before.coverage.hosts).toEqual({ swapped: 1, direct: 0 });

@@ -21,6 +21,7 @@ export interface Sent {
   readonly path: string;
   /** A status, `empty`, or a DNS code. */
   readonly got: string;
+  readonly body?: string | Uint8Array;
   readonly gateway?: number;
 }
 
@@ -42,12 +43,13 @@ function baseIn(phase: Phase): Report {
 
 /** Three gateways that count what a test says they have sent, from the exit on. The token `x` has the secret `secret-x`. */
 export class CountingFleet {
+  nowMs = endMs;
   readonly unregistered = new Set<string>();
   readonly gateways = evidence.parts.map(({ gateway }) => {
     const counter = new SubjectCounter(
       { nodeName: gateway.name, datacenter: 'dc1' },
       new Redactor('redacted', 'per-fleet', new Uint8Array(32)),
-      endMs,
+      () => this.nowMs,
     );
     counter.open(undefined);
     const sent = new ResponseCounts();
@@ -59,11 +61,10 @@ export class CountingFleet {
     };
     return { gateway, counter, sent, sink };
   });
-  nowMs = endMs;
   #restartMs = endMs;
   #turn = 0;
 
-  send({ host, token, path, got, gateway }: Sent, times = 1): void {
+  send({ host, token, path, got, body, gateway }: Sent, times = 1): void {
     const [url = '', method = 'GET'] = path.split(' ').toReversed();
     const asked = { token: `secret-${token}`, caller: callerWith(allowsAll, token) };
     const shares = gateway === undefined ? [0, 1, 2].map((at) => Math.floor((times + at) / 3)) : [times];
@@ -83,9 +84,10 @@ export class CountingFleet {
         headersSent: true,
         writableFinished: true,
         statusCode: Number(got) || 200,
-        isEmpty: got === 'empty',
       });
-      countResponse(sink, { req, res } as unknown as Exchange);
+      const exchange = { req, res } as unknown as Exchange;
+      countResponse(sink, exchange);
+      exchange.res.onBody?.(body ?? (got === 'empty' ? '[]' : '[{"ID":1}]'));
       res.emit('close');
     }
   }
@@ -102,7 +104,7 @@ export class CountingFleet {
     const window = { fromMs, toMs: null, restarts: [{ rule: null, atMs: fromMs, reason: '', by: '' }] };
     const parts = this.gateways.map(({ gateway, counter }) => ({
       gateway,
-      subjects: counter.table.within(window, this.nowMs),
+      subjects: counter.within(window),
     }));
     const base = baseIn(phase);
     const times = {

@@ -1,3 +1,6 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
 import { decisionOf } from '../../../../migration/report/decision.ts';
 import { compareReports, type Comparison } from '../../../../migration/report/diff.ts';
@@ -16,6 +19,7 @@ import { allTime } from '../../../../migration/report/evidence/window.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Rng } from '../../../sim/lib/rng.ts';
+import { projectRoot } from '../../../support/agent-process.ts';
 import { CountingFleet, type Sent } from './rig.ts';
 
 const diff = (a: Report, b: Report): Comparison => compareReports(a, b, defaultThresholds);
@@ -145,6 +149,54 @@ test('many subjects with one cause make one line', () => {
   ]);
 });
 
+test('a token that is refused in several kinds of requests makes one line, and so does a service that HTTP and DNS miss', () => {
+  const send = (isHarmed: boolean) => (fleet: CountingFleet) => {
+    for (const path of ['/v1/kv/a', 'PUT /v1/kv/a'])
+      fleet.send({ ...key, path, got: isHarmed ? '403' : '200' }, 30);
+    const other = { host: '10.9.9.9', token: 'busy' };
+    fleet.send({ ...other, path: 'PUT /v1/kv/a', got: '200' }, 3000);
+    for (const [path, got, miss] of [
+      ['/v1/health/service/NAME', '200', 'empty'],
+      ['NAME.service.consul', 'ok', 'NXDOMAIN'],
+    ] as const) {
+      fleet.send({ ...other, path: path.replace('NAME', 'web'), got }, 3000);
+      fleet.send({ ...other, path: path.replace('NAME', 'db'), got: isHarmed ? miss : got }, 30);
+    }
+  };
+  expect(textOf(send(false), send(true)).match(/^ +WORSE +(Token|Host|Service).*/gm)).toEqual([
+    expect.stringMatching(
+      /Token billing…: 30 of 30 reads of keys and 30 of 30 writes of keys got 403. Before: 0 of 60/,
+    ),
+    expect.stringMatching(/Service db: 30 of 30 .* and 30 of 30 .* got an empty answer or NXDOMAIN/),
+  ]);
+});
+
+test.each([
+  ['plain', (text: string) => text],
+  ['indented', (text: string) => Buffer.from(JSON.stringify(JSON.parse(text), null, 4))],
+  ['compressed', (text: string) => gzipSync(text)],
+])('a %s result without nodes is empty, unless its service was deregistered', (_, encode) => {
+  const fleet = new CountingFleet();
+  const nodes = JSON.stringify(Array.from({ length: 500 }, (__, n) => ({ Node: { Node: `n${n * 7919}` } })));
+  const ask = (path: string, body: string): void =>
+    fleet.send({ ...key, path, body: encode(body), gateway: 0 });
+  for (const service of ['web', 'old'])
+    for (const found of [nodes, '[]', 'null'])
+      ask('/v1/query/q/execute?near=_agent', `{"Service":"${service}","Nodes":${found},"DNS":{"TTL":""}}`);
+  ask('/v1/query', '[]');
+  ask('/v1/catalog/node-services/n', '{"Node":null,"Services":null}');
+  ask('/v1/catalog/nodes', '[]');
+  ask('/v1/catalog/nodes', nodes);
+  fleet.unregistered.add('old');
+  expect(fleet.report().subjects?.rows.find(({ type }) => type === 'token')?.counts).toEqual({
+    'query:ok': 3,
+    'query:empty': 2,
+    'query:unregistered': 2,
+    'catalog-read:empty': 2,
+    'catalog-read:ok': 1,
+  });
+});
+
 test('silence, a logout at another gateway and a deregistration are listed, and harm none of their clients', () => {
   const lookUp = { ...key, host: '10.0.0.2', path: 'old.service.consul', got: 'ok' };
   const text = textOf(
@@ -183,6 +235,30 @@ test('a lost session counts once, with its host, unless its client has destroyed
   expect(text).toMatch(/^WORSE: Lost sessions: 2 sessions were lost, with any locks, on host 10.0.0.1/);
 });
 
+test.each([
+  ['renewed at every gateway', ['renew', 'renew', 'renew'], 1],
+  ['destroyed by its client at another gateway', ['destroy', 'renew', 'renew'], 0],
+  ['destroyed by its client after the loss', ['renew', 'destroy', 'renew'], 1],
+  ['destroyed by an operator', ['end', 'renew', 'renew', 'renew'], 1],
+  ['lost in the window before', ['renew', 'report', 'renew', 'renew'], 0],
+])(
+  'behind a balancer, a session that is %s is lost at most once, and only if its client did not end it',
+  (_, steps, lost) => {
+    const fleet = new CountingFleet();
+    for (const step of steps) {
+      fleet.pass(5);
+      if (step === 'report') fleet.report();
+      else if (step === 'renew') fleet.send({ ...key, path: 'PUT /v1/session/renew/a', got: '404' });
+      else
+        fleet.send({ ...key, path: 'PUT /v1/session/destroy/a', ...(step === 'end' && { token: 'root' }) });
+    }
+    const { rows } = must(fleet.report().subjects);
+    const lostBy = (type: string): number =>
+      rows.reduce((sum, row) => sum + (row.type === type ? (row.counts['session:lost'] ?? 0) : 0), 0);
+    expect(['token', 'host', 'gateway'].map(lostBy)).toEqual([lost, lost, lost]);
+  },
+);
+
 test('changes that arrive late at one region are named by gateway and region', () => {
   const changes = (ms: number) => (fleet: CountingFleet) => {
     for (const { counter, gateway } of fleet.gateways)
@@ -203,6 +279,45 @@ test('a clean pair across the cutover is judged by the responses, and shows them
     /^(SAME|NO REGRESSION FOUND)[^]*requests +3,000 +3,000\n +failed +0 +0[^]*latency, p99/,
   );
   expect(text).not.toMatch(/Not enough data|Clients made/);
+});
+
+test('a second rule that enters shadow does not hide what is no longer measured', () => {
+  const fleet = new CountingFleet();
+  const window = (): Report => {
+    fleet.send(key, 3000);
+    return fleet.report();
+  };
+  const [a, b] = [window(), window()];
+  const rules = must(a.run.phases);
+  const before = {
+    ...a,
+    run: {
+      ...a.run,
+      phases: rules.map((rule, at) => (at === 0 ? { ...rule, phase: 'dual' as const } : rule)),
+    },
+  };
+  const after = { ...b, operations: { ...must(b.operations), copyTroubles: null } };
+  expect(rules.length).toBeGreaterThan(1);
+  expect(compareReports(before, after, defaultThresholds, { force: true }).result).toBe('unknown');
+});
+
+test('a report of 0.5 compares with one that has subjects, which says who is not compared and blames nobody', () => {
+  const read = parseReport(readFileSync(join(projectRoot(), 'test/released/1aedc18e/report.json'), 'utf8'));
+  if (!read.ok) throw new Error(read.error);
+  const fleet = new CountingFleet();
+  fleet.send(key, 3000);
+  fleet.send({ ...key, path: 'PUT /v1/session/renew/a', got: '404' });
+  const today = fleet.report();
+  for (const [a, b] of [
+    [read.value, today],
+    [today, read.value],
+  ] as const) {
+    const comparison = compareReports(a, b, defaultThresholds, { force: true });
+    expect(comparison.harmed).toEqual([]);
+    expect(comparison.metrics.find(({ name }) => name === 'lost-sessions')?.verdict).not.toBe('worse');
+    for (const shown of [comparisonText(comparison), diffHtml(comparison, a, b)])
+      expect(shown).toContain('Tokens, hosts and services are not compared');
+  }
 });
 
 test('5,000 hosts and 10,000 tokens fit, and made-up names and short-lived tokens push none of them out', () => {
