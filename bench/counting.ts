@@ -85,6 +85,8 @@ async function requestMicros({ url, pid }: MigratingGateway['gateway']): Promise
 }
 
 const costs = [10, 10_000].map((tokens) => ({ tokens, micros: countingMicros(tokens) }));
+// The servers of the harness do not keep this process alive.
+const alive = setInterval(() => undefined, 1000);
 const consul = await startRealConsul();
 let migrating: MigratingGateway | undefined;
 try {
@@ -113,4 +115,5 @@ try {
 } finally {
   await migrating?.stop();
   await consul.stop();
+  clearInterval(alive);
 }
