@@ -21,6 +21,7 @@ import { topic } from '../src/state/topics.ts';
 import { sourceIndexOf } from '../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
 import { readerOf } from '../src/state/migration/phases.ts';
+import { watchConsulOff } from './fleet/consul-off.ts';
 import { openCatalogExport } from './reverse/catalog/catalog-export.ts';
 import { openKeyCopyBack } from './reverse/keys/key-copy-back.ts';
 import { openSessionPairs } from './locks/session-pairs.ts';
@@ -84,6 +85,8 @@ export interface Migrator {
   catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
   /** The other datacenters as Consul reaches them; undefined: nothing is migrated from a Consul. */
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
+  /** Whether the placeholders of hosts can end. */
+  isConsulOff(): boolean;
   /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;
   /** To be called once the gateway takes commands, and before it listens. */
@@ -266,6 +269,7 @@ export function openMigrator(
       return (path, clientIp) => askSourceForDns(reading, reading.proxy, path, clientIp);
     },
     datacentersElsewhere: federated,
+    isConsulOff: watchConsulOff(context, () => someoneHasSource(peers) !== false),
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
         (index) => index !== undefined,

@@ -318,6 +318,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     access: acl.access,
     interceptor: migration.interceptor,
     source: () => migration.catalogElsewhere(config.datacenter),
+    isConsulOff: () => migration.isConsulOff(),
     log,
   });
   const preparedQueries = openPreparedQueries({

@@ -30,6 +30,7 @@ export interface LightAgentParts {
   readonly interceptor: Interceptor;
   /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
+  readonly isConsulOff: () => boolean;
   readonly log: Logger;
 }
 
@@ -66,6 +67,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     problem: () => problemOf(fleet),
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
     eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
+    isConsulOff: parts.isConsulOff,
     responses: () => interceptor.responses?.(),
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),

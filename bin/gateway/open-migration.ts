@@ -31,6 +31,8 @@ export interface Migration {
   catalogElsewhere(datacenter: string): AskRemote | undefined;
   /** The other datacenters as Consul reaches them; undefined: Consul is not asked. */
   datacentersElsewhere(): DatacentersElsewhere | undefined;
+  /** Whether the placeholders of hosts can end. */
+  isConsulOff(): boolean;
   /** The index from which Consul needs tombstones; undefined: it needs none. */
   tombstonesNeededFrom(): number | undefined;
   /** Answers what the migrations of other gateways ask. */
@@ -98,6 +100,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     },
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
+    isConsulOff: () => running?.isConsulOff() === true,
     tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
     serve: async (body, from) => (await load()).serve(body, from),
     start: async () => {

@@ -16,6 +16,7 @@ import { GatewayLink, type Publication } from '../../compat/light/gateway-link.t
 import { hostState } from '../../compat/light/host-state.ts';
 import { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { systemPorts } from '../../compat/checks/runner-ports.ts';
+import { Placeholder } from '../../migration/swap/placeholder.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { assert } from '../../src/kernel/assert.ts';
@@ -53,19 +54,24 @@ export interface LightAgent extends RunningAgent {
 /** Answers that are under way when a stop begins get this long. */
 const stopGraceMs = 1000;
 
-export async function startLightAgent(options: GatewayOptions): Promise<RunningAgent> {
-  const agent = await openLightAgent(options);
+export async function startLightAgent(
+  options: GatewayOptions,
+  placeholder = new Placeholder(options.config),
+): Promise<RunningAgent> {
+  const agent = await openLightAgent(options, placeholder);
   // The ports first: a second agent on this host must not replace the node of the first.
-  await agent.listen().catch(async (error: unknown) => {
+  try {
+    await agent.listen();
+    agent.attach();
+  } catch (error) {
     await agent.stop(false);
     throw error;
-  });
-  agent.attach();
+  }
   return agent;
 }
 
 /** Composition root of a light agent: see docs/light-agents.md. */
-export async function openLightAgent(options: GatewayOptions): Promise<LightAgent> {
+export async function openLightAgent(options: GatewayOptions, placeholder: Placeholder): Promise<LightAgent> {
   const { logging } = options;
   const tokens = agentTokens(options.config);
   let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
@@ -95,6 +101,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     token: () => tokens.get('agent') || tokens.get('default'),
     violatesTls: plaintextProblem !== undefined,
     reconnect: config.reconnect,
+    keptNode: placeholder,
     generation: store.generation,
     onEvent: (event) => {
       if (events.list().every(({ id }) => id !== event.id))
@@ -237,6 +244,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
         'this node was not removed, for lack of a gateway or of node:write. It turns critical until the agent starts again; ' +
           '`grapevine force-leave` removes it',
       );
+    const placeholderLeft = leaving && isAttaching ? placeholder.leave() : placeholder.release();
     onLeft();
     stopMetrics();
     await serving?.dns?.close();
@@ -245,6 +253,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     isStopped = true;
     live.close();
     client.close();
+    await placeholderLeft;
     store.close();
   };
   await local.start().catch(async (error: unknown) => {
@@ -257,6 +266,7 @@ export async function openLightAgent(options: GatewayOptions): Promise<LightAgen
     local,
     tokens,
     attach: () => {
+      placeholder.hold(log);
       isAttaching = true;
       link.start();
     },

@@ -15,6 +15,7 @@ export interface Attachment {
   readonly readsDigests: boolean;
   readonly violatesTls: boolean;
   readonly reconnect: CheckValue['reconnect'];
+  readonly keepsNode: boolean;
   /** What the agent has sent, blocked entries included. */
   state: HostState;
   /** What the catalog has to show. */
@@ -39,13 +40,14 @@ export function publishing(
   op: 'attach' | 'update',
   generation: number,
   entries: HostEntries,
-  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect'>,
+  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect' | 'keepsNode'>,
 ) {
   const health = {
     ...aliveHealth(entries.node.node),
     ...(standing.digest !== undefined && { secretDigest: standing.digest }),
     ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
     ...(standing.reconnect !== undefined && { reconnect: standing.reconnect }),
+    ...(standing.keepsNode && { keepsNode: true as const }),
   };
   const onlyExisting = standing.isBySecret || standing.tokenProblem !== undefined;
   return { kind: 'attached-node', op, generation, entries, health, retagged: [], onlyExisting } as const;

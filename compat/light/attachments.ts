@@ -60,6 +60,8 @@ export interface AttachmentsOptions {
   /** This gateway's, which its hosts borrow. Undefined: coordinates are disabled. */
   readonly coordinate: () => Coordinate | undefined;
   readonly eventsAtSource: () => boolean;
+  /** See `Answer`. Left out: it never is. */
+  readonly isConsulOff?: () => boolean;
   readonly peers: () => Peers;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
@@ -186,6 +188,7 @@ export class Attachments {
     };
     const standing = {
       reconnect,
+      keepsNode: request.keepsNode === true,
       digest: secret && secretDigest(secret),
       tokenProblem: isPending ? undefined : why,
       isBySecret: kept !== undefined,
@@ -467,7 +470,12 @@ export class Attachments {
     const eventsAtSource = this.#options.eventsAtSource();
     const peers = attachment.peersSent === this.#peers ? undefined : this.#peers;
     attachment.peersSent = this.#peers;
-    const news = { peers, hindrance: this.#fitness.hindrance, tokenProblem: attachment.tokenProblem };
+    const news = {
+      peers,
+      hindrance: this.#fitness.hindrance,
+      tokenProblem: attachment.tokenProblem,
+      ...(attachment.keepsNode && this.#options.isConsulOff?.() === true && { isConsulOff: true as const }),
+    };
     return { kind: 'attached', id: attachment.id, blocked, isPending, events, eventsAtSource, ...news };
   }
 

@@ -85,6 +85,7 @@ const attach = z.object({
   secret: z.optional(text),
   readsDigests: z.optional(z.boolean()),
   violatesTls: z.optional(z.boolean()),
+  keepsNode: z.optional(z.boolean()),
   reconnect: z.optional(z.object({ ms: count, region: z.optional(text.check(z.maxLength(128))) })),
 });
 

@@ -46,6 +46,8 @@ export interface GatewayLinkOptions {
   /** See `AttachRequest`. */
   readonly violatesTls?: boolean;
   readonly reconnect?: AttachRequest['reconnect'];
+  /** Left out: the host cannot keep a node at Consul. */
+  readonly keptNode?: { readonly isKept: boolean; onConsulOff(): void };
   /** The generation that was used last. A gateway that is cut off may not know it, so it is kept on disk before its use. */
   readonly generation: { get(): number; set(generation: number): void };
   /** An event may come again after a move. */
@@ -115,11 +117,7 @@ export class GatewayLink {
 
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
-    this.#choice = new GatewayChoice(
-      options.gateways,
-      (gateway) => options.calls.readiness(gateway, this.#patience.ms),
-      options.ports,
-    );
+    this.#choice = new GatewayChoice(options.gateways, (gateway) => this.#readiness(gateway), options.ports);
     this.#eventsUpToMs = options.ports.nowMs();
   }
 
@@ -257,6 +255,15 @@ export class GatewayLink {
     }
   }
 
+  /** An older gateway would show a kept host at Consul a second time, and leave its own node passing. */
+  async #readiness(gateway: string): Promise<Ready | Trouble> {
+    const { calls, keptNode } = this.#options;
+    const answer = await calls.readiness(gateway, this.#patience.ms);
+    return answer.kind === 'ready' && keptNode?.isKept === true && answer.keepsNodes !== true
+      ? { kind: 'trouble', responds: true, problem: 'its release knows no "swap -keep-node": upgrade it' }
+      : answer;
+  }
+
   async #attempt(failed: string | undefined): Promise<Choice> {
     const choice = await this.#choose(failed);
     if (choice.problem !== undefined || this.#isStopping) return choice;
@@ -334,6 +341,7 @@ export class GatewayLink {
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
         readsDigests: true,
         violatesTls: this.#options.violatesTls,
+        keepsNode: this.#options.keptNode?.isKept,
       };
       answer = await calls.attach(gateway, request, this.#patience.ms);
       if (answer.kind === 'attached') this.#accept(gateway, answer, true, ports.nowMs() - heartbeatMs);
@@ -396,6 +404,7 @@ export class GatewayLink {
     const { tokenProblem } = this;
     this.#attached = answer;
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
+    if (answer.isConsulOff === true) this.#options.keptNode?.onConsulOff();
     if (answer.peers !== undefined) {
       gateways.learn(gateway, answer.peers);
       this.#rechooseAfter(rechooseMs);

@@ -72,7 +72,12 @@ export class LightAgents implements LightAgentsPort {
   }
 
   get readiness(): Readiness {
-    return { multiplexes: true, hosts: this.attachments.size, isSound: this.#fitness.isSound };
+    return {
+      multiplexes: true,
+      keepsNodes: true,
+      hosts: this.attachments.size,
+      isSound: this.#fitness.isSound,
+    };
   }
 
   /** Why other datacenters should avoid this gateway; undefined if they need not. Asking keeps the probes going for a minute. */

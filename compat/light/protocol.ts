@@ -63,6 +63,8 @@ export interface Readiness {
   readonly hosts?: number;
   /** See `Fitness`. */
   readonly isSound?: boolean;
+  /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
+  readonly keepsNodes?: true;
 }
 
 /** The APIs of a region's gateways. */
@@ -85,6 +87,8 @@ export interface AttachRequest {
   readonly readsDigests?: boolean | undefined;
   /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
   readonly violatesTls?: boolean | undefined;
+  /** The host has kept its node at Consul. */
+  readonly keepsNode?: boolean | undefined;
   /** `advertise_reconnect_timeout`. Without `region`, the host's region is that of this gateway. */
   readonly reconnect?: { readonly ms: number; readonly region?: string | undefined } | undefined;
 }
@@ -129,6 +133,8 @@ export type Answer =
       readonly eventsAtSource: boolean;
       /** During a migration heartbeats are to have `responses`. */
       readonly countsResponses?: true;
+      /** For a host that has kept its node: the migration is over, and Consul is off or no longer the source. */
+      readonly isConsulOff?: true;
       /** Sent at the attachment. */
       readonly secret?: string | undefined;
       /** Sent at the attachment: heartbeats may have `changes`. */

@@ -40,6 +40,8 @@ export const peerFactsSchema = z.object({
   copiesQueries: z.boolean().default(false),
   /** Whether held locks cross a cutover at it. Gateways of earlier releases do not say so. */
   keepsLocks: z.boolean().default(false),
+  /** Whether it knows hosts that have kept their nodes at Consul. Gateways of earlier releases do not say so. */
+  keepsNodes: z.boolean().optional(),
   /** Of the copier: Consul was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
   catalogTold: z.number().optional(),
   /** The rules that the gateway acts on. */

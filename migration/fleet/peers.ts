@@ -56,6 +56,7 @@ export class Peers {
       enforcesAcl: true,
       copiesQueries: true,
       keepsLocks: true,
+      keepsNodes: true,
       catalogTold: catalogTold(),
       rules: phases.rules.map(({ of, prefix, step }) => ({
         of,

@@ -4,14 +4,16 @@ import { decodeSession } from '../../compat/routes/session/decode.ts';
 import { isJsonObject, renderJson } from '../../compat/wire/go-json.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
+import { isKeptNode } from '../../src/state/catalog/attached-nodes.ts';
 import { getCheck } from '../../src/state/catalog/catalog.ts';
 import { sessionCheckIds } from '../../src/state/sessions/health.ts';
 import { sessionIdProblem } from '../../src/state/sessions/id.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { gatewayHealthCheck, ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, nameAtConsul, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import { SourceEntries } from '../reverse/catalog/source-entries.ts';
+import { otherOwner } from '../reverse/rules/kept-node.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { SourceSessions } from './source-sessions.ts';
@@ -33,7 +35,7 @@ interface GatewaySession {
  *
  * Consul knows the node NAME as `grapevine-NAME`. A token that is scoped to its host has permissions on NAME only. So each
  * request goes out with the client's token first. If Consul denies it, and the token has the permission on NAME, it goes out
- * again with the migration token.
+ * again with the migration token. A kept node has its own name at Consul, and needs none of that.
  */
 export class GatewaySessions {
   readonly #context: ConsulContext;
@@ -45,7 +47,7 @@ export class GatewaySessions {
     this.#context = context;
     this.#proxy = context.proxy;
     this.#sessions = new SourceSessions(context.consul.forClient);
-    this.#entries = new SourceEntries(context.gateway, context.consul.forClient);
+    this.#entries = new SourceEntries(context, context.consul.forClient);
   }
 
   forward(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
@@ -64,6 +66,8 @@ export class GatewaySessions {
     const session = this.#onGatewayNode(request);
     if (session === undefined) return this.#proxy.pass(upstream, signal);
     const renamed = { ...upstream, body: session.body };
+    if (isKeptNode(this.#context.gateway.view, session.nodeName))
+      return this.#createOnKept(session.nodeName, renamed, signal);
     const attempt = async (): Promise<ProxiedReply> => {
       const reply = await this.#proxy.pass(renamed, signal);
       const isScoped = reply.status === 403 && allows(request, session.nodeName, 'write');
@@ -73,6 +77,26 @@ export class GatewaySessions {
     if (isUnregistered(reply) && (await this.#register(session.nodeName))) reply = await attempt();
     const isRefused = reply.status === 403 || isUnregistered(reply);
     return isRefused && session.isImplicit ? this.#proxy.pass(upstream, signal) : reply;
+  }
+
+  /** The session must end with this host, so it never goes to a server's node, or to that of another host with this name. */
+  async #createOnKept(
+    nodeName: string,
+    upstream: UpstreamRequest,
+    signal: AbortSignal,
+  ): Promise<ProxiedReply> {
+    const { gateway, consul } = this.#context;
+    const wanted = lightAgentNode(gateway.view, nodeName);
+    const found = wanted && (await consul.forClient.reader.node(nodeName).catch(() => undefined));
+    const why = wanted && found?.node && otherOwner(wanted, found);
+    if (why) {
+      const body = Buffer.from(`no session can be created on node ${JSON.stringify(nodeName)}: ${why}`);
+      return { status: 500, headers: ['content-type', 'text/plain; charset=utf-8'], body, isOwn: true };
+    }
+    const reply = await this.#proxy.pass(upstream, signal);
+    return isUnregistered(reply) && (await this.#register(nodeName))
+      ? this.#proxy.pass(upstream, signal)
+      : reply;
   }
 
   #ofNode(
@@ -85,7 +109,7 @@ export class GatewaySessions {
     if (nodeName === undefined) return this.#proxy.pass(upstream, signal);
     const path = upstream.path.replace(
       /^[^?]*/,
-      () => `/v1/session/node/${encodeURIComponent(gatewayNodePrefix + nodeName)}`,
+      () => `/v1/session/node/${encodeURIComponent(nameAtConsul(this.#context.gateway.view, nodeName))}`,
     );
     const renamed = { ...upstream, path };
     return this.#proxy.pass(
@@ -134,14 +158,13 @@ export class GatewaySessions {
     const parsed = body.length === 0 ? undefined : decodeJsonBody(body);
     const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
     const { checks = [], nodeChecks } = decoded.value;
+    const memberCheck = isKeptNode(gateway.view, nodeName) ? 'serfHealth' : gatewayHealthCheck;
     const ids = [
-      ...new Set(
-        [...checks, ...(nodeChecks ?? [])].map((id) => (isMemberCheck(id) ? gatewayHealthCheck : id)),
-      ),
+      ...new Set([...checks, ...(nodeChecks ?? [])].map((id) => (isMemberCheck(id) ? memberCheck : id))),
     ];
     const renamed = {
       ...Object.fromEntries(given.filter(([name]) => !/^(node|checks|nodechecks)$/i.test(name))),
-      Node: gatewayNodePrefix + nodeName,
+      Node: nameAtConsul(gateway.view, nodeName),
       // Consul and the gateways both add `serfHealth` to a session by default.
       Checks: ids,
       NodeChecks: ids,

@@ -1,11 +1,11 @@
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import type { Result } from '../../src/kernel/result.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { askAll, liveGateways, olderAmong, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import type { GateFinding } from '../gates/gate.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
@@ -49,7 +49,8 @@ export function locksFromConsul(context: PartContext, prefix: string): readonly 
 }
 
 function isGatewayNode({ gateway }: PartContext, node: string): boolean {
-  return node.startsWith(gatewayNodePrefix) && ownNodeName(node, gateway) !== undefined;
+  // Where the light agent of a kept node has failed, Consul's agent may be back.
+  return ownerAtConsul(node, gateway) !== undefined && serfHealth(gateway.view, node)?.status !== 'critical';
 }
 
 /** `readHosts`: the names of the hosts where Consul's agent still runs. */

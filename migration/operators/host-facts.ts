@@ -1,7 +1,9 @@
 import { z } from 'zod';
+import { attachProblem, isKeptNode } from '../../src/state/catalog/attached-nodes.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
+import type { Peers } from '../fleet/peers.ts';
 import { missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
@@ -34,24 +36,54 @@ export interface HostFacts {
     /** What Consul shows for the light agent: ids of services, and the status of checks by id. */
     readonly services: readonly string[];
     readonly checks: Readonly<Record<string, string>>;
+    /** What `-keep-node` needs to know. Gateways of release 0.5 do not tell. */
+    readonly keeping?: {
+      /** Of Consul's node of this name. Empty: there is none. */
+      readonly nodeId: string;
+      /** Why the gateways could not take that node over. */
+      readonly problems: readonly string[];
+    };
   } | null;
 }
 
 export async function readHostFacts(
   { gateway, phases, consul }: ConsulContext,
+  peers: Pick<Peers, 'list'>,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
-  const [agent, shown, sessions, lightSessions, missingRights] = await Promise.all([
+  const [agent, shown, sessions, lightSessions, missingRights, missingToKeep] = await Promise.all([
     readSourceNode(consul, node),
     readSourceNode(consul, gatewayNodePrefix + node),
     readSessionNames(consul, node),
-    readSessionNames(consul, gatewayNodePrefix + node),
+    readSessionNames(consul, isKeptNode(gateway.view, node) ? node : gatewayNodePrefix + node),
     missingHostRights(consul, gatewayNodePrefix + node, services),
+    missingHostRights(consul, node, services),
   ]);
   const phase = phases.catalog?.phase ?? null;
-  if (agent === undefined || shown === undefined || !sessions.ok || missingRights === undefined)
+  if (
+    agent === undefined ||
+    shown === undefined ||
+    !sessions.ok ||
+    missingRights === undefined ||
+    missingToKeep === undefined
+  )
     return { node, phase, consul: null };
   const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
+  const held = agent.node?.raw ?? {};
+  const own = { node, id: stringOf(held, 'ID'), address: stringOf(held, 'Address') };
+  const older = peers
+    .list()
+    .filter(({ facts }) => facts?.keepsNodes !== true)
+    .map(({ member }) => member.nodeName);
+  const problems = [
+    ...(older.length === 0
+      ? []
+      : [
+          `not all gateways confirm that they support it: upgrade ${older.join(', ')}, or remove failed ones with force-leave`,
+        ]),
+    ...missingToKeep.map((rule) => `the migration token lacks ${rule}`),
+    attachProblem(gateway.view, own),
+  ].filter((problem) => problem !== undefined);
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
     Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));
   return {
@@ -64,6 +96,7 @@ export async function readHostFacts(
       missingRights,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
+      keeping: { nodeId: own.id, problems },
     },
   };
 }

@@ -214,7 +214,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         readerName(),
         'host',
         asked,
-        withConsul((own) => readHostFacts(own, order)),
+        withConsul((own) => readHostFacts(own, parts.peers, order)),
       ),
     ),
     'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),

@@ -12,7 +12,6 @@ import { screenKv } from '../replication/rules/screening.ts';
 import { bodyText, metaOf } from '../consul/read/consul-requests.ts';
 import { decodeObjects, stringOf } from '../consul/read/decode.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
-import { readAgents } from '../consul/read/inventory.ts';
 import { queriesPath } from '../consul/read/read-queries.ts';
 import { nameOfQuery } from '../consul/rules/prepared-query.ts';
 import { queryRemark } from '../consul/rules/query-remarks.ts';
@@ -27,7 +26,7 @@ import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
 import type { SettingsStatus } from '../status.ts';
 import { datacenterText, readFederation } from '../steps/federation.ts';
-import { leftBehindLines } from '../steps/left-behind.ts';
+import { leftBehindLines, readUnswapped } from '../steps/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 import { readingForecast, type ConsulLink } from '../replication/forecast.ts';
@@ -246,14 +245,14 @@ function linkOf({ consul, settings }: SourceContext): ConsulLink {
 }
 
 async function describeLocks(
-  { consul }: SourceContext,
+  context: SourceContext,
   locks: readonly Pick<KvEntry, 'key' | 'session'>[],
   sessions: readonly JsonObject[],
 ): Promise<readonly PlannedLock[]> {
   if (locks.length === 0) return [];
   const byId = new Map(sessions.map((each) => [stringOf(each, 'ID'), each]));
   // `leftBehind` says so if the agents cannot be read.
-  const agents = await readAgents(consul);
+  const agents = await readUnswapped(context, context.gateway.view);
   const clients = new Set(agents.ok ? agents.value.clients : []);
   return locks
     .map(({ key, session: id }) => {

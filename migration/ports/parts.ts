@@ -110,7 +110,8 @@ export function writesToConsul(context: PartContext): context is ConsulContext {
 
 /** The part of a context that reading Consul's inventory needs. `grapevine assess` provides it without a gateway. */
 export interface SourceContext {
-  readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'clock' | 'wan'>;
+  readonly gateway: Pick<GatewayPort, 'datacenter' | 'nodeName' | 'clock' | 'wan'> &
+    Partial<Pick<GatewayPort, 'view'>>;
   readonly phases: Pick<Phases, 'rules' | 'source'>;
   readonly settings: {
     readonly source:

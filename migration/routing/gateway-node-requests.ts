@@ -12,8 +12,7 @@ import { getCheck, getService } from '../../src/state/catalog/catalog.ts';
 import { findCheck } from '../../src/state/catalog/find-check.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
+import { nameAtConsul, ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
 
 // A gateway owns the services of its own agent, even while Consul owns the catalog. Consul shows them under a node with another
 // name (see gateway-nodes.ts). Clients may use either name.
@@ -52,7 +51,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   if (!isKnown) return undefined;
   return {
     here: withBody(request, renamed(parsed.value, found)),
-    atSource: withBody(request, renamed(parsed.value, `${gatewayNodePrefix}${found}`)),
+    atSource: withBody(request, renamed(parsed.value, nameAtConsul(gateway.view, found))),
   };
 }
 

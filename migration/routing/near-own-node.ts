@@ -5,10 +5,9 @@ import type { ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { nameAtConsul, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 
-// `?near=_agent` and `?near=NAME`, where Consul responds. It knows the agent's node as `grapevine-NAME`, and has no coordinate
+// `?near=_agent` and `?near=NAME`, where Consul responds. It may know the agent's node as `grapevine-NAME`, and gets no coordinate
 // of it. So that node's entries come first, and the others stay in Consul's order.
 
 /** The name at Consul of the node that a request sorts by. Undefined: it is no gateway's or light agent's. */
@@ -17,7 +16,7 @@ export function nearOwnNode(request: ApiRequest, gateway: GatewayPort): string |
   if (near === '' || request.method !== 'GET') return undefined;
   if (!['', gateway.datacenter].includes(request.query.get('dc'))) return undefined;
   const name = ownNodeName(near === '_agent' ? askingNode(request, { gateway }) : near, gateway);
-  return name === undefined ? undefined : gatewayNodePrefix + name;
+  return name === undefined ? undefined : nameAtConsul(gateway.view, name);
 }
 
 /** A prepared query puts the named node first by itself, before it applies `?limit`. The reply to any other is sorted here. */

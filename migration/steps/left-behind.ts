@@ -31,7 +31,7 @@ export async function readLeftBehind(context: SourceContext, view?: RowView): Pr
   };
 }
 
-/** With the gateway's `view`, swapped hosts are left out: Consul may count their old agents as alive for some more seconds. */
+/** With the gateway's `view`, swapped hosts are left out: Consul counts a placeholder as an agent, and an old agent for some more seconds. */
 export async function readUnswapped(
   { consul }: Pick<SourceContext, 'consul'>,
   view?: RowView,
@@ -52,7 +52,7 @@ export async function leftBehindLines(
   context: SourceContext,
   federation: Federation | undefined,
 ): Promise<readonly string[]> {
-  const left = await readLeftBehind(context);
+  const left = await readLeftBehind(context, context.gateway.view);
   const dns = judgeDnsToken(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
   return [
     judgeClientAgents(left),

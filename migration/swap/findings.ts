@@ -180,7 +180,13 @@ export function consulFindings(
   const missing = phase === 'final' ? [] : consul.missingRights;
   return [
     ...sessionFindings(facts, holders),
-    ...(phase === 'final' ? [] : [note(`${nodeNameText(facts.node)}. ${otherNameText}`)]),
+    ...(phase === 'final'
+      ? []
+      : [
+          note(
+            `${nodeNameText(facts.node)}. ${otherNameText}. With -keep-node the host keeps its name and its locks`,
+          ),
+        ]),
     ...missing.map((rule) =>
       loses(`Consul's clients would lose this host's services: the migration token lacks ${rule}`),
     ),
@@ -201,7 +207,7 @@ export function nameFindings(facts: HostFacts | undefined): readonly Finding[] {
   if (bytes <= bytesMax || bytes > labelBytesMax) return [];
   const text =
     `Consul would know this host as ${quoted(gatewayNodePrefix + facts.node)}, which exceeds the ${labelBytesMax} characters of a DNS ` +
-    `label, so SRV queries at Consul fail for all instances of its services: give the host a node_name of at most ${bytesMax} characters`;
+    `label, so SRV queries at Consul fail for all instances of its services: add -keep-node, or give the host a node_name of at most ${bytesMax} characters`;
   const isShownAlready = Object.keys(facts.consul?.checks ?? {}).length > 0;
   return [isShownAlready ? note(text) : loses(text)];
 }
@@ -217,7 +223,7 @@ export interface Holder {
 
 /** Every session on the host ends with Consul's agent. */
 export function sessionFindings({ consul }: HostFacts, holders: readonly Holder[]): readonly Finding[] {
-  const remedy = 'swap the standbys first, make a switchover, and then swap this host';
+  const remedy = 'add -keep-node, which keeps it, or make a switchover first';
   return endingSessions(consul?.sessions ?? [], holders, "Consul's agent", remedy);
 }
 

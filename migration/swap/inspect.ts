@@ -7,6 +7,7 @@ import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
 import { readConsulFiles, type Registrations } from './consul-files.ts';
+import type { ConsulProcess } from './consul-process.ts';
 import {
   blocks,
   checkFindings,
@@ -22,6 +23,7 @@ import {
 } from './findings.ts';
 import type { Gateways, Write } from './gateways.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
+import { inspectKeeping } from './inspect-keeping.ts';
 import type { RunningAgent, Self } from './running-agent.ts';
 
 /** The two sides of a swap. */
@@ -41,12 +43,24 @@ export interface Inspection {
   readonly results: Results;
   /** Undefined: the gateways do not tell, or migrate nothing. */
   readonly facts: HostFacts | undefined;
+  /** The process to kill, if the swap keeps the node. */
+  readonly consul?: ConsulProcess | undefined;
+}
+
+export interface Intent {
+  /** With a running agent: the operator asks for it. Without one: an interrupted swap has killed the agent. */
+  readonly keepsNode: boolean;
+  readonly isDryRun: boolean;
 }
 
 export const nodeToken = (tokens: AgentTokens): string => tokens.get('agent') || tokens.get('default');
 
 /** Looks at everything that a swap depends on, and changes nothing. `self`: undefined if Consul's agent does not run. */
-export async function inspect(sides: Sides, self: Self | undefined): Promise<Inspection> {
+export async function inspect(
+  sides: Sides,
+  self: Self | undefined,
+  { keepsNode, isDryRun }: Intent,
+): Promise<Inspection> {
   const { config, tokens, agent } = sides;
   const files = readConsulFiles(config);
   const host = hostRegistrations(config, files);
@@ -67,6 +81,7 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
   if (self === undefined || running === undefined) {
     // There is nothing to lose by starting, unless the configuration only misses an agent that does run.
     const notes = [...unmovableFindings(files, host), ...ofGateways].map(({ text }) => note(text));
+    if (keepsNode) return { findings: notes, host, results, facts };
     // This harms the instances of other hosts too.
     const findings = [...nameFindings(facts), ...notes];
     const missed = loses(
@@ -80,19 +95,26 @@ export async function inspect(sides: Sides, self: Self | undefined): Promise<Ins
       facts,
     };
   }
+  const isBlocked = ofGateways.some(({ level }) => level === 'blocks');
+  const holders = isBlocked ? [] : await sides.gateways.holders(agent.tokens);
+  const isNeeded = facts !== undefined && facts.phase !== 'final';
+  const keeping =
+    keepsNode && isNeeded ? await inspectKeeping(config, self, facts, { holders, isDryRun }) : undefined;
+  const unneeded = keepsNode
+    ? [note('-keep-node has no effect, because Consul does not serve a catalog that is migrated')]
+    : [];
   const findings = [
     ...userFindings(config),
     ...ofGateways,
-    ...(ofGateways.some(({ level }) => level === 'blocks')
+    ...(isBlocked
       ? []
-      : consulFindings(facts, await sides.gateways.holders(agent.tokens))),
-    ...nameFindings(facts),
+      : (keeping?.findings ?? [...unneeded, ...consulFindings(facts, holders), ...nameFindings(facts)])),
     ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...runningFindings(self, running, host, files),
     ...checkFindings(running.results, probed),
   ];
-  return { findings, host, results, facts };
+  return { findings, host, results, facts, consul: keeping?.consul };
 }
 
 /** Another user, such as root, would run the checks with its permissions, and write files that Consul's agent cannot read. */
@@ -108,7 +130,7 @@ export function userFindings({ dataDir = '' }: AgentConfig): readonly Finding[] 
       ];
 }
 
-function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
+export function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
   const file = join(dataDir, 'node-id');
   return nodeId ?? (existsSync(file) ? readFileSync(file, 'utf8').trim().toLowerCase() : '');
 }

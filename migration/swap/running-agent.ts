@@ -11,9 +11,18 @@ import type { Results } from './host.ts';
 export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
 
 const selfForm = z.object({
-  Config: z.object({ Datacenter: z.string(), NodeName: z.string(), NodeID: z.string(), Server: z.boolean() }),
+  Config: z.object({
+    Datacenter: z.string(),
+    NodeName: z.string(),
+    NodeID: z.string(),
+    Server: z.boolean(),
+    Version: z.string(),
+  }),
   Member: z.object({ Addr: z.string() }),
-  Stats: z.object({ agent: z.object({ services: z.string(), checks: z.string() }) }),
+  Stats: z.object({
+    agent: z.object({ services: z.string(), checks: z.string() }),
+    serf_lan: z.optional(z.object({ encrypted: z.optional(z.string()) })),
+  }),
 });
 export type Self = z.infer<typeof selfForm>;
 

@@ -1,12 +1,12 @@
 // What `assess` and `plan` say about a swap beforehand.
 
 export const swapOrderText =
-  "A lock whose holder uses a Consul client agent is released by the swap of that host, because the session ends with Consul's " +
-  'agent. Swap the hosts of the standbys first, make one switchover, and then swap the rest.';
+  'Swap with -keep-node, which keeps the locks whose holders use a Consul client agent. Without it a swap releases them, because their ' +
+  "sessions end with Consul's agent: then swap the standbys first, and make a switchover.";
 
 export function nodeNameText(name: string): string {
   return (
-    `hosts that still ask Consul get NXDOMAIN for ${name}.node.consul after the swap. They find the host as ` +
+    `hosts that still ask Consul get NXDOMAIN for ${name}.node.consul after a swap without -keep-node. They find the host as ` +
     `grapevine-${name}.node.consul, and its services under their usual names. Gateways and swapped hosts resolve ${name}.node.consul`
   );
 }
@@ -23,3 +23,10 @@ export const otherNameText =
 export const missingNodeText =
   "Consul's agent serves for three seconds after it has left, and then says that its own node does not exist. A consul-template " +
   'that reads this node exits: stop it during the swap, or let its service manager restart it';
+
+export const reconnectText =
+  'open connections to the agent break once. A Go program that holds a lock with MonitorRetries = 0 then gives it up, and takes it again';
+
+export const plainSwapText =
+  'Without -keep-node a swap renames the host at Consul, and ends its sessions. For that swap, put "SWAP_FLAGS=" into ' +
+  '/etc/default/grapevine-agent, or give the playbook "-e swap_flags=".';

@@ -9,11 +9,13 @@ import type { Log } from '../../src/io/host/logging.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
+import { findConsulProcess } from './consul-process.ts';
 import { sessionFindings } from './findings.ts';
 import { Follower } from './follower.ts';
 import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { Publication } from '../../compat/light/gateway-link.ts';
+import type { Placeholder } from './placeholder.ts';
 
 // A swap replaces the Consul agent of a host by a light agent.
 //
@@ -29,11 +31,17 @@ import type { Publication } from '../../compat/light/gateway-link.ts';
 //   4. Once its port is closed, its files are read a last time, and the light agent listens.
 //
 // During 2 and 3 programs still use Consul's agent, so its files are followed.
+//
+// With -keep-node the light agent publishes nothing while Consul's agent runs, since both would write one node:
+//
+//   2. The host is recorded as kept. After a crash Consul's agent still runs, and the swap starts over.
+//   3. Consul's agent is killed, and the placeholder starts. After a crash the next start begins with the placeholder.
+//   4. Consul's files are read a last time. The light agent publishes and listens.
 
 /** A light agent that has opened its database, and neither publishes nor listens yet. */
 export interface NewAgent {
   readonly local: LocalAgent;
-  /** Starts to publish at the gateways. */
+  /** Starts to publish at the gateways. It may be called again. */
   attach(): void;
   /** Resolves after the next attempt to publish all that the agent has. */
   published(): Promise<Publication>;
@@ -43,6 +51,7 @@ export interface NewAgent {
 
 export interface TakeOverOptions extends Sides {
   readonly inspection: Inspection;
+  readonly placeholder: Placeholder;
   readonly isConsulRunning: boolean;
   readonly isForced: boolean;
   /** For step 2, and again for the ports. */
@@ -50,6 +59,8 @@ export interface TakeOverOptions extends Sides {
 }
 
 const followMs = 200;
+/** A killed agent closes its ports well within this time. */
+const deathMsMax = 1000;
 /** Programs on this host find the ports closed for about this long, and then for as long as listening takes. */
 const portMs = 5;
 
@@ -67,26 +78,31 @@ export async function takeOver<Agent extends NewAgent>(
   log: Log,
   options: TakeOverOptions,
 ): Promise<Agent> {
-  const { config, inspection, isConsulRunning } = options;
+  const { config, inspection, isConsulRunning, placeholder } = options;
   // Before the database exists, or a crash would leave an empty one that counts as swapped.
   replaceFile(progressFile(config), '');
   const light = await openAgent();
   const follower = new Follower(config, light.local);
   try {
     await follower.begin(inspection.results);
-    light.attach();
-    if (isConsulRunning) {
-      await untilPublished(light, follower, options, log);
-      await dismissConsul(follower, options, log);
+    if (inspection.consul !== undefined) await replaceConsul(inspection.consul.pid, options, log);
+    else if (!placeholder.isKept) {
+      light.attach();
+      if (isConsulRunning) {
+        await untilPublished(light, follower, options, log);
+        await dismissConsul(follower, options, log);
+      }
     }
   } catch (error) {
-    await light.stop(true);
+    if (isConsulRunning) await placeholder.remove();
+    await light.stop(!placeholder.isKept);
     if (!(error instanceof StartupError) || !isConsulRunning) throw error;
     throw new StartupError(`the swap was withdrawn, and Consul's agent keeps running: ${error.message}`);
   }
   try {
     await follower.follow();
     rmSync(progressFile(config));
+    light.attach();
     await listen(light, options.timeoutMs);
   } catch (error) {
     await light.stop(false);
@@ -94,6 +110,25 @@ export async function takeOver<Agent extends NewAgent>(
   }
   log.info('this host is swapped');
   return light;
+}
+
+/** It throws only while Consul's agent runs. */
+async function replaceConsul(
+  pid: number,
+  { config, placeholder, agent }: TakeOverOptions,
+  log: Log,
+): Promise<void> {
+  const found = findConsulProcess(config);
+  if (!found.ok || found.value.pid !== pid) throw new StartupError("Consul's agent was restarted meanwhile");
+  placeholder.record();
+  log.info({ pid }, "replacing Consul's agent with the placeholder");
+  process.kill(pid, 'SIGKILL');
+  for (
+    const dueMs = performance.now() + deathMsMax;
+    performance.now() < dueMs && (await agent.isListening());
+  )
+    await delay(portMs);
+  placeholder.hold(log);
 }
 
 async function untilPublished(

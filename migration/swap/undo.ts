@@ -14,6 +14,7 @@ import { HostStore } from '../../compat/light/host/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
 import { blocks, type Finding, lightSessionFindings, loses, note } from './findings.ts';
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
+import { Placeholder } from './placeholder.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 
 const retryMs = 50;
@@ -51,7 +52,10 @@ export async function undo(
   timeoutMs: number,
 ): Promise<readonly string[]> {
   const database = join(config.dataDir ?? '', agentDatabaseFile);
-  if (!existsSync(database)) throw new StartupError(`there is nothing to undo: ${database} does not exist`);
+  if (!existsSync(database)) {
+    await new Placeholder(config).remove();
+    throw new StartupError(`there is nothing to undo: ${database} does not exist`);
+  }
   const refusal = isRunning ? await agent.leave() : undefined;
   if (refusal !== undefined) throw new StartupError(`the light agent refuses to leave: ${refusal}`);
   const lines: string[] = [];
@@ -70,6 +74,7 @@ export async function undo(
   } finally {
     store.close();
   }
+  await new Placeholder(config).remove();
   for (const file of [
     `${database}-wal`,
     `${database}-shm`,

@@ -162,6 +162,8 @@ export interface CheckValue {
   readonly lacksToken?: true;
   /** Also there: its `advertise_reconnect_timeout`, and the region whose gateways apply it. */
   readonly reconnect?: { readonly ms: number; readonly region: string };
+  /** Also there: the host has kept its node at Consul, where a placeholder holds its membership. */
+  readonly keepsNode?: true;
   /** The port at which a proxy exposes the check, as a client registered it. */
   readonly exposedPort?: number;
   /** See `SourceDigest`. */

@@ -12,11 +12,15 @@ export function registerSwap(program: Command): void {
     .command('swap')
     .summary("Replace this host's Consul agent with a light agent")
     .description(
-      "Takes the flags and files of the host's Consul agent, and -gateway. It checks everything first. Then it publishes the\n" +
-        "host's services, tells Consul's agent to leave, takes its ports, and keeps running as the light agent. On a host that is\n" +
+      "Takes the flags and files of the host's Consul agent, and -gateway. It checks everything first. Then it takes over the\n" +
+        "host's services, ends Consul's agent, takes its ports, and keeps running as the light agent. On a host that is\n" +
         'swapped already it only starts the light agent. Run it as the user that runs Consul (docs/light-agents.md).',
     );
   for (const option of [
+    boolFlag(
+      'keep-node',
+      "Keep the host's name, sessions and locks: kill Consul's agent, and let a mute Consul process keep its membership.",
+    ),
     boolFlag('dry-run', 'Check everything, and change nothing. It runs each health check once.'),
     boolFlag('force', 'Go on although something is lost, such as a sidecar or a lock. Also for -undo.'),
     boolFlag('undo', "End the light agent, and write its registrations back for Consul's agent."),
@@ -35,8 +39,8 @@ export function registerSwap(program: Command): void {
       'after',
       `
 Examples:
-  $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run
-  $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501
+  $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run
+  $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501
   $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -undo
 
 Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 1 failed; 2 usage;

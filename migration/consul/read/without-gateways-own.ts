@@ -3,6 +3,7 @@ import { filterEach } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import { isGatewayKey } from '../rules/gateway-keys.ts';
 import { gatewayNodeMeta, type NodeNames } from '../rules/gateway-names.ts';
+import { gatewayHealthCheck } from '../rules/gateway-nodes.ts';
 import type { ConsulReader } from './consul-reader.ts';
 
 type OwnKind = 'gateway-keys' | 'target-own-node';
@@ -42,7 +43,14 @@ export function withoutGatewaysOwn(reader: ConsulReader, { nodes, ignore }: Gate
     node: async (name) => {
       const reading = await reader.node(name);
       const meta = reading.node?.raw['Meta'];
-      if (nodes === undefined || !isJsonObject(meta) || !Object.hasOwn(meta, gatewayNodeMeta)) return reading;
+      if (nodes === undefined) return reading;
+      if (!isJsonObject(meta) || !Object.hasOwn(meta, gatewayNodeMeta)) {
+        // A kept node has this check only at Consul.
+        return {
+          ...reading,
+          checks: new Map([...reading.checks].filter(([id]) => id !== gatewayHealthCheck)),
+        };
+      }
       // The node of a gateway that has left, or that this gateway has not heard of yet.
       ignore?.('target-own-node', 1);
       return { ...reading, node: null, services: new Map(), checks: new Map() };

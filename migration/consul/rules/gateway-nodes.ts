@@ -1,12 +1,12 @@
-import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
 import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
-// under a node named `grapevine-<name>`.
+// under a node named `grapevine-<name>`. A host that was swapped with -keep-node has its own node there.
 
-/** The check that stands for `serfHealth` on such a node at Consul. */
+/** The check that stands for `serfHealth` on such a node at Consul. A kept node has both. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
 
 /** What tells the fleet's own nodes from Consul's. */
@@ -40,4 +40,16 @@ export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefin
     named(lower) ??
     (lower.startsWith(gatewayNodePrefix) ? named(lower.slice(gatewayNodePrefix.length)) : undefined)
   );
+}
+
+/** The name at Consul of a gateway or light agent. */
+export function nameAtConsul(view: RowView, nodeName: string): string {
+  return isKeptNode(view, nodeName) ? nodeName : gatewayNodePrefix + nodeName;
+}
+
+/** The name of the gateway or light agent that Consul knows as `node`. */
+export function ownerAtConsul(node: string, fleet: OwnNodeFacts): string | undefined {
+  return node.startsWith(gatewayNodePrefix) || isKeptNode(fleet.view, node)
+    ? ownNodeName(node, fleet)
+    : undefined;
 }

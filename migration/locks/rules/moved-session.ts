@@ -5,7 +5,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
-import { gatewayHealthCheck, ownNodeName } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, ownerAtConsul } from '../../consul/rules/gateway-nodes.ts';
 
 export interface MovingFacts {
   readonly view: ReadView;
@@ -39,9 +39,7 @@ export function movedSession(
     nodeChecks,
     serviceChecks: serviceChecks.length === 0 ? null : serviceChecks.map((id) => ({ id, namespace: '' })),
   });
-  const own = sourceNode.startsWith(gatewayNodePrefix)
-    ? ownNodeName(sourceNode, { view, gateways: () => gateways })
-    : undefined;
+  const own = ownerAtConsul(sourceNode, { view, gateways: () => gateways });
   if (own !== undefined) {
     const nodeChecks = atSource.nodeChecks.map((id) => (id === gatewayHealthCheck ? 'serfHealth' : id));
     const isGateway = gateways.some(({ nodeName }) => nodeName === own);

@@ -12,7 +12,7 @@
 import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
-import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
@@ -115,7 +115,7 @@ class CatalogExport implements CatalogExportPart {
     this.#context = context;
     this.#options = options;
     this.#task = new Task(context.gateway.clock, { round: () => this.#roundIfDue(), retryMs });
-    this.#entries = new SourceEntries(context.gateway, context.consul);
+    this.#entries = new SourceEntries(context, context.consul);
     this.#queries = new QueryExport(context, this.#entries);
     this.#nodes = new NodeExport(context.gateway.view, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
@@ -324,9 +324,13 @@ class CatalogExport implements CatalogExportPart {
       await this.#entries.replaceNode(wanted);
     });
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
-    const isWanted = (name: string): boolean =>
-      wantedNames.has(name.toLowerCase()) ||
-      isAttachedNode(gateway.view, name.slice(gatewayNodePrefix.length));
+    const isWanted = (name: string): boolean => {
+      const host = name.slice(gatewayNodePrefix.length);
+      return (
+        wantedNames.has(name.toLowerCase()) ||
+        (isAttachedNode(gateway.view, host) && !isKeptNode(gateway.view, host))
+      );
+    };
     await this.#removeGone(named.filter((name) => !isWanted(name)));
     if (isChanged !== undefined) await this.#queries.round(isChanged);
   }
@@ -340,10 +344,11 @@ class CatalogExport implements CatalogExportPart {
     const nowMs = gateway.clock.monoMs();
     this.#missedSinceMs = new Map(names.map((name) => [name, this.#missedSinceMs.get(name) ?? nowMs]));
     for (const [name, sinceMs] of this.#missedSinceMs) {
-      const row = gateway.view.get(Kind.node, catalogKey(name.slice(gatewayNodePrefix.length)));
+      const host = name.slice(gatewayNodePrefix.length);
+      const row = gateway.view.get(Kind.node, catalogKey(host));
       const isGone =
         row === undefined ? nowMs - sinceMs >= unknownNodeMs : row.value === null || !isGatewayVersion(row);
-      if (isGone) await this.#entries.removeNode(name);
+      if (isGone || isKeptNode(gateway.view, host)) await this.#entries.removeNode(name);
     }
   }
 

@@ -23,7 +23,7 @@ export class NodeExport {
   readonly #changed = new Set<string>();
   readonly #backlog = new Set<string>();
   /** The exported nodes, beginning with the one that was compared longest ago. */
-  readonly #known = new Map<string, 'host' | 'external'>();
+  readonly #known = new Map<string, 'host' | 'kept' | 'external'>();
   /** The nodes of which Consul refuses an entry. */
   readonly #refused = new Set<string>();
 
@@ -42,7 +42,7 @@ export class NodeExport {
   }
 
   wasHost(name: string): boolean {
-    return this.#known.get(name) === 'host';
+    return (this.#known.get(name) ?? 'external') !== 'external';
   }
 
   noteChange(name: string): void {
@@ -106,7 +106,7 @@ export class NodeExport {
       this.#entries.forgetNode(name);
       return true;
     }
-    this.#known.set(name, host === undefined ? 'external' : 'host');
+    this.#known.set(name, host === undefined ? 'external' : host.kept ? 'kept' : 'host');
     if (wanted === 'removed') return this.#entries.removeNode(name, isCompared);
     if (isCompared) await this.#entries.compare(wanted);
     return host === undefined ? this.#entries.registerNode(wanted) : this.#entries.replaceNode(wanted);

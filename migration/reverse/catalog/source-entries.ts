@@ -1,5 +1,7 @@
 import { hash } from 'node:crypto';
 import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import { keptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 import { Refusals } from './refusals.ts';
@@ -35,6 +37,7 @@ interface Registration {
 export class SourceEntries {
   readonly #gateway: GatewayPort;
   readonly #consul: Consul;
+  readonly #openGateways: PartContext['openGateways'];
   /** The versions that Consul is known to have: by node in lower case, and then by `entryKey`. */
   readonly #known = new Map<string, Map<string, string>>();
   readonly refusals: Refusals;
@@ -42,7 +45,8 @@ export class SourceEntries {
   #visited = new Set<string>();
   #sent = 0;
 
-  constructor(gateway: GatewayPort, consul: Consul) {
+  constructor({ gateway, openGateways }: Pick<PartContext, 'gateway' | 'openGateways'>, consul: Consul) {
+    this.#openGateways = openGateways;
     this.#gateway = gateway;
     this.#consul = consul;
     this.refusals = new Refusals(gateway.clock.monoMs);
@@ -74,8 +78,14 @@ export class SourceEntries {
 
   /** Reads a node at Consul, so that exactly what differs is sent next. */
   async compare(wanted: WantedNode): Promise<void> {
+    // A kept node is read at every write.
+    if (wanted.kept !== undefined) return;
     const found = await this.#readIfShown(wanted.name);
-    if (found === undefined) return this.forgetNode(wanted.name);
+    if (found === undefined) this.forgetNode(wanted.name);
+    else this.#note(wanted, found);
+  }
+
+  #note(wanted: WantedNode, found: NodeReading): void {
     const there = entriesOf(found);
     const known = new Map<string, string>();
     for (const { kind, id, content, version } of registrationsOf(wanted)) {
@@ -100,7 +110,11 @@ export class SourceEntries {
   }
 
   /** Sends the entries of a node that have changed. Returns whether Consul has taken all of them. */
-  async registerNode(wanted: WantedNode): Promise<boolean> {
+  registerNode(wanted: WantedNode): Promise<boolean> {
+    return wanted.kept === undefined ? this.#send(wanted) : this.#writeKept(wanted, false);
+  }
+
+  async #send(wanted: WantedNode): Promise<boolean> {
     const { name, copies, removed = [] } = wanted;
     const known = this.#knownOf(name);
     const current = new Set([allIds]);
@@ -125,19 +139,48 @@ export class SourceEntries {
 
   /** Makes a node at Consul equal to the wanted one. Returns whether it is. */
   async replaceNode(wanted: WantedNode): Promise<boolean> {
+    if (wanted.kept !== undefined) return this.#writeKept(wanted, true);
     const { name } = wanted;
     const known = this.#knownOf(name);
     if (known.get(allIds) !== idsOf(wanted)) known.delete(allIds);
-    const isRegistered = await this.registerNode(wanted);
+    const isRegistered = await this.#send(wanted);
     if (known.has(allIds)) return isRegistered;
     const found = await this.#readIfShown(name);
     if (found === undefined) throw new Error(`node ${name} cannot be read at Consul`);
+    const isDone = await this.#removeExtras(wanted, found);
+    if (isDone) known.set(allIds, idsOf(wanted));
+    return isDone && isRegistered;
+  }
+
+  async #removeExtras(wanted: WantedNode, found: NodeReading): Promise<boolean> {
     const extras = entriesOf(found);
     for (const { kind, id } of registrationsOf(wanted)) extras.delete(entryKey(kind, id));
     let isDone = true;
-    for (const { kind, id } of extras.values()) isDone = (await this.#deregister(name, kind, id)) && isDone;
-    if (isDone) known.set(allIds, idsOf(wanted));
-    return isDone && isRegistered;
+    for (const { kind, id } of extras.values())
+      isDone = (await this.#deregister(wanted.name, kind, id)) && isDone;
+    return isDone;
+  }
+
+  async #writeKept(host: WantedNode, removesExtras: boolean): Promise<boolean> {
+    const name = `${host.name.toLowerCase()} kept`;
+    const text = registrationsOf(host)
+      .map(({ version }) => version)
+      .join();
+    this.#visited.add(name);
+    const found = await this.#readIfShown(host.name);
+    if (found === undefined) throw new Error(`node ${host.name} cannot be read at Consul`);
+    const { wanted, problem: why } = keptWrite(host, found, this.#openGateways?.names() ?? []);
+    const what = `node ${host.name}`;
+    if (why === undefined) this.refusals.delete(name);
+    else if (
+      !this.refusals.holdsBack(name, text) &&
+      this.refusals.add(name, { what, text, why, isRemoval: false })
+    )
+      this.#gateway.log.warn({ what, why }, 'Consul does not show a host that has kept its node');
+    if (wanted === undefined) return why === undefined;
+    this.#note(wanted, found);
+    const isSent = await this.#send(wanted);
+    return (!removesExtras || (await this.#removeExtras(wanted, found))) && isSent && why === undefined;
   }
 
   #knownOf(node: string): Map<string, string> {
@@ -223,7 +266,13 @@ function entryOf(node: string, kind: CatalogKind, id: string): Entry {
 }
 
 /** The node first, then its services, then its checks. */
-function registrationsOf({ node, services, checks, checkIndexes }: WantedNode): readonly Registration[] {
+function registrationsOf({
+  node,
+  services,
+  checks,
+  checkIndexes,
+  kept,
+}: WantedNode): readonly Registration[] {
   const one = (kind: CatalogKind, id: string, content: JsonObject, body: JsonObject): Registration => {
     const index = kind === 'check' ? checkIndexes?.get(id) : undefined;
     return {
@@ -234,12 +283,21 @@ function registrationsOf({ node, services, checks, checkIndexes }: WantedNode): 
       version: hash('sha1', `${index ?? 0} ${renderJson(content)}`, 'base64'),
     };
   };
-  const onNode = { ...node, SkipNodeUpdate: true };
-  const all = [one('node', '', { ...node, Meta: node['NodeMeta'] ?? null }, node)];
+  // Each request for a kept node has its ID, so Consul refuses it if another member has just taken the name. It has `serfHealth`
+  // too: if the host has just left, the request creates the node again, and Consul's leader removes only nodes with that check.
+  const member = kept && checks.get('serfHealth');
+  const onNode = member
+    ? { ...node, Checks: [withoutEmptyNewFields(member)] }
+    : { ...node, SkipNodeUpdate: true };
+  const all = [one('node', '', { ...node, Meta: node['NodeMeta'] ?? null }, member ? onNode : node)];
   for (const [id, service] of services) {
     // These go into the same request, so that an unhealthy service is never shown as passing.
     const Checks = [...checks.values()]
-      .filter(({ ServiceID, Status }) => (ServiceID === id || !ServiceID) && Status !== 'passing')
+      .filter(
+        (check) =>
+          check === member ||
+          ((check['ServiceID'] === id || !check['ServiceID']) && check['Status'] !== 'passing'),
+      )
       .map(withoutEmptyNewFields);
     all.push(
       one('service', id, service, {

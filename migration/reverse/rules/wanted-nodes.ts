@@ -3,7 +3,7 @@ import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
-import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -37,6 +37,8 @@ export interface WantedNode {
    * again: a session may have registered the status in between.
    */
   readonly checkIndexes?: ReadonlyMap<string, number>;
+  /** Set for a host that has kept its node at Consul: see kept-node.ts. */
+  readonly kept?: { readonly isAlive: boolean };
   /** The entries that are still Consul's own, as `entryKey` names them. They are sent only if Consul has lost them. */
   readonly copies?: ReadonlySet<string>;
   /** The services and checks that were deregistered at the gateways, services first. */
@@ -56,10 +58,19 @@ export function gatewayNode(
   view: ReadView,
   { nodeName, alive }: { readonly nodeName: string; readonly alive: boolean },
 ): WantedNode | undefined {
+  return exportedNode(view, nodeName, alive, false);
+}
+
+function exportedNode(
+  view: ReadView,
+  nodeName: string,
+  alive: boolean,
+  isKept: boolean,
+): WantedNode | undefined {
   const row = getNode(view, nodeName);
   if (row === undefined) return undefined;
   const value = nodeValue(row);
-  const name = `${gatewayNodePrefix}${nodeName}`;
+  const name = isKept ? nodeName : gatewayNodePrefix + nodeName;
   // As for external services: no agent reports the health of this node, so it is registered as a check.
   const Meta = { ...value.meta, 'external-node': 'true', [gatewayNodeMeta]: nodeName };
   const checkRows = [...checksOfNode(view, nodeName)].filter((each) => each.value !== null);
@@ -86,17 +97,21 @@ export function gatewayNode(
     Node: name,
     Address: value.address,
     TaggedAddresses: value.taggedAddresses,
-    NodeMeta: Meta,
+    // With another name, the ID would make Consul delete the host's own node.
+    ...(isKept ? { ID: value.id, NodeMeta: value.meta } : { NodeMeta: Meta }),
     ...localityOf(value),
   };
-  return { name, node, services, checks, checkIndexes };
+  return { name, node, services, checks, checkIndexes, ...(isKept && { kept: { isAlive: alive } }) };
 }
 
 /** The same for a light agent. Undefined: the node is none. */
 export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | undefined {
   const row = isAttachedNode(view, nodeName) ? getNode(view, nodeName) : undefined;
   const alive = serfHealth(view, nodeName)?.status !== 'critical';
-  return row && gatewayNode(view, { nodeName: nodeValue(row).node, alive });
+  const isKept = isKeptNode(view, nodeName);
+  // The node's row arrives last. Until then some of its checks may be missing, and removing one at Consul would end sessions.
+  if (row === undefined || (isKept && !isGatewayVersion(row))) return undefined;
+  return exportedNode(view, nodeValue(row).node, alive, isKept);
 }
 
 /** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written there. */

@@ -77,6 +77,8 @@ interface Remove {
 /** Any gateway applies these itself. A generation that is too low is refused with status 409. */
 export type AttachedNodeCommand = Publish | Fail | Remove;
 
+type NodeIdentity = Pick<NodeValue, 'node' | 'id' | 'address'>;
+
 const done: CatalogOutcome = { kind: 'catalog' };
 
 const healthKey = (node: string): string => catalogKey(node, 'serfHealth');
@@ -89,6 +91,17 @@ export function attachedHealth(view: RowView, node: string): Row | undefined {
 
 export function isAttachedNode(view: RowView, node: string): boolean {
   return attachedHealth(view, node) !== undefined;
+}
+
+/** Whether the node is that of a light agent which has kept its own node at Consul. */
+export function isKeptNode(view: RowView, node: string): boolean {
+  const health = attachedHealth(view, node);
+  return health !== undefined && checkValue(health).keepsNode === true;
+}
+
+/** Why a host could not attach with this node. */
+export function attachProblem(view: RowView, node: NodeIdentity): string | undefined {
+  return gatewayProblem(view, node) ?? nameProblem(view, node);
 }
 
 /** The nodes of all light agents of the datacenter, failed ones included, ordered by name. */
@@ -158,8 +171,7 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
   const { node } = command.entries;
   const timeline = firstTimelineOf(command.generation);
   const rows = command.op === 'attach' ? rowsOfNode(view, node.node) : rowsToUpdate(view, command);
-  const problem =
-    gatewayProblem(view, node) ?? (command.op === 'attach' ? nameProblem(view, node) : undefined);
+  const problem = command.op === 'attach' ? attachProblem(view, node) : gatewayProblem(view, node);
   if (problem !== undefined) return refused(problem);
   if (isOutdated(scope, command, rows)) return refused('the node has a later attachment', 409);
   const unwanted = new Map(rows.map((row) => [`${row.kind} ${row.key}`, row]));
@@ -185,11 +197,12 @@ function publishExisting(scope: WriteScope, command: Publish): CatalogOutcome {
   if (getNode(view, node.node) === undefined)
     return refused('the node was deregistered, and only a token can register it again');
   const entries = limited(view, command.entries, { services: [], checks: [] });
-  // A host's secret cannot lengthen its own life.
+  // A host's secret cannot lengthen its own life, nor claim a node at Consul.
   const held = attachedHealth(view, node.node);
-  const reconnect = held && checkValue(held).reconnect;
-  const { reconnect: _requested, ...health } = command.health;
-  return publish(scope, { ...command, entries, health: { ...health, ...(reconnect && { reconnect }) } });
+  const { reconnect, keepsNode } = held === undefined ? {} : checkValue(held);
+  const { reconnect: _requested, keepsNode: _claimed, ...asked } = command.health;
+  const health = { ...asked, ...(reconnect && { reconnect }), ...(keepsNode && { keepsNode }) };
+  return publish(scope, { ...command, entries, health });
 }
 
 /** The entries that the catalog has, or may get. A check needs its service. */
@@ -278,7 +291,7 @@ function write(scope: WriteScope, timeline: number, { kind, key, value, ix }: Wa
   applyCatalogSideEffects(scope, held, scope.putVersion(kind, key, version, value, ix, born));
 }
 
-function gatewayProblem(view: RowView, { node }: NodeValue): string | undefined {
+function gatewayProblem(view: RowView, { node }: NodeIdentity): string | undefined {
   const member = view.get(Kind.memberHealth, healthKey(node));
   return member?.value && checkValue(member).status !== 'critical'
     ? `node name ${JSON.stringify(node)} belongs to a running gateway: stop that one, or set another node_name`
@@ -286,7 +299,7 @@ function gatewayProblem(view: RowView, { node }: NodeValue): string | undefined 
 }
 
 /** Hosts that were cloned with their name or their data directory would overwrite each other. */
-function nameProblem(view: RowView, node: NodeValue): string | undefined {
+function nameProblem(view: RowView, node: NodeIdentity): string | undefined {
   for (const row of [getNode(view, node.node), getNodeById(view, node.id)]) {
     const holder = row && nodeValue(row);
     if (holder === undefined || holder.id === '') continue;

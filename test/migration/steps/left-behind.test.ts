@@ -74,6 +74,7 @@ describeRealConsul('what stays at Consul', () => {
         tokenProblem: undefined,
         isBySecret: false,
         reconnect: undefined,
+        keepsNode: false,
       };
       return gateway.propose(publishing('attach', 1, { node, services: [], checks: [] }, standing));
     };

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { must } from '../../../src/kernel/assert.ts';
 import { type AgentProcess, startAgent } from '../agent-process.ts';
 import { type Credentials, FleetClient } from '../fleet-client.ts';
+import { killPlaceholders } from '../placeholder.ts';
 import type { Spot } from './site.ts';
 
 export type Region = 'eu' | 'us' | 'ap';
@@ -131,5 +132,6 @@ export class Machine {
   async close(): Promise<void> {
     for (const client of this.#clients) client.close();
     await Promise.all(this.#processes.map((each) => each.kill().then(() => each.stop())));
+    killPlaceholders(this.dataDir);
   }
 }

@@ -1,0 +1,77 @@
+import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
+import type { NodeReading } from '../../consul/read/consul-reader.ts';
+import { stringOf } from '../../consul/read/decode.ts';
+import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
+import type { WantedNode } from './wanted-nodes.ts';
+
+// The node of a host that was swapped with -keep-node is a member of Consul, and others can have its name or take it over. So it is
+// read before every write, and is never created or removed by a gateway.
+//
+// `grapevine-health` marks the node as the light agent's. Consul's own agent removes that check when it is back.
+
+/** By this text a gateway tells its own verdict from that of Consul's leader. */
+const deadOutput = 'The light agent is not live or unreachable';
+
+/** Why the node at Consul, which exists, is not this host's. */
+export function otherOwner({ node }: WantedNode, found: NodeReading): string | undefined {
+  const id = stringOf(found.node?.raw ?? {}, 'ID');
+  if (id === '' || id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
+    return `Consul's node of this name has the ID ${JSON.stringify(id)}, and is another host's: rename one of them, or remove the one that is gone with force-leave`;
+  return found.services.has('consul') ? "Consul's node of this name is a server: rename the host" : undefined;
+}
+
+export interface KeptWrite {
+  /** With `serfHealth`. Undefined: nothing may be written. */
+  readonly wanted?: WantedNode;
+  /** What an operator must know. */
+  readonly problem?: string | undefined;
+}
+
+/** What to write to a kept node that Consul shows as `found`. `open`: the gateways that enforce no ACLs. */
+export function keptWrite(wanted: WantedNode, found: NodeReading, open: readonly string[]): KeptWrite {
+  const isAlive = wanted.kept?.isAlive === true;
+  const problem = found.node === null ? undefined : otherOwner(wanted, found);
+  if (problem !== undefined) return { problem };
+  const member = found.checks.get('serfHealth')?.raw;
+  const unjoined = "its placeholder is no live member of Consul: see the light agent's log";
+  if (found.node === null || member === undefined) return isAlive ? { problem: unjoined } : {};
+  // Consul's agent may be back. Otherwise the placeholder ends by itself, and Consul sees that.
+  if (!isAlive && !found.checks.has(gatewayHealthCheck)) return {};
+  if (isAlive && open.length > 0)
+    return {
+      problem: `anybody may register services at ${open.join(', ')}: upgrade or remove those gateways`,
+    };
+
+  const isFailed = member['Status'] === 'critical';
+  const isOwnVerdict = member['Output'] === deadOutput;
+  const {
+    CreateIndex: _created,
+    ModifyIndex: _modified,
+    Interval: _interval,
+    Timeout: _timeout,
+    ...held
+  } = member;
+  let serfHealth: JsonObject = held;
+  // Only this check ends the sessions that depend on the host.
+  if (!isAlive && !isFailed) serfHealth = { ...held, Status: 'critical', Output: deadOutput };
+  if (isAlive && isOwnVerdict)
+    serfHealth = { ...held, Status: 'passing', Output: 'Agent alive and reachable' };
+  return {
+    wanted: {
+      ...wanted,
+      node: { ...wanted.node, NodeMeta: withConsulVersion(wanted.node['NodeMeta'], found.node.raw['Meta']) },
+      checks: new Map([['serfHealth', serfHealth], ...wanted.checks]),
+    },
+    problem: isAlive && isFailed && !isOwnVerdict ? unjoined : undefined,
+  };
+}
+
+/** The version stays that of the member, so the swap changes no template that shows a node's metadata. */
+function withConsulVersion(
+  own: JsonObject[string] | undefined,
+  held: JsonObject[string] | undefined,
+): JsonObject {
+  const { 'consul-version': _, ...meta } = isJsonObject(own) ? own : {};
+  const version = isJsonObject(held) ? held['consul-version'] : undefined;
+  return version === undefined ? meta : { ...meta, 'consul-version': version };
+}
