@@ -132,6 +132,11 @@ export class Placeholder {
         left = left.filter((pid) => this.#isPlaceholder(pid));
       }
     }
+    // Its check leads a process group, which would stay for another second.
+    for (const pid of processIds()) {
+      const args = argumentsOf(pid);
+      if (args[0] === '/bin/sh' && args[3] === beatFile(this.#directory)) signal(-pid, 'SIGKILL');
+    }
   }
 
   /** As `leave`, for good. */
