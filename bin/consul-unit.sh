@@ -17,6 +17,8 @@ generator=/etc/systemd/system-generators/grapevine-consul
 kept=/var/lib/grapevine-consul
 users=$kept/user.conf
 bound=/run/grapevine-bound-units
+no_restart=/run/systemd/system/consul.service.d/zz-grapevine-swap.conf
+facts=/run/grapevine-consul-unit
 
 consul() { systemctl show --value --property="$1" consul.service; }
 stand_in_runs() { grep -qsx sleep "/proc/$(consul MainPID)/comm"; }
@@ -69,6 +71,24 @@ note_bound_units() {
   for unit in $(consul BoundBy); do
     case $(systemctl is-active "$unit") in active | activating) echo "$unit" ;; esac
   done >$bound
+}
+
+# `swap -keep-node` kills Consul's agent. systemd would start it again, and restart the units that require it. The swap checks
+# this, and reads the file $facts where it may not ask systemd.
+prevent_restart() {
+  [ "$(consul MainPID)" != 0 ] || return 0
+  printf '[Service]\nRestartPreventExitStatus=SIGKILL\n' | replace $no_restart 644
+  systemctl daemon-reload
+  {
+    systemctl show --property=MainPID,Restart,RestartPreventExitStatus consul.service
+    echo "BoundBy=$(tr '\n' ' ' <$bound)"
+  } | replace $facts 644
+}
+
+allow_restart() {
+  [ -e $no_restart ] || return 0
+  rm -f $facts $no_restart
+  systemctl daemon-reload
 }
 
 # Removing Consul's package deletes its files in /etc/consul.d. So each has a copy for as long as the package owns it, and is
@@ -136,6 +156,7 @@ starting() {
   # As After=consul.service, which would make a cycle with the stand-in.
   while consul Job | grep -q '^[1-9]'; do sleep 0.5; done
   note_bound_units
+  prevent_restart
 }
 
 # Every step can be repeated, so the next start completes what a crash has interrupted.
@@ -159,6 +180,7 @@ started() {
     if [ "$(consul MainPID)" = 0 ] || stand_in_runs; then break; fi
     sleep 0.2
   done
+  allow_restart
   for unit in consul.service $(cat $bound 2>/dev/null); do systemctl --no-block start "$unit"; done
   rm -f $bound
   save_files || true
@@ -166,6 +188,7 @@ started() {
 
 # By a signal: `systemctl stop` would also stop the units that require consul.service.
 stopped() {
+  allow_restart || true
   stand_in_runs || return 0
   note_bound_units || true
   systemctl kill consul.service

@@ -1,6 +1,7 @@
 # Installs Grapevine and swaps Consul's client agents in batches (docs/light-agents.md#with-ansible). No batch starts after a refusal.
 #
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
+#   ansible-playbook … -e swap_flags=    # in place of -keep-node: the hosts get other names at Consul, and lose their sessions
 #   ansible-playbook -i INVENTORY swap.yml -e undo=true    # -e force=true: also where that releases a lock
 - name: Swap Consul's agents
   hosts: consul_clients
@@ -37,6 +38,14 @@
             create: true
             group: consul
             mode: '0640'
+        - name: Set the flags of the swap
+          ansible.builtin.lineinfile:
+            path: /etc/default/grapevine-agent
+            regexp: '^SWAP_FLAGS='
+            line: 'SWAP_FLAGS={{ swap_flags }}'
+            create: true
+            mode: '0644'
+          when: swap_flags is defined
         - block:
             - name: Swap. The unit enables itself once it has the ports
               ansible.builtin.systemd: { name: grapevine-agent, state: started }

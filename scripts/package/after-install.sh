@@ -30,8 +30,10 @@ restart() (
   trap 'rm -f "$drop_in"; systemctl daemon-reload' EXIT
   trap 'exit 1' HUP INT TERM
   signal=$(restart_signal "$1")
+  # A swapped host's placeholder must keep running.
+  if [ "$1" = grapevine-agent.service ]; then mode=process; else mode=mixed; fi
   mkdir -p "${drop_in%/*}" &&
-    printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" KillMode=mixed SuccessExitStatus=SIGALRM \
+    printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" "KillMode=$mode" SuccessExitStatus=SIGALRM \
       ExecStopPost= >"$drop_in" &&
     systemctl daemon-reload &&
     systemctl try-restart --job-mode=ignore-requirements "$1"

@@ -24,6 +24,7 @@ let fleet: ReferenceFleet;
 let host: SystemdHost;
 /** The container has its address, configuration and token. */
 let web: Machine;
+let expectKept: () => Promise<void>;
 
 async function setUp(): Promise<void> {
   host = new SystemdHost();
@@ -97,6 +98,9 @@ const playbook = (flags: string): string =>
   `ansible-playbook -i /srv/hosts -c local /srv/tree/deploy/ansible/swap.yml -e packages=/srv ${flags}`;
 const pidOf = (unit: string): Promise<string> => host.run(`systemctl show --value -p MainPID ${unit}`);
 
+const placeholders = (): Promise<string> =>
+  host.run('grep -l ^consul-placehol /proc/[0-9]*/comm 2>/dev/null || true');
+
 async function register(Name: string): Promise<void> {
   const service = JSON.stringify({ Name, Check: { TTL: '24h', Status: 'passing' } });
   await eventually(async () => (await web.api.put('/v1/agent/service/register', service)).status === 200);
@@ -161,19 +165,43 @@ function steps(): void {
     await host.run('cp -r /srv/tree/dist/koffi /srv/tree/dist/prebuilds /opt/grapevine/dist');
   });
 
-  test('the playbook swaps a consul.service in /etc with a drop-in, and dependent units keep running and can restart', async () => {
+  test('a host with a lock is refused while a bound unit runs, and systemd would restart Consul as before', async () => {
+    expectKept = await lock('kept');
+    const before = await pidOf(`consul ${applications}`);
+    expect((await host.command('systemctl start grapevine-agent')).code).toBe(1);
+    expect(await host.run('journalctl --sync; journalctl -u grapevine-agent')).toContain(
+      'Loss: the swap restarts scheduler.service',
+    );
+    expect(await pidOf(`consul ${applications}`)).toBe(before);
+    expect(await host.run('systemctl show --value -p RestartPreventExitStatus consul')).toBe('');
+  });
+
+  test('the playbook swaps a consul.service in /etc with a drop-in, the lock stays, and dependent units keep running and can restart', async () => {
     host.write(
       `${units}/consul.service.d/flags.conf`,
       '[Service]\nExecStart=\nExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d -rejoin\n',
     );
     await host.run(`cp /usr/lib/systemd/system/consul.service ${units}; systemctl reenable consul`);
     const before = await pidOf('database template');
-    await host.run(playbook(`--limit first -e gateways=${fleet.machine('eu-1').url}`));
+    const flags = `-e '{"swap_flags": "-keep-node -force"}'`;
+    await host.run(playbook(`--limit first -e gateways=${fleet.machine('eu-1').url} ${flags}`));
+    await host.run('rm /etc/default/grapevine-agent');
     await expectServed('grapevine', 'database');
+    await expectKept();
     expect(await pidOf('database template')).toBe(before);
     await host.run(`systemctl restart ${applications}; systemctl reload consul`);
     await register('later');
     await expectServed('grapevine', 'database', 'later');
+  });
+
+  test('the lock from before the swap and its placeholder outlast an upgrade and a restart', async () => {
+    const [placeholder, agent] = [await placeholders(), await pidOf('grapevine-agent')];
+    await host.run('dpkg -i /srv/grapevine-1-*.deb');
+    expect(await pidOf('grapevine-agent')).not.toBe(agent);
+    await host.run('systemctl restart grapevine-agent');
+    await expectServed('grapevine', 'database', 'later');
+    expect([await placeholders(), placeholder]).toEqual([placeholder, expect.stringMatching(/^\S+$/)]);
+    await expectKept();
   });
 
   test("an upgrade keeps a lock at Consul, also if the old agent does not catch the restart's signal, and stops no dependent unit", async () => {
@@ -182,6 +210,10 @@ function steps(): void {
       grep -v -e ^RestartKillSignal -e ^KillMode /lib/systemd/system/grapevine-agent.service >${units}/grapevine-agent.service
       systemctl daemon-reload; systemctl restart grapevine-agent`);
     await expectServed('grapevine', 'database', 'later');
+    await eventually(
+      async () =>
+        (await consul.machine('consul-eu-1').api.json<[]>('/v1/health/service/later?passing')).length > 0,
+    );
     const expectHeld = await lock('primary');
     const [others, agent] = [await pidOf(`consul ${applications}`), await pidOf('grapevine-agent')];
     await host.run(
@@ -202,6 +234,7 @@ function steps(): void {
     ]);
     expect(await pidOf('grapevine-agent')).toBe(agent);
     await host.run(playbook('--limit first -e undo=true -e force=true'));
+    expect(await placeholders()).toBe('');
     expect(await pidOf('database template')).toBe(before);
     expect(await host.run('systemctl show -p ExecStart consul; systemctl is-enabled consul')).toMatch(
       /-rejoin.*\nenabled$/,
@@ -222,7 +255,7 @@ function steps(): void {
     );
     await host.boot();
     expect(await host.run('journalctl --sync; journalctl -b -u grapevine-agent')).toContain(
-      "telling Consul's agent to leave",
+      "replacing Consul's agent with the placeholder",
     );
     await expectServed('grapevine', 'database', 'later');
     for (const phase of ['dual', 'shadow', 'local-reads', 'cutover']) await migrateTo(phase);
@@ -266,6 +299,17 @@ function steps(): void {
     expect(await fleet.machine('eu-1').api.json('/v1/health/service/database?passing')).toMatchObject([
       { Node: { Node: 'web-1' } },
     ]);
+  });
+
+  test("a configuration directory that was root's is not restored as Consul's", async () => {
+    const reloading = '/opt/grapevine/bin/consul-unit.sh reloading 2>&1';
+    const output = await host.run(`chown root: /etc/consul.d; chmod 755 /etc/consul.d; ${reloading}
+      install -o consul -m 640 /etc/consul.d/consul.hcl /var/lib/grapevine-consul/consul.d
+      mv /etc/consul.d /etc/consul.d.moved; ${reloading}
+      if [ -e /etc/consul.d ]; then stat -c 'restored for %U' /etc/consul.d; rm -r /etc/consul.d; fi
+      mv /etc/consul.d.moved /etc/consul.d`);
+    expect(output).toMatch(/^Warning: \/etc\/consul.d\/consul.hcl was removed .* cannot restore it/m);
+    expect(output).not.toContain('restored for');
   });
 
   test('the light agent starts through a wrapper with a warning, and consul.env loads no code as root', async () => {
