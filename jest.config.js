@@ -1,14 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-// Three parts: `npm test` runs `quick`. `npm run test:slow` runs the files that test/slow.json names.
-// `clients` builds clients with Go and Maven, and wants the machine for itself. `npx jest <file>` runs a file of any part.
+// Four parts: `npm test` runs `quick`. `npm run test:slow` runs the files that test/slow.json names.
+// `clients` builds clients with Go and Maven, and wants the machine for itself. `docker` needs an engine.
+// `npx jest <file>` runs a file of any part.
 const slow = JSON.parse(readFileSync(new URL('test/slow.json', import.meta.url), 'utf8'));
 
 // As src/io/store/sqlite/open.ts does, which in a test reaches only a copy of the environment.
 process.env.SQLITE_USE_URI = '1';
 
 const clients = 'test/clients/programs/*.test.ts';
+const docker = 'test/packaging/docker.test.ts';
 if (process.env.npm_lifecycle_event === 'test') {
   process.stderr.write(
     'Left out: clients that need Go, Java and Maven. Run them with `npx jest -i --selectProjects clients`.\n',
@@ -44,9 +46,10 @@ export default {
     {
       ...shared,
       displayName: 'quick',
-      testMatch: ['<rootDir>/test/**/*.test.ts', ...[...slow, clients].map((file) => `!**/${file}`)],
+      testMatch: ['<rootDir>/test/**/*.test.ts', ...[...slow, clients, docker].map((file) => `!**/${file}`)],
     },
     { ...shared, displayName: 'slow', testMatch: slow.map((file) => `<rootDir>/${file}`) },
     { ...shared, displayName: 'clients', testMatch: [`<rootDir>/${clients}`] },
+    { ...shared, displayName: 'docker', testMatch: [`<rootDir>/${docker}`] },
   ],
 };

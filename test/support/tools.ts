@@ -12,8 +12,8 @@ export function describeAsRoot(title: string, fn: () => void): void {
 }
 
 /**
- * `describe` for tests that need `Linux`, `namespaces` that this user may make, or programs by their names. Where one is
- * missing they are left out, with the reason in the title. With GRAPEVINE_REQUIRE_CONSUL=1, as in CI, that is an error.
+ * `describe` for tests that need `Linux`, `namespaces` that this user may make, an engine in `DOCKER_HOST`, or programs by their
+ * names. Where one is missing they are left out, with the reason in the title. With GRAPEVINE_REQUIRE_CONSUL=1, as in CI, that is an error.
  */
 export function describeNeeding(needs: readonly string[], title: string, fn: () => void): void {
   const missing = needs.filter((need) => !has(need)).join(', ');
@@ -24,6 +24,7 @@ export function describeNeeding(needs: readonly string[], title: string, fn: () 
 
 function has(need: string): boolean {
   if (need === 'Linux') return process.platform === 'linux';
+  if (need === 'DOCKER_HOST') return Boolean(process.env[need]);
   if (need === 'namespaces') return spawnSync('unshare', ['-rnm', 'true']).status === 0;
   return spawnSync(need, ['--version']).error === undefined;
 }
