@@ -32,17 +32,11 @@ async function upgrade(machine: Machine): Promise<void> {
   await machine.restart();
 }
 
-export const upgradeDrills: readonly Drill[] = [
-  {
-    // From release 0.3. The hosts stay on that release.
-    ...startingWith('f88db4f2'),
-    name: 'all-upgraded',
-    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
-  },
-  {
-    // From release 0.4. One host is upgraded too, and the others go through the cutover with that release.
-    ...startingWith('3bf09e90'),
-    name: 'local-reads-all-upgraded',
+/** One host is upgraded too, and the others go through the cutover with the release of `commit`. */
+function inMigration(name: string, commit: string): Drill {
+  return {
+    ...startingWith(commit),
+    name,
     phase: 'local-reads',
     async run(scene) {
       const { fleet, hosts } = scene;
@@ -52,5 +46,16 @@ export const upgradeDrills: readonly Drill[] = [
       await fleet.run(['migrate', 'report', '-restart', '-reason=upgraded']);
       await fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes']);
     },
+  };
+}
+
+export const upgradeDrills: readonly Drill[] = [
+  {
+    // From release 0.3. The hosts stay on that release.
+    ...startingWith('f88db4f2'),
+    name: 'all-upgraded',
+    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
   },
+  inMigration('local-reads-all-upgraded', '3bf09e90'),
+  inMigration('local-reads-all-upgraded-from-0.5', '1aedc18e'),
 ];

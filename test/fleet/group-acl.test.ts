@@ -4,6 +4,7 @@ import { type CommandResult, runCommand } from '../support/agent-process.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { until } from '../support/until.ts';
+import { expectRecovered } from './recovered.ts';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 
@@ -90,6 +91,8 @@ describe('three new servers with ACLs', () => {
     expect([dissolved.code, dissolved.stderr]).toEqual([0, '']);
     expect((await must(other).put(`/v1/session/renew/${session}?token=${master}`)).status).toBe(200);
     expect((await cli(must(other), master, 'status')).stdout).toContain('no standby for (root)');
+    await leader.restart();
+    await expectRecovered(cluster, must(other), master);
   });
 });
 

@@ -6,6 +6,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { type FleetGateway, FleetProcess, memberStatus } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
+import { expectRecovered } from './recovered.ts';
 
 let fleet: FleetProcess;
 afterEach(() => fleet?.close(), 60_000);
@@ -110,4 +111,5 @@ test('processes remove the log of a gateway that is gone, refuse its old databas
   await fleet.untilTogether();
   await g3.putKey('after', 'all');
   await g2.untilKey('after', 'all');
+  await expectRecovered(fleet, g3);
 }, 150_000);

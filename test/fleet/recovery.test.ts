@@ -145,6 +145,7 @@ describe('in the reference fleet', () => {
       'grapevine-2002Z.tgz',
       expect.stringMatching(/T\d{6}Z/),
     ]);
+    await expectRecovered(fleet);
   });
 
   test('while a region has no majority, the other saves and names its zone, and nothing is restored', async () => {

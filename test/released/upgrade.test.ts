@@ -7,6 +7,7 @@ import type { StatusBody } from '../../migration/status.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { expectRecovered } from '../fleet/recovered.ts';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { FleetClient, type FleetAnswer } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
@@ -114,6 +115,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
     await fleet
       .gateway('g1')
       .untilAnswer('/v1/health/service/light?passing', ({ text }) => text.includes('serfHealth'));
+    await expectRecovered(fleet, fleet.gateway('g1'));
     await lightAgent.stop();
   }, 180_000);
 
@@ -175,7 +177,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   });
 });
 
-const withGroups = ['f88db4f2', '3bf09e90'];
+const withGroups = ['f88db4f2', '3bf09e90', '1aedc18e'];
 const describeMigration = withGroups.every(hasCommit) ? describeRealConsul : describe.skip;
 
 for (const commit of withGroups)
@@ -289,5 +291,6 @@ describeDowngrade('a group that is downgraded to 0.3 as the manual says', () => 
     }
     expect((await g1.keys('written/', 'recurse&consistent')).size).toBe(3);
     expect((await g1.key('lock', 'consistent'))?.session).toBe(ID);
+    await expectRecovered(fleet, g1);
   }, 400_000);
 });
