@@ -11,13 +11,14 @@ const any = (below: number): number => Math.floor(Math.random() * below);
 
 /**
  * The clients of a busy datacenter, with a ledger of their writes. At scale 10 each second brings 2 changes of health, half a
- * deployment, 10 new and 10 deleted keys, 10 renewals and 30 reads, beside 303 watchers.
+ * deployment, 10 new and 10 deleted keys, 10 renewals and 30 reads, beside 303 watchers. Each minute a tenth of the largest
+ * service is replaced, and six folders are deleted.
  */
 export class BusyClients {
   readonly failures: string[] = [];
   /** Where clients send their requests, in turns. */
   servers: readonly FleetClient[];
-  /** Hosts that are not swapped yet send their changes of the catalog to this Consul. */
+  /** Hosts that are not swapped yet send their changes of the catalog, and their folders, to this Consul. */
   hostsUse: FleetClient | undefined;
   readonly #data: LargeData;
   /** The acknowledged value of each written key. Undefined: deleted. */
@@ -28,6 +29,9 @@ export class BusyClients {
   #stop = new AbortController();
   #serial = 2 ** 30;
   #flaps = 0;
+  #folder = 0;
+  /** Of the tenth of the service `big` that deployments replace. */
+  #release = '';
 
   constructor(data: LargeData, servers: readonly FleetClient[]) {
     this.#data = data;
@@ -46,22 +50,27 @@ export class BusyClients {
     setMaxListeners(0, this.#stop.signal);
     const [failing, issued]: [number[], string[]] = [[], []];
     const deployed: ReturnType<LargeData['instance']>[] = [];
+    const tenth = range(Math.ceil(size.big / 10));
     const sessions = [...data.holders.values()];
     this.#steadily(0.2 * rate, async () => {
       if (failing.length > 4) return this.#register(data.instance(must(failing.shift())));
-      const n = (this.#flaps += 7919) % size.instances;
+      const n = tenth.length + ((this.#flaps += 7919) % (size.instances - tenth.length));
       await this.#register(data.instance(n, { Status: 'critical' }));
       failing.push(n);
     });
     this.#steadily(0.05 * rate, async () => {
       const added = data.instance(any(size.instances), { release: String(this.#serial++) });
       await this.#register(added);
-      if (deployed.push(added) <= rate) return;
-      const { Node, Service } = must(deployed.shift());
-      const body = JSON.stringify({ Node, ServiceID: Service.ID });
-      if (await this.#ask('PUT', 'catalog/deregister', body, this.hostsUse))
-        this.#instances.set(`${Node} ${Service.ID}`, undefined);
+      if (deployed.push(added) > rate) await this.#deregister(must(deployed.shift()));
     });
+    const deploy = async (): Promise<void> => {
+      const [old, release] = [this.#release, String(this.#serial++)];
+      this.#release = release;
+      await someAtOnce(tenth, (n) => this.#register(data.instance(n, { release })));
+      await someAtOnce(tenth, (n) => this.#deregister(data.instance(n, { release: old })));
+    };
+    this.#steadily(Math.min(0.1, rate / 2 / tenth.length), deploy, 1);
+    this.#steadily(0.01 * rate, () => this.#replaceFolder(), 1);
     this.#steadily(rate, async () => {
       const key = (any(2) === 0 ? data.flatKey : data.leaseKey)(this.#serial++);
       await this.#write(key, key.padEnd(400, '.'));
@@ -120,6 +129,24 @@ export class BusyClients {
       this.#instances.set(`${instance.Node} ${instance.Service.ID}`, instance.Check.Status);
   }
 
+  async #deregister({ Node, Service }: ReturnType<LargeData['instance']>): Promise<void> {
+    const body = JSON.stringify({ Node, ServiceID: Service.ID });
+    if (await this.#ask('PUT', 'catalog/deregister', body, this.hostsUse))
+      this.#instances.set(`${Node} ${Service.ID}`, undefined);
+  }
+
+  /** Fills a new folder, and deletes the one before it: one key first, which leaves a tombstone, and then the tree. */
+  async #replaceFolder(): Promise<void> {
+    const keysOf = (folder: number): string[] => range(40).map((n) => `jobs/${folder}/step-${n}`);
+    const [old, keys] = [this.#folder, keysOf(++this.#folder)];
+    const sets = keys.map((Key) => ({ KV: { Verb: 'set', Key, Value: btoa('done') } }));
+    if (await this.#ask('PUT', 'txn', JSON.stringify(sets), this.hostsUse))
+      for (const key of keys) this.#keys.set(key, 'done');
+    await this.#ask('DELETE', `kv/jobs/${old}/step-0`, undefined, this.hostsUse);
+    if (await this.#ask('DELETE', `kv/jobs/${old}/?recurse`, undefined, this.hostsUse))
+      for (const key of keysOf(old)) this.#keys.set(key, undefined);
+  }
+
   async #ask(
     method: string,
     path: string,
@@ -136,10 +163,10 @@ export class BusyClients {
     return undefined;
   }
 
-  #steadily(perSecond: number, work: () => Promise<unknown>): void {
+  #steadily(perSecond: number, work: () => Promise<unknown>, atOnce = openMax): void {
     let open = 0;
     const timer = setInterval(() => {
-      if (open >= openMax) return;
+      if (open >= atOnce) return;
       open += 1;
       const running: Promise<unknown> = work().finally(() => {
         open -= 1;
