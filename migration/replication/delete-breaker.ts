@@ -39,6 +39,8 @@ export class DeleteBreaker {
   readonly #allowed = new Set<string>();
   /** How many of the held keys Consul has again. */
   #returned = 0;
+  /** The folders that have such keys, with how many are directly in each. */
+  readonly #returnedIn = new Map<string, number>();
   /** The recent deletions that were let through, and when. Several parts may find the same one, and it counts once. */
   readonly #passed = new Map<string, number>();
   /** `emptied`: the part of the loss that was in leaves which lost most of their keys. */
@@ -57,7 +59,11 @@ export class DeleteBreaker {
   /** To be called when Consul has an entry. */
   saw(name: string): void {
     this.#passed.delete(name);
-    if (this.#held.has(name)) this.#returned += 1;
+    if (this.#held.has(name)) {
+      this.#returned += 1;
+      for (const [at, folder] of foldersOf(name).toReversed().entries())
+        this.#returnedIn.set(folder, (this.#returnedIn.get(folder) ?? 0) + (at === 0 ? 1 : 0));
+    }
     this.#forget(name);
   }
 
@@ -66,9 +72,18 @@ export class DeleteBreaker {
     const { size } = this.#held;
     if (size === 0 || this.#returned === 0 || tripsBreaker(size, size + this.#returned)) return [];
     if (tripsBreaker(this.#recentLoss().all + size, this.#options.total())) return [];
-    const names = [...this.#held];
-    this.#held.clear();
-    for (const name of names) this.#allowed.add(name);
+    // The return of one tree says nothing about another, so each folder is judged by its own keys.
+    const byFolder = Map.groupBy(this.#held, (name) => {
+      const folders = foldersOf(name);
+      return folders.find((folder) => !this.#returnedIn.has(folder)) ?? folders.at(-1) ?? '';
+    });
+    const names = [...byFolder].flatMap(([folder, held]) =>
+      tripsBreaker(held.length, held.length + (this.#returnedIn.get(folder) ?? 0)) ? [] : held,
+    );
+    for (const name of names) {
+      this.#held.delete(name);
+      this.#allowed.add(name);
+    }
     return names;
   }
 
@@ -142,6 +157,7 @@ export class DeleteBreaker {
     for (const name of names) this.#held.add(name);
     if (!isNew) return;
     this.#returned = 0;
+    this.#returnedIn.clear();
     this.heldSinceMs = gateway.clock.monoMs();
     const text = `${names.length} keys under ${this.#where(this.#held)} are gone at Consul`;
     gateway.log.warn({ deletes: names.length }, `mass delete held back: ${text}`);
@@ -190,4 +206,9 @@ export class DeleteBreaker {
     }
     return sum;
   }
+}
+
+/** For `a/b/c`: the root, `a/` and `a/b/`. */
+function foldersOf(name: string): readonly string[] {
+  return ['', ...[...name.matchAll(/\//g)].map(({ index }) => name.slice(0, index + 1))];
 }

@@ -106,3 +106,23 @@ test('the breaker lets the rest through when most of a deleted tree is imported 
   await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
   expect(Object.keys(fixture.keys('app/'))).toHaveLength(78);
 });
+
+test.each(['certs/', 'prod/certs/', 'prod/app/certs/', 'prod/certs-'])(
+  'the breaker keeps %s* when another tree is deleted and imported again',
+  async (prefix) => {
+    const { source } = all;
+    const [lost, tree] = [keysOf(60, (n) => `${prefix}${n}`), keysOf(1500, (n) => `prod/app/web/${n}`)];
+    const fixture = await all.mirrored({ ...lost, ...tree });
+    const held = (): number =>
+      Number.parseInt(fixture.tail.progress('kv', '')?.breaker?.replace(',', '') ?? '0', 10);
+    const live = (below: string): number => Object.keys(fixture.keys(below)).length;
+    source.deleteTree('');
+    // A small leaf may pass before the breaker trips.
+    await until(() => held() === live(''));
+    const kept = live(prefix);
+    expect(kept).toBeGreaterThan(50);
+    for (const key of Object.keys(tree).slice(2)) source.set(key, 'again');
+    await until(() => live('prod/app/web/') === 1498 && held() <= kept);
+    expect([live(prefix), held()]).toEqual([kept, kept]);
+  },
+);
