@@ -67,6 +67,14 @@ describeNeeding(['Linux'], 'the data directory of an agent in the image', () => 
       loaded.ok ? loaded.value.dataDir?.replace(place, '') : renderProblems(loaded.error.problems),
     ).toMatch(expected);
   });
+
+  test('is named in a warning if it is on no volume', async () => {
+    const options = { ...noOptions, hcl: [`bind_addr = "127.0.0.1" ${server} data_dir = "/consul/data"`] };
+    const loaded = await loadInImage(options, `${place}/own:/consul/data`);
+    expect(loaded.ok && loaded.value.warnings).toContainEqual(
+      expect.stringContaining('/consul/data is on no volume'),
+    );
+  });
 });
 
 describeNeeding(['Linux'], "the image's entry point", () => {

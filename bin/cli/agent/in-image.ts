@@ -23,7 +23,11 @@ export async function loadInImage(
   if (!loaded.ok || loaded.value.stateInMemory) return loaded;
   const chosen = chooseDataDir(loaded.value, isUnnamed ? undefined : loaded.value.dataDir, own, consul);
   if (!chosen.ok) return err({ problems: [{ message: chosen.error }], warnings: [] });
-  return chosen.value === loaded.value.dataDir ? loaded : loadWith(chosen.value);
+  if (chosen.value !== loaded.value.dataDir) return loadWith(chosen.value);
+  if (chosen.value === own || isMounted(chosen.value)) return loaded;
+  // Consul's image declares its directory a volume, so its users may have mounted nothing there.
+  const warning = `${chosen.value} is on no volume, so all data is lost when the container is replaced. Mount a volume there, or use ${own}`;
+  return ok({ ...loaded.value, warnings: [...loaded.value.warnings, warning] });
 }
 
 /** The data directory, or why the agent must not start. */
