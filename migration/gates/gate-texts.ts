@@ -119,7 +119,7 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
   },
 };
 
-const restart = 'Then begin a new window with `migrate report -restart`.';
+const restart = 'Then begin a new window with `migrate report -restart -reason TEXT`.';
 
 export const reportGateTexts: Readonly<
   Record<ReportGateName, GateText & { readonly limits: readonly (keyof GateLimits)[] }>

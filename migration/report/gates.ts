@@ -351,7 +351,7 @@ function ceilingGate(report: Report, { name, title, value, max, isTime, lastAt, 
     if (value <= (max ?? 0)) return { state: 'green', observed };
     if (lastAt === undefined) return { state: 'red', observed, why: texts.remedy };
     const waitMs = Math.max(0, Date.parse(lastAt) + recentMs - Date.parse(report.run.finishedAt));
-    const why = `${texts.remedy}, then wait ${msText(waitMs)} or begin a new window with \`grapevine migrate report -restart\``;
+    const why = `${texts.remedy}, then wait ${msText(waitMs)} or begin a new window with \`grapevine migrate report -restart -reason TEXT\``;
     return { state: 'red', observed: `${observed}, last at ${clockText(lastAt)}`, why, waitMs };
   });
 }
