@@ -151,8 +151,8 @@ export function openMigrator(
     },
     // The shadow reads are made with this context, too.
     evidence: {
-      wants: (request, rules) => shadow.wants?.(request, rules) !== false,
-      responses: () => shadow.responses?.(),
+      wants: (request, rules) => shadow.wants(request, rules),
+      responses: () => shadow.responses(),
       observed: (read) => shadow.observed(read),
       acknowledged: (write) => shadow.acknowledged(write),
       mark: (what, detail) => shadow.mark(what, detail),

@@ -425,7 +425,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     dns = await openDns({
       distanceOf: regionDistances(fleet.port, store, monoMs),
       config,
-      responses: () => migration.interceptor.responses?.(),
+      responses: () => migration.interceptor.responses(),
       view: store,
       loop,
       freshness: (scope) => fleet.port.freshness(fleet.port.clientScope(scope)),

@@ -68,7 +68,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
     eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
     isConsulOff: parts.isConsulOff,
-    responses: () => interceptor.responses?.(),
+    responses: () => interceptor.responses(),
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),
     ...fleetProbes(replica, loop, fleet),

@@ -75,7 +75,7 @@ export function openMigration(parts: MigrationOptions): Migration {
       get isIdle() {
         return running === undefined ? loading === undefined : running.interceptor.isIdle === true;
       },
-      responses: () => running?.interceptor.responses?.(),
+      responses: () => running?.interceptor.responses(),
       intercept: (...asked) => running?.interceptor.intercept(...asked),
       proxiesUnknownPath: (path) => running?.interceptor.proxiesUnknownPath?.(path) === true,
       observerOf: (...asked) => running?.interceptor.observerOf?.(...asked),

@@ -16,7 +16,7 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
     { labels: {}, value: fleet.zones().filter(({ reachable, ready }) => !reachable || !ready).length },
   ]);
   metrics.gauges('grapevine.clock_offset_ms', () =>
-    (fleet.wrongClocks?.() ?? []).map(({ name, offsetMs }) => ({ labels: { node: name }, value: offsetMs })),
+    fleet.wrongClocks().map(({ name, offsetMs }) => ({ labels: { node: name }, value: offsetMs })),
   );
   addGroupMetrics(metrics, fleet);
   metrics.gauges('grapevine.gossip.queue_length', () =>
@@ -30,7 +30,7 @@ export function addFleetMetrics(metrics: Metrics, fleet: FleetPort): void {
   metrics.gauge('memberlist.health.score', () => counters().healthScore);
   metrics.gauge('autopilot.healthy', () => Number(isHealthy(fleet)));
   countMemberChanges(metrics, fleet);
-  metrics.gauge('grapevine.links_down', () => fleet.linksDown?.().length ?? 0);
+  metrics.gauge('grapevine.links_down', () => fleet.linksDown().length);
   metrics.gauge('grapevine.conflicts', () => counters().conflicts);
   metrics.follow('grapevine.quarantined', () => counters().quarantined);
   metrics.follow('grapevine.divergence.found', () => counters().divergence.found);

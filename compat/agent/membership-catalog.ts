@@ -95,7 +95,7 @@ export class MembershipCatalog {
     const members = fleet.members('lan');
     this.#remember(members.map(({ facts }) => facts));
     // That a gateway has left is this leader's view, which its successor may not share.
-    const asLeader = fleet.asCatalogLeader?.();
+    const asLeader = fleet.asCatalogLeader();
     const beforeMs = asLeader === undefined ? Infinity : this.#lastMs - replacementMs;
     const departed = [...this.#departed].filter(([, { sinceMs }]) => sinceMs <= beforeMs);
     if (departed.length < this.#departed.size) this.#later(settleMs);

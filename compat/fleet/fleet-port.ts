@@ -67,7 +67,7 @@ export interface GroupPort {
   /** Creates a group without zones, and resolves once it has a leader. */
   create(request: GroupRequest): Promise<GroupView | FleetRefusal>;
   /** Sets how many servers a group has: 3 or 5. */
-  resize?(name: string, size: number): Promise<FleetOutcome>;
+  resize(name: string, size: number): Promise<FleetOutcome>;
   /** Gives the zones and sessions of a group to the gateway of this node name. */
   dissolve(name: string, gateway: string): Promise<FleetOutcome>;
 }
@@ -268,13 +268,13 @@ export interface FleetPort {
   /** What this gateway waits for since its start, as a text for people; '' once it works normally. */
   readonly waiting: string;
   /** `grapevine.regional`. */
-  readonly isRegional?: boolean;
+  readonly isRegional: boolean;
   /** Why a load balancer should prefer other gateways now; '' if it need not. */
-  readonly unfit?: string;
+  readonly unfit: string;
   /** Names of the live gateways of other regions that this one cannot reach directly. */
-  linksDown?(): readonly string[];
+  linksDown(): readonly string[];
   /** The members whose clocks disagree with the majority. A positive offset is ahead. */
-  wrongClocks?(): readonly { readonly name: string; readonly offsetMs: number }[];
+  wrongClocks(): readonly { readonly name: string; readonly offsetMs: number }[];
   /** This gateway, which `members` also contains. */
   self(pool: Pool): MemberView;
   /** All members that were not removed, in no order. */
@@ -291,7 +291,7 @@ export interface FleetPort {
   /** Whether this gateway owns the zone of external nodes, or leads the group that does. */
   ownsCatalog(): boolean;
   /** Where it leads that group: proposes commands that end with its ballot, instead of going to a later leader. */
-  asCatalogLeader?(): Propose | undefined;
+  asCatalogLeader(): Propose | undefined;
 
   origins(): readonly OriginView[];
   /** The gateway that wrote a register, by the local number in its row (`Row.origin`). */

@@ -33,7 +33,7 @@ export interface ShownCluster {
 
 export function shownCluster(fleet: FleetPort): ShownCluster {
   const { region, id } = fleet.self('lan').facts;
-  const isShown = (its: string | undefined): boolean => fleet.isRegional !== true || its === region;
+  const isShown = (its: string | undefined): boolean => !fleet.isRegional || its === region;
   const members = fleet
     .members('lan')
     .filter(({ state, facts }) => state !== 'left' && isShown(facts.region));

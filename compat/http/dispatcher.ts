@@ -102,7 +102,7 @@ export class Dispatcher {
   /** Answers any request, also one for which there is no endpoint. */
   handle(req: HttpRequest, res: HttpResponse): void {
     const exchange = { req, res };
-    countResponse(this.#options.interceptor?.responses?.(), exchange);
+    countResponse(this.#options.interceptor?.responses(), exchange);
     const { rawPath, rawQuery } = splitUrl(req.url ?? '/');
     // `OPTIONS *` asks about the server as a whole.
     if (rawPath === '*' && req.method === 'OPTIONS') return writeReply(req, res, failure(200, ''), []);
@@ -134,14 +134,14 @@ export class Dispatcher {
 
   /** Answers a request for an endpoint. */
   serve(exchange: Exchange, endpoint: Endpoint): void {
-    countResponse(this.#options.interceptor?.responses?.(), exchange);
+    countResponse(this.#options.interceptor?.responses(), exchange);
     this.#serveForHost(exchange, endpoint);
   }
 
   /** Counts a refusal that the server has sent before it could read a request. */
   countRefusal(outcome: '400' | '429'): void {
     this.#options.interceptor
-      ?.responses?.()
+      ?.responses()
       ?.add({ kind: 'other', outcome, by: 'gateway', fromMs: null, count: 1 });
   }
 

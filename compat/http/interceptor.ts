@@ -46,7 +46,7 @@ export interface Interceptor {
   /** While true, this gateway answers every request itself, and nobody looks at the answers. Default: false. */
   readonly isIdle?: boolean;
   /** Where responses to clients are counted; undefined while no report needs them. */
-  responses?(): ResponseSink | undefined;
+  responses(): ResponseSink | undefined;
   /** Undefined: the route answers. */
   intercept(
     request: ApiRequest,

@@ -275,7 +275,7 @@ export const calls = {
     request: z.array(z.object({ kind: z.enum(Kind).default(Kind.kv), key: z.string(), index: z.number() })),
     reply: z.array(z.number()),
     // Without this reply a valid `?cas=` fails, which is worse than a slow one.
-    limitMs: (_, { groupWaits }) => groupWaits?.().callMs ?? writtenMsMax,
+    limitMs: (_, { groupWaits }) => groupWaits().callMs,
   }),
 
   // Consul's ACLs

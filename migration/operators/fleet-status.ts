@@ -60,7 +60,7 @@ export function openFleetStatus(
     return {
       source: phases.source ?? null,
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
-      openGateways: context.openGateways?.names() ?? [],
+      openGateways: context.openGateways.names(),
       runner: copier.nodeName ?? null,
       rules: phases.rules.map((rule) => ({
         ...rule,

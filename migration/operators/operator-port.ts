@@ -139,7 +139,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     what: MigrationOrder | MigrationQuestion,
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
-    dueMs = gateway.clock.monoMs() + (gateway.groupWaits?.().holdMs ?? 0),
+    dueMs = gateway.clock.monoMs() + gateway.groupWaits().holdMs,
   ): Promise<Outcome> => {
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;

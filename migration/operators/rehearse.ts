@@ -212,7 +212,7 @@ export function openRehearsalCleanup(
 async function forgetRule({ gateway, phases }: PartContext): Promise<void> {
   const expectStep = ruleAt(phases, 'kv', rehearsalPrefix)?.step ?? 0;
   await gateway.propose({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
-  const heads = [gateway.ownHead(), ...(gateway.leaderships?.() ?? []).map((each) => each.head())];
+  const heads = [gateway.ownHead(), ...gateway.leaderships().map((each) => each.head())];
   // A gateway that still had the rule would mistake the first step of the next rehearsal for one that it has already applied.
   await askAll(gateway, otherLiveGateways(gateway), calls.untilSeen, { heads, waitMs: forgetMsMax });
 }

@@ -32,20 +32,20 @@ export interface GatewayPort {
   serve(topic: string, handler: (body: unknown, from: string) => Promise<unknown>): void;
   /** The node id of the gateway that owns the zone of a prefix, or leads its group; undefined: no zone yet, or no leader. */
   ownerOf(prefix: string): string | undefined;
-  /** The groups that this gateway leads now. A change touches `topic.groups`. Left out: none. */
-  readonly leaderships?: () => readonly Leadership[];
-  /** The node names of a group's servers; undefined for an owner that is no group. Left out: there are no groups. */
-  readonly serversOf?: (ownerId: string) => readonly string[] | undefined;
-  /** The node names of the other live servers of this server's groups, with their spares. Left out: there are no groups. */
-  readonly fellowServers?: () => readonly string[];
-  /** How long a call to a fellow server may take, and `rpc_hold_timeout`. Left out: there are no groups. */
-  readonly groupWaits?: () => { readonly callMs: number; readonly holdMs: number };
+  /** The groups that this gateway leads now. A change touches `topic.groups`. */
+  readonly leaderships: () => readonly Leadership[];
+  /** The node names of a group's servers; undefined for an owner that is no group. */
+  readonly serversOf: (ownerId: string) => readonly string[] | undefined;
+  /** The node names of the other live servers of this server's groups, with their spares. */
+  readonly fellowServers: () => readonly string[];
+  /** How long a call to a fellow server may take, and `rpc_hold_timeout`. */
+  readonly groupWaits: () => { readonly callMs: number; readonly holdMs: number };
   /** The origin of this gateway's log, and the seq of its newest entry. */
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */
   untilSeen(origin: string, seq: number, waitMs: number): Promise<void>;
-  /** What other gateways have not acknowledged yet of this gateway's log. Left out: nothing. */
-  readonly backlog?: () => { readonly messages: number; readonly bytes: number };
+  /** What other gateways have not acknowledged yet of this gateway's log. */
+  readonly backlog: () => { readonly messages: number; readonly bytes: number };
   /** Keeps the body of a response, in a file where memory has no room. */
   readonly keepBody: KeepBody;
   readonly clock: Clock;

@@ -86,10 +86,9 @@ export interface PartContext {
   /** The other datacenters that Consul knows. */
   readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
-  /** What a token of a client allows by now. Left out: everything. */
-  readonly callerOf?: (token: string) => Caller | Promise<Caller>;
-  /** Left out: there are none. */
-  readonly openGateways?: OpenGateways;
+  /** Resolves a client's token to its current permissions. */
+  readonly callerOf: (token: string) => Caller | Promise<Caller>;
+  readonly openGateways: OpenGateways;
 }
 
 /** The context of the parts that exist only at a gateway with `migration.source`. */
@@ -231,11 +230,11 @@ export interface AcknowledgedWrite {
 export interface EvidenceSink {
   /**
    * Whether `observed` is to be called when this read is answered. Must be asked once of each read under compared rules,
-   * since it counts them. Left out: always.
+   * since it counts them.
    */
-  wants?(request: ApiRequest, rules: readonly PhaseRule[]): boolean;
+  wants(request: ApiRequest, rules: readonly PhaseRule[]): boolean;
   /** As `Interceptor.responses`. */
-  responses?(): ResponseSink | undefined;
+  responses(): ResponseSink | undefined;
   observed(observed: ObservedRead): void;
   acknowledged(write: AcknowledgedWrite): void;
   /** Marks a moment in the chart of a report: a step, a fault, a new history of Consul. */

@@ -19,7 +19,7 @@ export function untilOthersCaughtUp(
   signal: AbortSignal,
 ): Promise<void> | undefined {
   const isBehind = (): boolean => {
-    const { messages, bytes } = backlog?.() ?? { messages: 0, bytes: 0 };
+    const { messages, bytes } = backlog();
     return messages > messagesMax || bytes > bytesMax;
   };
   if (!isBehind()) return undefined;

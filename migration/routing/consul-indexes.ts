@@ -60,7 +60,7 @@ export class ConsulIndexes {
     const own = conditions.map((each) => (each === undefined ? 0 : this.#shownHere(each)));
     const foreign = conditions.filter((each, at): each is Condition => each !== undefined && own[at] === 0);
     if (foreign.length === 0) return own;
-    const answers = (gateway.fellowServers?.() ?? []).map(async (name) => {
+    const answers = gateway.fellowServers().map(async (name) => {
       const told = await ask(gateway, name, calls.consulIndexes, foreign);
       if (!told.some(Boolean)) throw new Error('this server has shown none of the indexes');
       return told;

@@ -37,8 +37,7 @@ async function ownNode(
   const row = ownNodes(gateway).has(name.toLowerCase()) ? getNode(gateway.view, name) : undefined;
   if (row === undefined) return undefined;
   const node = nodeValue(row);
-  const caller = await callerOf?.(token);
-  const isDenied =
-    caller?.refusal !== undefined || caller?.rights.allows('node', node.node, 'read') === false;
+  const caller = await callerOf(token);
+  const isDenied = caller.refusal !== undefined || !caller.rights.allows('node', node.node, 'read');
   return isDenied ? undefined : renderNode(node, gateway.datacenter, row);
 }

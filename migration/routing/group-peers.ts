@@ -209,7 +209,7 @@ export class GroupPeers {
 
   /** The names of the other live servers of this server's groups, with their spares. */
   names(): readonly string[] {
-    return this.#context.gateway.fellowServers?.() ?? [];
+    return this.#context.gateway.fellowServers();
   }
 }
 

@@ -160,7 +160,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   responses(): ResponseSink | undefined {
-    return this.#context.evidence.responses?.();
+    return this.#context.evidence.responses();
   }
 
   #route(asked: Asked): Routed {
@@ -267,7 +267,7 @@ export class PhaseInterceptor implements Interceptor {
     const { evidence } = this.#context;
     const rules = this.#rulesOfRead(request, route);
     if (!rules.some(({ phase }) => isCompared(phase))) return undefined;
-    if (evidence.wants?.(request, rules) === false) return undefined;
+    if (!evidence.wants(request, rules)) return undefined;
     return ({ status, index, body, tookMs }) =>
       evidence.observed({
         request,

@@ -26,7 +26,7 @@ export class SourceReplyObserver {
     startedMs: number,
     reply: Promise<ProxiedReply>,
   ): void {
-    if (this.#context.evidence.wants?.(request, rules) === false) return;
+    if (!this.#context.evidence.wants(request, rules)) return;
     reply.then(
       (answered) => this.#note(request, startedMs, answered),
       () => undefined,

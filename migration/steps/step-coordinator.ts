@@ -341,7 +341,7 @@ export class StepCoordinator {
     // The whole move belongs to one ballot, because the confirmations of the write pause prove nothing after a failover.
     const leadership = leadershipOf(gateway, zone?.ownerId);
     const owner = { zoneTerm: zone?.term ?? 0, ballot: leadership?.ballot ?? 0 };
-    if (isKv && leadership === undefined && gateway.serversOf?.(zone?.ownerId ?? '') !== undefined)
+    if (isKv && leadership === undefined && gateway.serversOf(zone?.ownerId ?? '') !== undefined)
       return {
         kind: 'called-off',
         at: 'prepare',

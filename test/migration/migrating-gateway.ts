@@ -10,9 +10,10 @@ import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { HttpFixture } from '../compat/http/http-fixture.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../support/live-gateway.ts';
 import { keepBody } from '../support/keep-body.ts';
+import { noEvidence, WithoutGroups } from '../support/idle-ports.ts';
 
 /** A gateway port on the state machine behind an HTTP server. */
-class StateGateway implements GatewayPort {
+class StateGateway extends WithoutGroups implements GatewayPort {
   keepBody = keepBody;
   readonly http: HttpFixture;
   readonly base = new LiveGateway();
@@ -42,6 +43,7 @@ class StateGateway implements GatewayPort {
   delay: (command: Command) => Promise<void> | undefined = () => undefined;
 
   constructor(http: HttpFixture) {
+    super();
     this.http = http;
     this.view = http.machine.store;
   }
@@ -94,6 +96,7 @@ export class MigratingGateway {
       routes: routeTable,
       dispatcher: {
         interceptor: {
+          responses: () => undefined,
           intercept: (...request) => this.requests.interceptor.intercept(...request),
           observerOf: (...request) => this.requests.interceptor.observerOf(...request),
           proxiesUnknownPath: (path) => this.requests.interceptor.proxiesUnknownPath(path),
@@ -108,9 +111,9 @@ export class MigratingGateway {
       ...partContext(this.gateway, phases, settings, {}, this.proxy),
       ...(this.proxy === undefined && { proxy: undefined, consul: undefined }),
       evidence: {
+        ...noEvidence,
         observed: (each) => void this.observed.push(each),
         acknowledged: (each) => void this.acknowledged.push(each),
-        mark: () => {},
       },
     };
     this.requests = new ClientRequests(context, {

@@ -308,7 +308,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'migration: a new leader does not stop the other servers',
     'migration/reverse/keys/source-continuity.ts',
-    'gateway.serversOf?.(ownerId) ?? ',
+    'gateway.serversOf(ownerId) ?? ',
     '',
     migrating('late write'),
   ),

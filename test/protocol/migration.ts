@@ -35,6 +35,8 @@ import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.t
 import { asAnswer, respond } from '../migration/fake-consul/api.ts';
 import { FakeConsul } from '../migration/fake-consul/fake-consul.ts';
 import { defaultReadOptions } from '../../compat/wire/read-options.ts';
+import { noEvidence, WithoutGroups } from '../support/idle-ports.ts';
+import { unrestricted } from '../../compat/acl/access-control.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -133,7 +135,9 @@ export class Migration {
         isSet: () => false,
       },
       copier: { isHere: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },
-      evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },
+      callerOf: () => unrestricted,
+      openGateways: { names: () => [], onChange: () => () => {} },
+      evidence: noEvidence,
     };
     const requests = new ClientRequests(context, {
       pauses,
@@ -227,7 +231,7 @@ async function compare(
 type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /** A simulated gateway as its migration sees it. Calls of other gateways go over the virtual network. */
-class ScenarioGateway implements GatewayPort {
+class ScenarioGateway extends WithoutGroups implements GatewayPort {
   readonly keepBody = keepBody;
   readonly nodeId: string;
   readonly nodeName: string;
@@ -245,6 +249,7 @@ class ScenarioGateway implements GatewayPort {
   readonly #handlers = new Map<string, Handler>();
 
   constructor(fleet: SmallFleet, sim: SimGateway) {
+    super();
     this.#fleet = fleet;
     this.#sim = sim;
     this.nodeId = sim.nodeId;

@@ -118,6 +118,11 @@ export function originView(node: string, over: Partial<OriginView> = {}): Origin
 export class FakeFleet implements FleetPort {
   isComplete = true;
   waiting = '';
+  unfit = '';
+  isRegional = false;
+  linksDown = () => [];
+  wrongClocks = () => [];
+  asCatalogLeader = () => undefined;
   clusterId = '0123456789abcdef';
   lan: MemberView[];
   wan: MemberView[] = [];
@@ -194,6 +199,7 @@ export class FakeFleet implements FleetPort {
 
   readonly groups: FleetPort['groups'] = {
     list: () => this.groupList,
+    resize: () => Promise.resolve(this.outcome),
     create: ({ name, region, servers }) => {
       this.asked.push(`create ${name} ${region} ${servers.join(',')}`);
       return Promise.resolve(this.outcome.kind === 'refused' ? this.outcome : groupView(name, servers));

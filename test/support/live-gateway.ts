@@ -10,6 +10,8 @@ import { SourceProxy, type SourceAsker } from '../../migration/consul/proxy/sour
 import { openConsul, type Consul } from '../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
+import { noEvidence, WithoutGroups } from './idle-ports.ts';
+import { unrestricted } from '../../compat/acl/access-control.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -67,7 +69,7 @@ export class FakePhases implements Phases {
 }
 
 /** One gateway on a memory store, as the parts of a migration see it: no processes, no network of its own. */
-export class LiveGateway implements GatewayPort {
+export class LiveGateway extends WithoutGroups implements GatewayPort {
   readonly keepBody = keepBody;
   readonly state = new StateFixture();
   readonly nodeId = 'gateway-id';
@@ -167,6 +169,8 @@ export function partContext(
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     settings: { acl: defaultAclSettings, sourceId: undefined, ...limits, ...shadow, ...settings, source },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
-    evidence: { observed: () => {}, acknowledged: () => {}, mark: () => {} },
+    callerOf: () => unrestricted,
+    openGateways: { names: () => [], onChange: () => () => {} },
+    evidence: noEvidence,
   };
 }

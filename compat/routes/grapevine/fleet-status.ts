@@ -56,8 +56,8 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Origins: fleet.origins().map(originRow),
     Index: Math.max(1, ...Object.values(Kind).map((kind) => view.tableIndex(kind))),
     HealthScore: healthScore,
-    LinksDown: fleet.linksDown?.(),
-    WrongClocks: (fleet.wrongClocks?.() ?? []).map(({ name, offsetMs }) => ({
+    LinksDown: fleet.linksDown(),
+    WrongClocks: fleet.wrongClocks().map(({ name, offsetMs }) => ({
       Name: name,
       OffsetMs: offsetMs,
     })),

@@ -53,11 +53,11 @@ function dissolveRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
 /** PUT /v1/grapevine/groups/resize?name=eu&size=5 — the group's leader then gives seats to spares, or takes seats away. */
 function resizeRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
   const reply = agent.fleet.groups
-    .resize?.(query.get('name') ?? '', Number(query.get('size')))
+    .resize(query.get('name') ?? '', Number(query.get('size')))
     .then((outcome) =>
       outcome.kind === 'done' ? json(true, false) : failure(outcome.status, outcome.message),
     );
-  return reply === undefined ? failure(404, 'this gateway has no groups') : { kind: 'deferred', reply };
+  return { kind: 'deferred', reply };
 }
 
 const own = {

@@ -1,4 +1,3 @@
-import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import { forwardedToken } from '../../../compat/proxy/upstream-request.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
@@ -50,7 +49,7 @@ export class DnsReads {
     const { gateway, settings, callerOf, evidence } = this.#context;
     const { gatewayReader, note } = this.#parts;
     const token = forwardedToken(settings.acl.dnsToken);
-    const caller = (await callerOf?.(token)) ?? unrestricted;
+    const caller = await callerOf(token);
     const asked = gatewayReader.asked({ method: 'GET', url, body: new Uint8Array(), caller, token });
     // The client got SERVFAIL, which is counted.
     if (asked === undefined || caller.refusal !== undefined) return;

@@ -7,7 +7,6 @@
 //
 // Invariant: no client waits for a comparison. Work that does not fit is dropped and counted.
 
-import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { randomBytes } from 'node:crypto';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
@@ -215,7 +214,7 @@ export function openShadow(context: PartContext, options: ShadowOptions): Shadow
       gatewayReader,
       sourceVersions,
       gatewayNodes,
-      callerOf: context.callerOf ?? (() => unrestricted),
+      callerOf: context.callerOf,
     });
   const bothSides = openBothSides(evidence);
   // What the gateway asks on its own behalf is counted where no report reads it.

@@ -263,7 +263,7 @@ class CatalogExport implements CatalogExportPart {
     this.#rounds += 1;
     const round = this.#rounds;
     try {
-      const open = this.#context.openGateways?.names() ?? [];
+      const open = this.#context.openGateways.names();
       if (phase === 'cutover' && open.length > 0) {
         throw new Error(`anybody may register services at ${open.join(', ')}: reverse replication waits`);
       }

@@ -103,9 +103,9 @@ export function openKeyCopyBack(
     !isGatewayKey(key) && phases.ofKey(key)?.prefix === prefix && gateway.ownerOf(key) === gateway.nodeId;
 
   const leadershipsUnder = (zones: Zones, prefix: string): Leadership[] =>
-    (gateway.leaderships?.() ?? []).filter(({ groupId }) =>
-      zones.under(prefix).some(({ value }) => value.ownerId === groupId),
-    );
+    gateway
+      .leaderships()
+      .filter(({ groupId }) => zones.under(prefix).some(({ value }) => value.ownerId === groupId));
 
   const open = (consul: Consul, rule: PhaseRule, zones: Zones): RuleCopyBack => {
     const leaderships = leadershipsUnder(zones, rule.prefix);
@@ -153,7 +153,7 @@ export function openKeyCopyBack(
   /** Starts and stops copying by the phases of the rules, and by who owns what. */
   const align = async (): Promise<void> => {
     const zones = new Zones(readGrants(gateway.view));
-    const isOpen = (context.openGateways?.names() ?? []).length > 0;
+    const isOpen = context.openGateways.names().length > 0;
     for (const { of, prefix, phase } of phases.rules) {
       if (of === 'kv' && phase === 'local-reads')
         ballotsBefore.set(prefix, ballotOf(leadershipsUnder(zones, prefix)));
@@ -230,7 +230,7 @@ export function openKeyCopyBack(
   return {
     start: () => {
       stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
-      if (context.openGateways !== undefined) stops.push(context.openGateways.onChange(realign));
+      stops.push(context.openGateways.onChange(realign));
       realign();
     },
     stop: async () => {

@@ -275,7 +275,7 @@ async function stopEarlierOwners(gateway: GatewayPort, consul: Consul, prefix: s
     for (const { ownerId, lent } of chain) {
       if (lent === true) break;
       const node = getNodeById(view, ownerId);
-      const names = gateway.serversOf?.(ownerId) ?? (node === undefined ? [] : [nodeValue(node).node]);
+      const names = gateway.serversOf(ownerId) ?? (node === undefined ? [] : [nodeValue(node).node]);
       for (const name of names) if (name !== nodeName) earlier.add(gatewayKey.progress(name, prefix));
     }
   }

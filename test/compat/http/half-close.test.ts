@@ -29,6 +29,7 @@ const gateway = new HttpFixture({
   routes: [...kvRoutes, own],
   dispatcher: {
     interceptor: {
+      responses: () => undefined,
       // Stands for a Consul that answers `slow` after a while, and `silent` never.
       intercept: ({ rest }) => {
         if (rest !== 'slow' && rest !== 'silent') return undefined;

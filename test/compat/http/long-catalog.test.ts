@@ -12,7 +12,12 @@ import { get, HttpFixture } from './http-fixture.ts';
 const nodes = 1000;
 const router = new Router(routeTable);
 let observer: ((answered: AnsweredRequest) => void) | undefined;
-const interceptor = { isIdle: true, intercept: () => undefined, observerOf: () => observer };
+const interceptor = {
+  isIdle: true,
+  responses: () => undefined,
+  intercept: () => undefined,
+  observerOf: () => observer,
+};
 const fixture = new HttpFixture({ routes: routeTable, dispatcher: { interceptor } });
 const { store } = fixture.machine;
 let registrations = 0;

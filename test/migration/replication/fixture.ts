@@ -15,6 +15,8 @@ import { StateFixture } from '../../support/state.ts';
 import { openConsul } from '../../../migration/consul/consul.ts';
 import { ConsulIdentity } from '../../../migration/consul/cluster/consul-identity.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
+import { unrestricted } from '../../../compat/acl/access-control.ts';
+import { noEvidence } from '../../support/idle-ports.ts';
 
 export const fastLimits: Partial<TailLimits> = {
   restMs: 1,
@@ -99,9 +101,10 @@ export class TailFixture {
           return () => this.#runnerListeners.delete(listener);
         },
       } as PartContext['copier'] & { isHereOf: TailFixture },
+      callerOf: () => unrestricted,
+      openGateways: { names: () => [], onChange: () => () => {} },
       evidence: {
-        observed: () => undefined,
-        acknowledged: () => undefined,
+        ...noEvidence,
         mark: (what, detail) => this.marks.push(`${what}: ${detail}`),
       },
     };

@@ -26,6 +26,7 @@ import { FakeTime } from './fake-time.ts';
 import { SourceDouble } from './source-double.ts';
 import { keepBody } from '../../../support/keep-body.ts';
 import { openConsul } from '../../../../migration/consul/consul.ts';
+import { WithoutGroups } from '../../../support/idle-ports.ts';
 
 export const rigRoutes = [...kvRoutes, ...catalogRoutes, ...healthRoutes, ...txnRoutes];
 
@@ -39,7 +40,7 @@ export class FakeFleet {
 }
 
 /** A gateway of a fake fleet, with a clock that tests move. */
-export class NamedGateway implements GatewayPort {
+export class NamedGateway extends WithoutGroups implements GatewayPort {
   readonly keepBody = keepBody;
   readonly base = new LiveGateway();
   readonly nodeId: string;
@@ -55,6 +56,7 @@ export class NamedGateway implements GatewayPort {
   readonly #fleet: FakeFleet;
 
   constructor(fleet: FakeFleet, time: FakeTime, name: string, region: string) {
+    super();
     this.#fleet = fleet;
     this.time = time;
     this.clock = time.clock;
