@@ -22,10 +22,10 @@ import { sourceIndexOf } from '../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
 import { readerOf } from '../src/state/migration/phases.ts';
 import { watchConsulOff } from './fleet/consul-off.ts';
-import { openCatalogExport } from './reverse/catalog/catalog-export.ts';
-import { openKeyCopyBack } from './reverse/keys/key-copy-back.ts';
+import { openCatalogReverseReplication } from './reverse/catalog/catalog-reverse-replication.ts';
+import { openKeyReverseReplication } from './reverse/keys/key-reverse-replication.ts';
 import { openSessionPairs } from './locks/session-pairs.ts';
-import { openTail } from './replication/tail.ts';
+import { openConsulReplication } from './replication/consul-replication.ts';
 import { openBypass } from './report/bypass/bypass.ts';
 import { openShadow, type Shadow, type ShadowOptions } from './report/shadow/shadow.ts';
 import type { GatewayPort } from './ports/gateway-port.ts';
@@ -167,12 +167,13 @@ export function openMigrator(
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   if (requests.dual !== undefined) requests.dual.onRefreshed = (record) => bypass.refreshed(record);
-  const tail = reading && openTail(reading, { isOpen, applying: (records) => bypass.applying(records) });
+  const tail =
+    reading && openConsulReplication(reading, { isOpen, applying: (records) => bypass.applying(records) });
   // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
-  const reverse = openKeyCopyBack(context, (rule) => untilApplied(gateway, rule));
+  const reverse = openKeyReverseReplication(context, (rule) => untilApplied(gateway, rule));
   const exported =
     writing &&
-    openCatalogExport(writing, {
+    openCatalogReverseReplication(writing, {
       isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
     });
   const shadow: Shadow = openShadow(context, host);

@@ -8,7 +8,7 @@ import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
-import { startBeats, type LoopHolds } from '../../src/runtime/loop-holds.ts';
+import { startBeats, type LoopStalls } from '../../src/runtime/loop-stalls.ts';
 
 export interface GatewayParts {
   readonly replica: Replica;
@@ -18,7 +18,7 @@ export interface GatewayParts {
   /** How many sessions expire at this gateway. */
   readonly sessionCount: () => number;
   readonly http: HttpServer;
-  readonly holds: LoopHolds;
+  readonly holds: LoopStalls;
   /** Where the database is; unset while state is in memory. */
   readonly dataDir: string | undefined;
 }

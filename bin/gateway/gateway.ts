@@ -29,7 +29,7 @@ import { DamagedRowError } from '../../src/io/store/sqlite/checksum.ts';
 import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { startHousekeeping } from '../../src/runtime/housekeeping.ts';
-import { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import { LoopStalls } from '../../src/runtime/loop-stalls.ts';
 import { gatewayFacts } from './gateway-facts.ts';
 import { startMetrics } from './gateway-metrics.ts';
 import { ownApi } from './own-api.ts';
@@ -131,8 +131,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     stop(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`);
   };
   const defect = (error: unknown): void => logDefect(log, 'after a commit', error);
-  const holds = new LoopHolds({
-    nowMs: monoMs,
+  const holds = new LoopStalls({
+    monoMs,
     longMs: longHoldMs,
     onLong: ({ what, ms }) =>
       log.warn({ ms: Math.round(ms), while: what }, 'the event loop stalled, and no client was served'),
@@ -245,7 +245,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       },
       reload,
     },
-    nowMs: Date.now,
+    wallMs: Date.now,
     fleet: fleet.port,
     grapevine: () => ({
       index: replica.highestIndex,
@@ -339,7 +339,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     gateway,
     highestIndex: () => replica.highestIndex,
     propose: agent.propose,
-    nowMs: fleet.port.clock.fleetMs,
+    fleetMs: fleet.port.clock.fleetMs,
     view: store,
   });
   addSpaceMetrics(agent.metrics, () => spaceStatus(fleet, space));
@@ -353,7 +353,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
       sessionTtlMsMin: config.sessionTtlMsMin,
       waits: { defaultMs: config.http.waitMsDefault, maxMs: config.http.waitMsMax },
     },
-    nowMs: () => fleet.port.clock.fleetMs(),
+    fleetMs: () => fleet.port.clock.fleetMs(),
     monoMs,
     newId: randomUUID,
     freshness: freshnessCheck({
@@ -473,7 +473,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   watches.replace(config.watches);
   const stopHousekeeping = startHousekeeping({
     loop,
-    nowMs: monoMs,
+    monoMs,
     highestIndex: () => replica.highestIndex,
     stableStamp: () => {
       const needed = [machine.stableStamp(instant()), migration.tombstonesNeededFrom()];

@@ -54,7 +54,7 @@ export function joinFleet(parts: JoinParts): () => void {
       addresses: retry,
       policy,
       connected: () => isConnected(fleet, pool),
-      nowMs: () => performance.now(),
+      monoMs: () => performance.now(),
       setTimer: (run, afterMs) => nodeTimers.after(afterMs, run),
       log,
       onExhausted: parts.onExhausted,

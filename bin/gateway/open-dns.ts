@@ -67,7 +67,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
       }),
     responses: parts.responses,
     random: Math.random,
-    nowMs: Date.now,
+    wallMs: Date.now,
     monoMs: () => performance.now(),
     ...(metrics.isPushed ? { onAnswered: sampleQuestion(metrics, config.nodeName) } : {}),
     onDefect: (error) => logDefect(log, 'in DNS', error),

@@ -19,7 +19,7 @@ import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { MemberChange, Pool } from '../../src/node/machine-port.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
-import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import type { LoopStalls } from '../../src/runtime/loop-stalls.ts';
 import { DriveLoop, type AdapterEffect } from '../../src/runtime/drive-loop.ts';
 import type { Store } from '../../src/state/store.ts';
 import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile.ts';
@@ -38,7 +38,7 @@ export interface FleetParts {
   /** The others do not have this gateway: another one has its name or id. The process must stop. */
   readonly onRefused: (reason: string) => void;
   readonly onDefect: (error: unknown) => void;
-  readonly holds: LoopHolds;
+  readonly holds: LoopStalls;
 }
 
 /** What other gateways ask of this one's process; to be had once its other parts are there. */

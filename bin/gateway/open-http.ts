@@ -14,7 +14,7 @@ import type { RouteContext } from '../../compat/routes/context.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Log, Logging } from '../../src/io/host/logging.ts';
-import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import type { LoopStalls } from '../../src/runtime/loop-stalls.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
 import { openUi } from './open-ui.ts';
 import { otherDatacenter } from '../../compat/fleet/other-datacenter.ts';
@@ -42,7 +42,7 @@ export interface HttpParts {
   readonly sharing: Sharing;
   readonly interceptor: Interceptor;
   readonly access: AccessControl;
-  readonly holds: LoopHolds;
+  readonly holds: LoopStalls;
   /** A request has read a damaged row. */
   readonly onDamage: (error: DamagedRowError) => void;
   readonly requestLimits: () => RequestLimitsConfig;
@@ -62,7 +62,7 @@ export function openHttp(parts: HttpParts): HttpServer {
       : logDefect(log, 'in a route', error, { path: shownUrl(path) });
   const limits = new RequestLimits({
     config: parts.requestLimits,
-    nowMs: context.monoMs,
+    monoMs: context.monoMs,
     limits: context.limits,
     onExceeded: countedExcess(agent.metrics),
   });

@@ -77,7 +77,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,
     newId: randomUUID,
-    wallMs: () => fleet.clock.fleetMs(),
+    fleetMs: () => fleet.clock.fleetMs(),
     ports: systemPorts,
     log,
   });

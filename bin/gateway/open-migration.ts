@@ -124,13 +124,13 @@ export function migrationSettings({ acl, migration: config, given }: AgentConfig
     const parsed = parseAddress(address);
     if (!parsed.ok) throw new StartupError(`migration.source: ${parsed.error}`);
   }
-  const { sourceId, holdMsMax, lagMsMax, reverseKeysMax, reportWindowMs } = config;
+  const { sourceId, writePauseMsMax, lagMsMax, reverseKeysMax, reportWindowMs } = config;
   const { shadowPercent, shadowRequestsPerSecondMax } = config;
   return {
     acl,
     isSet: (key) => isGiven(given, key),
     sourceId,
-    holdMsMax,
+    writePauseMsMax,
     lagMsMax,
     reverseKeysMax,
     reportWindowMs,

@@ -72,7 +72,7 @@ export async function openLightDns(
     execute: () => ({ kind: 'unknown' }),
     responses,
     random: Math.random,
-    nowMs: Date.now,
+    wallMs: Date.now,
     monoMs: () => performance.now(),
     onDefect: (error) => logDefect(log, 'in DNS', error),
   });

@@ -87,7 +87,7 @@ function contextOf({ config, gateway, view, agent, events, tokens, link }: Light
       sessionTtlMsMin: config.sessionTtlMsMin,
       waits: { defaultMs: config.http.waitMsDefault, maxMs: config.http.waitMsMax },
     },
-    nowMs: Date.now,
+    fleetMs: Date.now,
     monoMs: () => performance.now(),
     newId: randomUUID,
     freshness: freshnessCheck({

@@ -29,8 +29,8 @@ export interface FleetAccessOptions extends Scene {
   readonly staleLimit?: StaleLimit | undefined;
   /** While the lists are being fetched: resolves when they are here, or after a time limit. Undefined: waiting is no use. */
   readonly untilComplete?: () => Promise<void> | undefined;
-  /** Wall clock, for the expiry of tokens. */
-  readonly nowMs: () => number;
+  /** For the expiry of tokens. */
+  readonly fleetMs: () => number;
 }
 
 interface Resolved {
@@ -113,7 +113,7 @@ export class FleetAccess implements AccessControl {
   }
 
   resolve(given: string): Resolution | Promise<Resolution> {
-    const { tokens, catchUp, nowMs, nodeName, staleLimit } = this.#options;
+    const { tokens, catchUp, fleetMs, nodeName, staleLimit } = this.#options;
     const secret = given === '' ? anonymousSecret : given;
     const held = this.#resolved.get(secret);
     if (held === undefined && secret === tokens.get('agent_recovery')) {
@@ -131,7 +131,7 @@ export class FleetAccess implements AccessControl {
     const stale = secret === anonymousSecret ? undefined : staleLimit?.problem();
     if (stale !== undefined) return { kind: 'unavailable', message: stale };
     if (held !== undefined)
-      return held.expiresMs !== 0 && held.expiresMs <= nowMs() ? notFound : held.resolution;
+      return held.expiresMs !== 0 && held.expiresMs <= fleetMs() ? notFound : held.resolution;
     return (
       this.#look(secret, catchUp.isAlone) ??
       // Where not all answer, what was missing may still have come from those that do.
@@ -143,7 +143,7 @@ export class FleetAccess implements AccessControl {
 
   /** Undefined: something is missing here that may exist. `isWhole`: what is missing here does not exist. */
   #look(secret: string, isWhole: boolean): Resolution | undefined {
-    const { view, nowMs } = this.#options;
+    const { view, fleetMs } = this.#options;
     const token =
       secret === anonymousSecret ? getAcl(view, 'token', anonymousTokenId) : findAcl(view, 'token', secret);
     if (token === undefined) {
@@ -153,7 +153,7 @@ export class FleetAccess implements AccessControl {
       if (!isWhole) return undefined;
       return isBootstrapped ? notFound : notBootstrapped;
     }
-    if (isOver(view, token.value, nowMs())) return notFound;
+    if (isOver(view, token.value, fleetMs())) return notFound;
     return this.#keep(secret, token.value, isWhole);
   }
 

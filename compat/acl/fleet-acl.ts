@@ -136,7 +136,7 @@ export function openAcl(parts: AclParts): Acl {
     },
     downPolicy: config.acl.downPolicy,
     keyListPolicy: config.acl.keyListPolicy,
-    nowMs: fleet.clock.fleetMs,
+    fleetMs: fleet.clock.fleetMs,
     staleLimit,
     // Another server may already take a token of which this one is about to hear.
     untilComplete: () =>

@@ -34,8 +34,8 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
   readonly tokensMax?: number;
   /** Monotonic milliseconds, for ages. */
   readonly monoMs: () => number;
-  /** Wall clock, for the expiry of tokens. */
-  readonly nowMs: () => number;
+  /** For the expiry of tokens. */
+  readonly wallMs: () => number;
   /** Resolves after so many milliseconds, or when the signal aborts. */
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
 }
@@ -83,11 +83,11 @@ export class TokenCache {
   }
 
   resolve(secret: string): Resolution | Promise<Resolution> {
-    const { monoMs, nowMs, downPolicy } = this.#options;
+    const { monoMs, wallMs, downPolicy } = this.#options;
     const held = this.#tokens.get(keyOf(secret));
     if (held === undefined) return this.#ask(secret);
     // Expiry counts at once, whether the store answers or not.
-    if (held.expiresMs !== undefined && held.expiresMs <= nowMs()) return notFound;
+    if (held.expiresMs !== undefined && held.expiresMs <= wallMs()) return notFound;
     if (monoMs() < held.untilMs) return held.resolution;
     const asked = this.#ask(secret, downPolicy === 'extend-cache' ? held.resolution : undefined);
     const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);

@@ -33,7 +33,7 @@ export interface BuildAgentOptions {
   readonly registrations?: Pick<LocalAgentOptions, 'standingOf' | 'configFileToken'>;
   readonly logs: LogPort;
   readonly control: ControlPort;
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   /** The fleet that this gateway belongs to. */
   readonly fleet: FleetPort;
   /** Where metrics are sent, beside being read here. */
@@ -61,7 +61,7 @@ export interface BuiltAgent {
 
 /** Creates the agent of a gateway. Nothing runs before `start()`. */
 export function buildAgent(options: BuildAgentOptions): BuiltAgent {
-  const { config, gateway, view, propose, onCommit, log, logs, control, nowMs, grapevine, metricSink } =
+  const { config, gateway, view, propose, onCommit, log, logs, control, wallMs, grapevine, metricSink } =
     options;
   const { telemetry, ports, dataDir, gossip } = config();
   const { serfLan: serfLanPort, serfWan: serfWanPort } = ports;
@@ -77,7 +77,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     prefix: telemetry.metricsPrefix,
     hostname: telemetry.disableHostname ? undefined : hostname(),
     prometheusRetentionMs: telemetry.prometheusRetentionMs,
-    nowMs,
+    wallMs,
     filter: () => config().telemetry,
     processMetrics: processMetrics(),
     sink: metricSink,

@@ -25,17 +25,17 @@ const [warningShare, warningMsMax] = [0.4, 28 * 24 * hourMs];
 /** Tells when the certificates in use expire: as metrics, in the log, and for `status`. */
 export class CertificateExpiry {
   readonly #log: Logger;
-  readonly #nowMs: () => number;
+  readonly #wallMs: () => number;
   #files: readonly CertificateFile[] = [];
   #warnedMs = -Infinity;
 
-  /** `nowMs`: the clock of this machine, by which TLS judges. Its timer does not keep the process alive. */
-  constructor(config: AgentConfig, metrics: Pick<Metrics, 'gauges'>, log: Logger, nowMs: () => number) {
+  /** `wallMs`: the clock of this machine, by which TLS judges. Its timer does not keep the process alive. */
+  constructor(config: AgentConfig, metrics: Pick<Metrics, 'gauges'>, log: Logger, wallMs: () => number) {
     this.#log = log;
-    this.#nowMs = nowMs;
+    this.#wallMs = wallMs;
     metrics.gauges('agent.tls.cert.expiry', () => {
       const endMs = Math.min(...this.#files.filter(({ isOfAgent }) => isOfAgent).map(({ toMs }) => toMs));
-      return endMs === Infinity ? [] : [{ labels: {}, value: Math.trunc((endMs - nowMs()) / 1000) }];
+      return endMs === Infinity ? [] : [{ labels: {}, value: Math.trunc((endMs - wallMs()) / 1000) }];
     });
     metrics.gauges('grapevine.tls.expires_soon', () =>
       this.#files.map((each) => ({ labels: { file: each.file }, value: Number(this.#expiresSoon(each)) })),
@@ -74,20 +74,20 @@ export class CertificateExpiry {
       .filter((each) => this.#expiresSoon(each))
       .map(
         ({ file, toMs }) =>
-          `the TLS certificate in ${file} ${toMs < this.#nowMs() ? 'expired' : 'expires'} at ${new Date(toMs).toISOString()}: ` +
+          `the TLS certificate in ${file} ${toMs < this.#wallMs() ? 'expired' : 'expires'} at ${new Date(toMs).toISOString()}: ` +
           'replace it, and run `grapevine reload`',
       );
   }
 
   #expiresSoon({ fromMs, toMs }: Validity): boolean {
-    return toMs - this.#nowMs() < Math.min(warningShare * (toMs - fromMs), warningMsMax);
+    return toMs - this.#wallMs() < Math.min(warningShare * (toMs - fromMs), warningMsMax);
   }
 
   #warn(): void {
-    if (Math.abs(this.#nowMs() - this.#warnedMs) < hourMs) return;
+    if (Math.abs(this.#wallMs() - this.#warnedMs) < hourMs) return;
     for (const text of this.warnings()) {
       this.#log.warn({}, text);
-      this.#warnedMs = this.#nowMs();
+      this.#warnedMs = this.#wallMs();
     }
   }
 }

@@ -14,7 +14,7 @@ export interface MembershipCatalogOptions {
   readonly propose: Propose;
   readonly onCommit: (listener: CommitListener) => () => void;
   readonly log: Logger;
-  readonly ports: Pick<RunnerPorts, 'setTimer' | 'nowMs'>;
+  readonly ports: Pick<RunnerPorts, 'setTimer' | 'monoMs'>;
 }
 
 /**
@@ -69,7 +69,7 @@ export class MembershipCatalog {
   }
 
   #soon(): void {
-    const idleMs = this.#options.ports.nowMs() - this.#lastMs;
+    const idleMs = this.#options.ports.monoMs() - this.#lastMs;
     if (idleMs >= settleMs) this.#react();
     else this.#later(settleMs - idleMs);
   }
@@ -90,7 +90,7 @@ export class MembershipCatalog {
       return;
     }
     this.#again = false;
-    this.#lastMs = this.#options.ports.nowMs();
+    this.#lastMs = this.#options.ports.monoMs();
     const { fleet, view, propose } = this.#options;
     const members = fleet.members('lan');
     this.#remember(members.map(({ facts }) => facts));

@@ -27,7 +27,7 @@ export interface MetricsOptions {
   readonly hostname?: string | undefined;
   /** `telemetry.prometheus_retention_time`; 0 disables the Prometheus format. */
   readonly prometheusRetentionMs: number;
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   /** Returns the current filter, which a reload may have changed. Default: all metrics are shown. */
   readonly filter?: () => MetricFilter;
   /** Metrics of the process from Node (`process_…`, `nodejs_…`), in Prometheus' text format. */
@@ -69,7 +69,7 @@ export class Metrics implements MetricsPort {
 
   constructor(options: MetricsOptions) {
     this.#options = options;
-    this.#startMs = intervalStart(options.nowMs());
+    this.#startMs = intervalStart(options.wallMs());
   }
 
   /** Whether collectors get the values. */
@@ -144,7 +144,7 @@ export class Metrics implements MetricsPort {
   /** Call this every ten seconds. Ends the interval when its time is over. */
   tick(): void {
     this.#follow();
-    const start = intervalStart(this.#options.nowMs());
+    const start = intervalStart(this.#options.wallMs());
     if (start === this.#startMs) return;
     const series = [...this.#counters.values(), ...this.#timings.values()].flat();
     for (const one of series) one.roll();

@@ -54,14 +54,14 @@ const nameOf: Readonly<Record<Command['kind'], string>> = {
 };
 
 /** Measures the time from the proposal of a write until it is durable. */
-export function timedWrites(metrics: Metrics, nowMs: () => number, propose: Propose): Propose {
+export function timedWrites(metrics: Metrics, monoMs: () => number, propose: Propose): Propose {
   const byName = new Map(
     [...new Set(Object.values(nameOf))].map((name) => [name, metrics.timings(name)] as const),
   );
   return (command, done) => {
-    const startMs = nowMs();
+    const startMs = monoMs();
     propose(command, (outcome) => {
-      byName.get(nameOf[command.kind])?.observe(nowMs() - startMs);
+      byName.get(nameOf[command.kind])?.observe(monoMs() - startMs);
       done(outcome);
     });
   };

@@ -232,7 +232,7 @@ export class CheckRunner {
     const running = this.#checks.get(checkId);
     if (running === undefined || running.kind !== 'ttl') return err(noTtlText(checkId));
     const ttlMs = running.definition.ttlNs / nsPerMs;
-    const beat = beatTtl(this.#ports.nowMs(), ttlMs, output, running.outputBytesMax);
+    const beat = beatTtl(this.#ports.monoMs(), ttlMs, output, running.outputBytesMax);
     running.ttl = beat.state;
     this.#armTtl(running);
     this.#report(running, { status, output: beat.output });
@@ -249,7 +249,7 @@ export class CheckRunner {
   adoptTtl(checkId: string, result: CheckResult, leftMs: number): boolean {
     const running = this.#checks.get(checkId);
     if (running?.kind !== 'ttl') return false;
-    const nowMs = this.#ports.nowMs();
+    const nowMs = this.#ports.monoMs();
     const { state, output } = beatTtl(nowMs, leftMs, result.output, running.outputBytesMax);
     const expired = expireTtl(state, nowMs);
     running.ttl = expired?.state ?? state;
@@ -260,7 +260,7 @@ export class CheckRunner {
 
   /** The services that were critical for longer than one of their checks allows. */
   servicesDue(): readonly ServiceToDeregister[] {
-    return servicesToDeregister(this.#ports.nowMs(), this.#reapEntries());
+    return servicesToDeregister(this.#ports.monoMs(), this.#reapEntries());
   }
 
   *#reapEntries() {
@@ -287,7 +287,7 @@ export class CheckRunner {
   #begin(running: Running): void {
     switch (running.kind) {
       case 'ttl':
-        running.ttl = startTtl(this.#ports.nowMs(), running.definition.ttlNs / nsPerMs);
+        running.ttl = startTtl(this.#ports.monoMs(), running.definition.ttlNs / nsPerMs);
         this.#armTtl(running);
         return;
       case 'alias':
@@ -320,9 +320,9 @@ export class CheckRunner {
     running.cancelNext();
     const { deadlineMs } = must(running.ttl, 'a TTL check has its clock');
     if (deadlineMs === undefined) return;
-    const leftMs = Math.max(0, deadlineMs - this.#ports.nowMs());
+    const leftMs = Math.max(0, deadlineMs - this.#ports.monoMs());
     running.cancelNext = this.#ports.setTimer(leftMs, () => {
-      const expired = expireTtl(must(running.ttl), this.#ports.nowMs());
+      const expired = expireTtl(must(running.ttl), this.#ports.monoMs());
       if (expired === undefined) {
         this.#armTtl(running);
         return;
@@ -397,7 +397,7 @@ export class CheckRunner {
     const discard = this.discardOutput;
     const output = discard ? '' : truncateOutput(seen.output, running.outputBytesMax + outputFrameBytesMax);
     const result: CheckResult = { status: seen.status, output };
-    const nowMs = this.#ports.nowMs();
+    const nowMs = this.#ports.monoMs();
     if (result.status !== 'critical') running.criticalSinceMs = undefined;
     else running.criticalSinceMs ??= nowMs;
     const before = running.throttle.local;
@@ -427,8 +427,8 @@ export class CheckRunner {
     running.cancelPublish();
     running.cancelPublish = nothing;
     if (dueMs === undefined) return;
-    running.cancelPublish = this.#ports.setTimer(Math.max(0, dueMs - this.#ports.nowMs()), () => {
-      const published = publishDue(running.throttle, Math.max(dueMs, this.#ports.nowMs()));
+    running.cancelPublish = this.#ports.setTimer(Math.max(0, dueMs - this.#ports.monoMs()), () => {
+      const published = publishDue(running.throttle, Math.max(dueMs, this.#ports.monoMs()));
       if (published === undefined) return;
       running.throttle = published;
       const update = { checkId: running.checkId, ...published.local };

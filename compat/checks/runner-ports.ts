@@ -1,7 +1,7 @@
 /** The clock, timers and randomness of the runner. Tests pass their own. */
 export interface RunnerPorts {
   /** A monotonic clock in milliseconds. */
-  nowMs(): number;
+  monoMs(): number;
   /**
    * Calls `call` once after a delay. Returns a function that cancels it. The timer must not keep the process alive.
    */
@@ -14,7 +14,7 @@ export interface RunnerPorts {
 const timeoutMsMax = 2 ** 31 - 1;
 
 export const systemPorts: RunnerPorts = {
-  nowMs: () => performance.now(),
+  monoMs: () => performance.now(),
   setTimer: (afterMs, call) => {
     const endMs = performance.now() + afterMs;
     let timer: NodeJS.Timeout;

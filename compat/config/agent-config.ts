@@ -215,7 +215,7 @@ export interface MigrationConfig {
   readonly connectionsMax: number;
   readonly timeoutMs: number;
   /** Longest time for which writes are held at a cutover. After it, the cutover is aborted. */
-  readonly holdMsMax: number;
+  readonly writePauseMsMax: number;
   /** Largest lag that the gates allow. */
   readonly lagMsMax: number;
   /** Highest number of keys waiting to be copied back. Beyond it, the move back is no longer possible. */

@@ -45,7 +45,7 @@ export function resolveMigration(settings: Settings): MigrationConfig {
       byDefault: 64,
     }),
     timeoutMs: settings.durationMs('migration.limits.timeout', limits.timeout, 30_000),
-    holdMsMax: holdMs(settings, limits.hold),
+    writePauseMsMax: holdMs(settings, limits.hold),
     lagMsMax: settings.durationMs('migration.limits.lag', limits.lag, 5000),
     reverseKeysMax: settings.within('migration.limits.reverse_keys', limits.reverse_keys, {
       min: 1,

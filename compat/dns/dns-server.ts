@@ -19,7 +19,7 @@ export interface DnsServerOptions {
   readonly distanceOf?: NonNullable<QueryHandlerOptions['distanceOf']>;
   readonly freshness: () => { readonly knownLeader: boolean; readonly lastContactMs: number };
   readonly random: () => number;
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   readonly monoMs: () => number;
   /** See `QueryHandlerOptions`. */
   readonly caller: QueryHandlerOptions['caller'];

@@ -38,7 +38,7 @@ export interface QueryHandlerOptions {
   /** From 0 up to 1, exclusive. */
   readonly random: () => number;
   /** The wall clock, for serials of zones, and the monotonic one, for durations. */
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   readonly monoMs: () => number;
   readonly counters: DnsCounters;
   /** Learns how long each answer took. */
@@ -244,7 +244,7 @@ export class QueryHandler {
 
   #resolve(asked: Asked, outside: Outside | undefined): Resolution {
     const { caller, query, transport, reading } = asked;
-    const { datacenter, translateWanAddrs, random, nowMs, remote, gatewayKnows, view } = this.#options;
+    const { datacenter, translateWanAddrs, random, wallMs, remote, gatewayKnows, view } = this.#options;
     let isRemote = false;
     const resolution = resolve(query.question, {
       config: this.#config,
@@ -278,7 +278,7 @@ export class QueryHandler {
         return this.#executed(asked, name, place, ask);
       },
       random,
-      nowMs: nowMs(),
+      nowMs: wallMs(),
       answersMax: answersUseful(query, transport, this.#config),
       followedMax: followedUseful(this.#config),
       outside,

@@ -5,7 +5,7 @@ import type { Route } from '../routes/route.ts';
 import { decodeTxn } from '../routes/txn/decode.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import type { HttpResponse } from './exchange.ts';
-import type { Asked } from '../routes/answer-here.ts';
+import type { RoutedRequest } from '../routes/serve-locally.ts';
 
 /**
  * Logs who has asked for a restore or for the deletion of a tree, also if Consul or another datacenter carries it out. A request
@@ -13,7 +13,7 @@ import type { Asked } from '../routes/answer-here.ts';
  */
 export function logIfDestructive(
   log: Log,
-  { request, route, context }: Omit<Asked, 'options'>,
+  { request, route, context }: Omit<RoutedRequest, 'options'>,
   res: HttpResponse,
 ): void {
   const isRestore = request.method === 'PUT' && route.path.endsWith('/snapshot');

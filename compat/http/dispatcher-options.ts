@@ -3,7 +3,7 @@ import type { Route } from '../routes/route.ts';
 import type { ApiRequest, Read, Reply } from '../wire/http.ts';
 import type { Interceptor } from './interceptor.ts';
 import type { ResultSenderOptions } from './result-sender.ts';
-import type { Asked } from '../routes/answer-here.ts';
+import type { RoutedRequest } from '../routes/serve-locally.ts';
 import type { HttpRequest, HttpResponse } from './exchange.ts';
 
 export type ForwardRequest = (request: ApiRequest, clientLeft: AbortSignal) => Promise<Reply>;
@@ -14,7 +14,7 @@ export interface DispatcherOptions extends ResultSenderOptions {
   /** Returns the function that forwards requests to a datacenter; undefined where that one is unknown. */
   readonly datacenterForwarder?: (datacenter: string) => ForwardRequest | undefined;
   /** Answers a read from a copy of another datacenter; undefined where no copy can. */
-  readonly fromCopy?: (asked: Asked) => Read | Reply | undefined;
+  readonly fromCopy?: (asked: RoutedRequest) => Read | Reply | undefined;
   /** Whether this datacenter has ever shared or followed anything. Left out: it has not. */
   readonly hasShared?: () => boolean;
   /** Decides who answers each request during a migration. */
@@ -30,6 +30,6 @@ export interface DispatcherOptions extends ResultSenderOptions {
   /** migration.page_hosts: names under which browsers may open this gateway's own pages. */
   readonly pageHosts?: readonly string[];
   /** Sees each write that has passed the common checks, whoever then responds to it. */
-  readonly onWrite?: (asked: Omit<Asked, 'options'>, res: HttpResponse) => void;
+  readonly onWrite?: (asked: Omit<RoutedRequest, 'options'>, res: HttpResponse) => void;
   readonly onRequest?: (route: Route | undefined, method: string) => void;
 }

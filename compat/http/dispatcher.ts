@@ -1,6 +1,6 @@
 import { callerWith, unrestricted, type Caller } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
-import { answerHere, scopesToCheck } from '../routes/answer-here.ts';
+import { serveLocally, scopesToCheck } from '../routes/serve-locally.ts';
 import { isOtherDatacenter, noPathToDatacenter, withDatacenterOfBody } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
 import { callerOf, renewed, withCaller } from '../routes/rights.ts';
@@ -232,7 +232,7 @@ export class Dispatcher {
     return (answer) =>
       this.#with(exchange, renewed(request), (now) => {
         if (now === request) return answer();
-        const result = answerHere({ request: now, route, context: this.#options.context });
+        const result = serveLocally({ request: now, route, context: this.#options.context });
         return this.#sender.send(exchange, result, { ...options, index: 0 });
       });
   }
@@ -270,7 +270,7 @@ export class Dispatcher {
     if (route.common !== 'none' && isOtherDatacenter(request, context)) {
       // A token may have other rights there than here, and that datacenter looks at them.
       const asked = request.method === 'GET' ? withCaller(request, unrestricted) : request;
-      const there = answerHere({ request: asked, route, context });
+      const there = serveLocally({ request: asked, route, context });
       const isLocal = there.kind === 'reply' || (there.kind === 'read' && there.agentLocal === true);
       if (!isLocal) {
         if (forward !== undefined) {
@@ -287,20 +287,20 @@ export class Dispatcher {
       if (asked === request) return this.#sender.send(exchange, there, options);
     }
     const scopes = scopesToCheck({ request, route, context });
-    if (scopes.length === 0) return this.#answerHere(exchange, route, request, options);
+    if (scopes.length === 0) return this.#serveLocally(exchange, route, request, options);
     return this.#sender.whenFresh(exchange, scopes, options, (fresh) =>
-      this.#answerHere(exchange, route, request, options, fresh),
+      this.#serveLocally(exchange, route, request, options, fresh),
     );
   }
 
-  #answerHere(
+  #serveLocally(
     exchange: Exchange,
     route: Route,
     request: ApiRequest,
     options: ReadOptions | undefined,
     fresh?: Fresh,
   ): void {
-    const result = answerHere({ request, route, context: this.#options.context }, fresh);
+    const result = serveLocally({ request, route, context: this.#options.context }, fresh);
     if (result.kind === 'read' && options !== undefined && options.index > 0) {
       return this.#sendBlocking(
         exchange,
@@ -370,7 +370,7 @@ export class Dispatcher {
     const look = async (): Promise<void> => {
       const now = await renewed(request);
       if (now === request) return;
-      const result = answerHere({ request: now, route, context: this.#options.context });
+      const result = serveLocally({ request: now, route, context: this.#options.context });
       if (result.kind !== 'stream') res.end();
     };
     const timer = setInterval(

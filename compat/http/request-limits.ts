@@ -9,7 +9,7 @@ type Access = 'read' | 'write';
 export interface RequestLimitsOptions {
   /** As it is now: a reload may change it. */
   readonly config: () => RequestLimitsConfig;
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   readonly limits: RouteLimits;
   /** A request was over the limit, whether it is refused or not. */
   readonly onExceeded: (access: Access, mode: RequestLimitsConfig['mode']) => void;
@@ -58,7 +58,7 @@ export class RequestLimits {
   #take(access: Access, rate: number): boolean {
     if (rate === Infinity) return true;
     const bucket = this.#buckets[access];
-    const nowMs = this.#options.nowMs();
+    const nowMs = this.#options.monoMs();
     bucket.tokens = Math.min(
       Math.ceil(rate * burstSeconds),
       bucket.tokens + (rate * (nowMs - bucket.atMs)) / 1000,

@@ -25,7 +25,7 @@ export interface ResultSenderOptions {
   /** Tells what the token of a request allows. */
   readonly access: AccessControl;
   readonly live: LiveQueries;
-  readonly context: Pick<RouteContext, 'nowMs' | 'freshness'>;
+  readonly context: Pick<RouteContext, 'fleetMs' | 'freshness'>;
   /**
    * Whether a client that came `waitedMs` ago with the index of the present result provably has that result, whichever gateway
    * it had asked. Left out: never.
@@ -316,7 +316,7 @@ export class ResultSender {
       // The client may also have seen another index that rounds to the same.
       hasPeers: hasPeers() || isRounded,
       mayBeForeign,
-      nowMs: this.#options.context.nowMs(),
+      nowMs: this.#options.context.fleetMs(),
     };
     return waitMsMax(index, facts);
   }

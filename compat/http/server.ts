@@ -16,7 +16,7 @@ import {
   tooManyConnectionsAnswer,
   type ClientError,
 } from './client-error.ts';
-import type { LoopHolds } from '../../src/runtime/loop-holds.ts';
+import type { LoopStalls } from '../../src/runtime/loop-stalls.ts';
 import { DirectRequest } from './request-body.ts';
 import type { Dispatcher, Endpoint } from './dispatcher.ts';
 import { mendedRequest, serveMended } from './lenient-request.ts';
@@ -42,7 +42,7 @@ export interface HttpServerOptions {
   readonly requestLog?: RequestLog;
   readonly requestTimes?: RequestTimes;
   /** Learns how long each request keeps others waiting. */
-  readonly holds?: LoopHolds;
+  readonly holds?: LoopStalls;
   readonly timeouts?: HttpTimeouts;
   /** Whether plain requests are answered without Node's HTTP server. Default: true. */
   readonly answersPlain?: boolean;

@@ -67,8 +67,8 @@ export interface AttachmentsOptions {
   readonly massFailureShare: number;
   /** An id that nobody can guess. */
   readonly newId: () => string;
-  readonly ports: Pick<RunnerPorts, 'nowMs' | 'setTimer'>;
-  readonly wallMs: () => number;
+  readonly ports: Pick<RunnerPorts, 'monoMs' | 'setTimer'>;
+  readonly fleetMs: () => number;
   readonly log: Logger;
 }
 
@@ -142,8 +142,8 @@ export class Attachments {
    */
   async attach(request: AttachRequest): Promise<Answer> {
     const { ports } = this.#options;
-    const lateMs = ports.nowMs() + turnMsMax;
-    return must(await this.#turns.run(async () => (ports.nowMs() > lateMs ? busy : this.#attach(request))));
+    const lateMs = ports.monoMs() + turnMsMax;
+    return must(await this.#turns.run(async () => (ports.monoMs() > lateMs ? busy : this.#attach(request))));
   }
 
   async #attach(request: AttachRequest): Promise<Answer> {
@@ -151,7 +151,7 @@ export class Attachments {
     const { view, resolve, ports, newId, coordinate } = this.#options;
     const state = withKeptOutputs(view, request.state);
     const { node } = state.node;
-    const eventsSent = this.#events.positionAt(ports.nowMs() - Math.min(missedMs, this.#memberForMs(node)));
+    const eventsSent = this.#events.positionAt(ports.monoMs() - Math.min(missedMs, this.#memberForMs(node)));
     const problem =
       this.#options.problem() ??
       (datacenter === this.#options.datacenter
@@ -286,7 +286,7 @@ export class Attachments {
   /** How long ago a host first attached; 0 for a new host. Events from before that are not replayed to it. */
   #memberForMs(node: string): number {
     const health = attachedHealth(this.#options.view, node);
-    return health === undefined ? 0 : Math.max(0, this.#options.wallMs() - health.born / 1000);
+    return health === undefined ? 0 : Math.max(0, this.#options.fleetMs() - health.born / 1000);
   }
 
   /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
@@ -304,10 +304,10 @@ export class Attachments {
     if (state === undefined) return this.#answer(attachment, unchanged);
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
       const { ports } = this.#options;
-      const dueMs = ports.nowMs() + answerMsMax - roundTripMs;
+      const dueMs = ports.monoMs() + answerMsMax - roundTripMs;
       // The agent cannot move while it waits, so it hears at once that this gateway is hindered.
       const look = (): void => {
-        if (ports.nowMs() >= dueMs || this.#fitness.hindrance !== undefined)
+        if (ports.monoMs() >= dueMs || this.#fitness.hindrance !== undefined)
           resolve({ blocked: [], isPending: true });
         else cancel = ports.setTimer(lookMs, look);
       };
@@ -340,7 +340,7 @@ export class Attachments {
   }
 
   addEvent(event: UserEvent): void {
-    this.#events.add(event, this.#options.ports.nowMs());
+    this.#events.add(event, this.#options.ports.monoMs());
   }
 
   /** To be called after each commit that changed rows of a node, and at the start for the node of each light agent. */
@@ -360,7 +360,7 @@ export class Attachments {
     const wasMassFailure = this.inMassFailure > 0;
     const peers = this.#options.peers();
     if (peers.urls.join() !== this.#peers.urls.join()) this.#peers = peers;
-    for (const key of this.#silent.tick(ports.nowMs(), this.#fitness.isCutOff)) {
+    for (const key of this.#silent.tick(ports.monoMs(), this.#fitness.isCutOff)) {
       if (this.#failing.has(key)) continue;
       this.#drop(this.#byNode.get(key));
       const health = attachedHealth(view, key);

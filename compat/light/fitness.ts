@@ -14,7 +14,7 @@ export interface FitnessOptions {
   readonly obstacle: () => string | undefined;
   /** A gateway is hindered if its last good probe began longer ago than an election takes. Left out: the default timing. */
   readonly electionMs?: number;
-  readonly ports: Pick<RunnerPorts, 'nowMs'>;
+  readonly ports: Pick<RunnerPorts, 'monoMs'>;
 }
 
 /** Finds out whether this gateway can serve its hosts, by trying again and again. */
@@ -49,7 +49,7 @@ export class Fitness {
   /** To be called every `tickMs`. A datacenter without light agents needs no probes. */
   tick(isNeeded: boolean): void {
     const { probe, obstacle, ports } = this.#options;
-    const beganMs = ports.nowMs();
+    const beganMs = ports.monoMs();
     this.#good = isNeeded ? (this.#good ?? { beganMs, endedMs: beganMs }) : undefined;
     this.#obstacle = isNeeded ? obstacle() : undefined;
     if (!isNeeded || this.#open >= openProbesMax) return;
@@ -57,11 +57,11 @@ export class Fitness {
     void probe().then((isGood) => {
       this.#open -= 1;
       if (isGood && this.#good !== undefined)
-        this.#good = { beganMs: Math.max(beganMs, this.#good.beganMs), endedMs: ports.nowMs() };
+        this.#good = { beganMs: Math.max(beganMs, this.#good.beganMs), endedMs: ports.monoMs() };
     });
   }
 
   #since(moment: 'beganMs' | 'endedMs'): number {
-    return this.#good === undefined ? 0 : this.#options.ports.nowMs() - this.#good[moment];
+    return this.#good === undefined ? 0 : this.#options.ports.monoMs() - this.#good[moment];
   }
 }

@@ -68,10 +68,10 @@ export class GatewayChoice {
   async better(
     present: string,
   ): Promise<{ readonly gateway: string | undefined; readonly isComplete: boolean }> {
-    const startMs = this.#ports.nowMs();
+    const startMs = this.#ports.monoMs();
     const ask = async (url: string) => {
       const answer = await this.#ready(url);
-      const ms = this.#ports.nowMs() - startMs;
+      const ms = this.#ports.monoMs() - startMs;
       return answer.kind === 'ready' && answer.isSound !== false
         ? [{ url, ms, hosts: answer.hosts ?? NaN }]
         : [];

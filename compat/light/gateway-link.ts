@@ -118,7 +118,7 @@ export class GatewayLink {
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
     this.#choice = new GatewayChoice(options.gateways, (gateway) => this.#readiness(gateway), options.ports);
-    this.#eventsUpToMs = options.ports.nowMs();
+    this.#eventsUpToMs = options.ports.monoMs();
   }
 
   /** Where requests go now; undefined if no gateway responds. */
@@ -233,18 +233,18 @@ export class GatewayLink {
     const { ports, log } = this.#options;
     let failed: string | undefined;
     for (let failures = 0; !this.#isStopping;) {
-      const beganMs = ports.nowMs();
+      const beganMs = ports.monoMs();
       const attempt = this.#attempt(failed);
       this.#choosing = failures === 0 ? attempt : undefined;
       const { gateway, problem } = await attempt;
       this.#choosing = undefined;
-      this.#patience.waited(beganMs, ports.nowMs());
+      this.#patience.waited(beganMs, ports.monoMs());
       if (this.#isStopping) return;
       if (problem === undefined) {
         [failures, this.#problem] = [0, undefined];
         log.info({ gateway }, 'Attached to a gateway');
         failed = (await this.#stay(gateway)) ? undefined : gateway;
-        if (failed !== undefined) this.#patience.left(ports.nowMs());
+        if (failed !== undefined) this.#patience.left(ports.monoMs());
         continue;
       }
       if (problem !== this.#problem) log.error({ error: problem }, 'This node is not published');
@@ -306,7 +306,7 @@ export class GatewayLink {
 
   #rechooseAfter(ms: number): void {
     const { ports } = this.#options;
-    this.#rechooseAtMs = ports.nowMs() + ms * (1 + ports.random());
+    this.#rechooseAtMs = ports.monoMs() + ms * (1 + ports.random());
   }
 
   async #lookForBetter(present: string): Promise<void> {
@@ -344,7 +344,7 @@ export class GatewayLink {
         keepsNode: this.#options.keptNode?.isKept,
       };
       answer = await calls.attach(gateway, request, this.#patience.ms);
-      if (answer.kind === 'attached') this.#accept(gateway, answer, true, ports.nowMs() - heartbeatMs);
+      if (answer.kind === 'attached') this.#accept(gateway, answer, true, ports.monoMs() - heartbeatMs);
     }
     if (answer.kind === 'attached') return undefined;
     return `${gateway}: ${'problem' in answer ? answer.problem : 'another agent keeps attaching under this node name'}`;
@@ -357,15 +357,15 @@ export class GatewayLink {
     const takesChanges = this.#attached?.takesChanges === true;
     const news = (): Partial<HeartbeatRequest> =>
       takesChanges ? { changes: this.#state.changes(state()) } : { state: this.#state.whole(state(), true) };
-    for (let sentMs = ports.nowMs(); this.#attached !== undefined;) {
+    for (let sentMs = ports.monoMs(); this.#attached !== undefined;) {
       const { id, isPending, countsResponses = false } = this.#attached;
       this.#countsResponses = countsResponses;
       this.#isChanged ||= this.#state.hasDeferred && !isPending;
       if (!this.#isChanged && this.#waiting.length === 0 && this.#next === undefined)
-        await this.#sleep(sentMs + heartbeatMs - ports.nowMs());
+        await this.#sleep(sentMs + heartbeatMs - ports.monoMs());
       if (this.#isStopping) return true;
       if (this.#next !== undefined) break;
-      if (ports.nowMs() >= this.#rechooseAtMs) void this.#lookForBetter(gateway);
+      if (ports.monoMs() >= this.#rechooseAtMs) void this.#lookForBetter(gateway);
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
       const responses = this.#unsent.take();
@@ -375,7 +375,7 @@ export class GatewayLink {
         hasState ? { ...beat, token: token(), ...news() } : beat,
         this.#patience.ms,
       );
-      this.#patience.waited(sentMs, ports.nowMs());
+      this.#patience.waited(sentMs, ports.monoMs());
       if (answer.kind === 'attached') {
         this.#accept(gateway, answer, hasState, sentMs - heartbeatMs);
         continue;
@@ -395,7 +395,7 @@ export class GatewayLink {
   #beginRequest(): number {
     this.#isChanged = false;
     this.#sent.push(...this.#waiting.splice(0));
-    return this.#options.ports.nowMs();
+    return this.#options.ports.monoMs();
   }
 
   /** `eventsUpToMs`: events up to then had surely reached this gateway. */

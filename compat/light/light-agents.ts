@@ -58,7 +58,7 @@ export class LightAgents implements LightAgentsPort {
     this.#stranded = new StrandedHosts({
       ...options,
       region: options.peers().region,
-      monoMs: () => options.ports.nowMs(),
+      monoMs: () => options.ports.monoMs(),
     });
   }
 
@@ -82,7 +82,7 @@ export class LightAgents implements LightAgentsPort {
 
   /** Why other datacenters should avoid this gateway; undefined if they need not. Asking keeps the probes going for a minute. */
   cutOffText(): string | undefined {
-    this.#askedMs = this.#options.ports.nowMs();
+    this.#askedMs = this.#options.ports.monoMs();
     return this.#fitness.isCutOff ? this.#fitness.hindrance : undefined;
   }
 
@@ -156,7 +156,7 @@ export class LightAgents implements LightAgentsPort {
   #armTick(): void {
     this.#cancelTick = this.#options.ports.setTimer(tickMs, () => {
       this.#armTick();
-      this.#fitness.tick(this.size > 0 || this.#options.ports.nowMs() - this.#askedMs < 60_000);
+      this.#fitness.tick(this.size > 0 || this.#options.ports.monoMs() - this.#askedMs < 60_000);
       this.attachments.tick();
       this.#stranded.tick(this.#fitness.isCutOff);
       if (this.#toReview.length === 0) this.#toReview = [...this.#stranded.keys];

@@ -31,7 +31,7 @@ export interface StrandedHostsOptions {
   /** `reconnect_timeout`. */
   readonly criticalMsMax: number;
   readonly monoMs: () => number;
-  readonly wallMs: () => number;
+  readonly fleetMs: () => number;
   readonly log: Logger;
 }
 
@@ -189,13 +189,13 @@ export class StrandedHosts {
    * region, a cut looks like the host's death. So does a cut from the host's gateway, and only that gateway's verdict counts.
    */
   #expire(): void {
-    const { view, wallMs, gateways, region, log } = this.#options;
+    const { view, fleetMs, gateways, region, log } = this.#options;
     const known = gateways();
     for (const key of this.#expiring) {
       const health = attachedHealth(view, key);
       if (health === undefined || checkValue(health).status !== 'critical') continue;
       if (known.get(this.#gatewayOf.get(key) ?? '')?.region !== region) continue;
-      if (wallMs() - health.stamp / 1000 < (advertisedMs(view, key) ?? Infinity)) continue;
+      if (fleetMs() - health.stamp / 1000 < (advertisedMs(view, key) ?? Infinity)) continue;
       log.info(
         { node: checkValue(health).node },
         'Deregistered a light agent that was critical for advertise_reconnect_timeout',
@@ -205,12 +205,12 @@ export class StrandedHosts {
   }
 
   #sweep(): void {
-    const { view, wallMs, criticalMsMax, log } = this.#options;
+    const { view, fleetMs, criticalMsMax, log } = this.#options;
     for (const key of this.#gatewayOf.keys()) {
       const health = criticalHealth(view, key);
       if (
         health === undefined ||
-        wallMs() - health.stamp / 1000 < Math.max(criticalMsMax, advertisedMs(view, key) ?? 0)
+        fleetMs() - health.stamp / 1000 < Math.max(criticalMsMax, advertisedMs(view, key) ?? 0)
       )
         continue;
       log.info(

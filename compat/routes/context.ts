@@ -54,8 +54,8 @@ export interface RouteContext {
   readonly view: ReadView;
   readonly gateway: GatewayFacts;
   readonly limits: RouteLimits;
-  /** The wall clock: for times that people read. */
-  readonly nowMs: () => number;
+  /** The fleet's time, which outvotes a wrong wall clock: for the expiry of tokens, and times that people read. */
+  readonly fleetMs: () => number;
   /** The monotonic clock: for durations. */
   readonly monoMs: () => number;
   /** A random UUID. */

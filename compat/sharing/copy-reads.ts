@@ -18,7 +18,7 @@ import type { Caller } from '../acl/access-control.ts';
 import type { Confirmation, FleetPort, Freshness } from '../fleet/fleet-port.ts';
 import { forOwnClients } from '../fleet/wan-answers.ts';
 import { checkedInstances, type CheckedInstance, type CopiedService } from '../prepared-query/instances.ts';
-import { answerHere, type Asked } from '../routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../routes/serve-locally.ts';
 import { isOtherDatacenter } from '../routes/datacenter.ts';
 import { withCaller } from '../routes/rights.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
@@ -94,7 +94,7 @@ export class CopyReads {
   }
 
   /** Undefined: the request is answered or forwarded as if there were no copy. */
-  answer({ request, route, context, options }: Asked): Read | Reply | undefined {
+  answer({ request, route, context, options }: RoutedRequest): Read | Reply | undefined {
     const { view, states } = this.#options;
     const { translateWanAddrs = this.#options.translateWanAddrs } = context;
     if (followsOf(view).length === 0 || request.method !== 'GET') return undefined;
@@ -125,7 +125,7 @@ export class CopyReads {
     if (serving === undefined) return undefined;
     const { follow, caller, freshness } = serving;
     const asHome = { ...context, gateway: { ...context.gateway, datacenter: home }, servicesOf: home };
-    const result = answerHere({ request: withCaller(request, caller), route, context: asHome });
+    const result = serveLocally({ request: withCaller(request, caller), route, context: asHome });
     if (result.kind !== 'read') return result.kind === 'reply' ? result : undefined;
     const copy = {
       freshness: () => states.freshness(follow) ?? freshness,

@@ -8,7 +8,7 @@ export interface CopyStatesOptions {
   readonly fleet: Pick<FleetPort, 'freshness'>;
   /** What this gateway has received of the log that a row came with; undefined once that log was removed. */
   readonly seenOf: (origin: number) => SeqRanges | undefined;
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
 }
 
 /** A copy that is older counts as cut off from its home. */
@@ -24,14 +24,14 @@ export class CopyStates {
 
   /** Undefined until this gateway has had the complete copy: before that, a missing row would look like an answer. */
   freshness({ id, facts, origin, seq }: StoredFollow): Freshness | undefined {
-    const { view, fleet, seenOf, nowMs } = this.#options;
+    const { view, fleet, seenOf, wallMs } = this.#options;
     const root = fleet.freshness({ kind: 'key', key: '' });
     const seen = seenOf(origin);
     // Log entries arrive in any order, so the one that says "complete" may be ahead of the rows.
     if (facts === null || root.incomplete === true || (seen !== undefined && contiguousHead(seen) < seq)) {
       return undefined;
     }
-    const ageMs = copyAgeMs(view, id, nowMs(), root.lastContactMs);
+    const ageMs = copyAgeMs(view, id, wallMs(), root.lastContactMs);
     if (ageMs === undefined) return undefined;
     const knownLeader = ageMs < copyFreshMsMax && progressOf(view).copies[id]?.problem === '';
     return { knownLeader, lastContactMs: ageMs, remote: true };

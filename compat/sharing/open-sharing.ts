@@ -5,7 +5,7 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
 import type { BudgetSettings } from '../../src/sharing/budgets.ts';
 import type { CopyPorts } from '../../src/sharing/copy-loop.ts';
-import { Follower } from '../../src/sharing/follower.ts';
+import { FeedFollower } from '../../src/sharing/feed-follower.ts';
 import { Home } from '../../src/sharing/home.ts';
 import { preview } from '../../src/sharing/preview.ts';
 import { followOfAcls, type Feed, type StoredFollow } from '../../src/state/sharing/settings.ts';
@@ -63,14 +63,14 @@ export function openSharing(parts: SharingParts): Sharing {
   const { machine, loop, port: fleet } = parts.fleet;
   const { replica } = machine;
   const { view } = replica;
-  const nowMs = (): number => Date.now();
+  const wallMs = (): number => Date.now();
   const calls = watchedCalls(fleet, 'wan');
   const sharers = (datacenter: string): readonly MemberView[] =>
     calls.ordered(gatewaysIn(fleet, datacenter).filter(({ facts }) => facts.protocolMax >= sharingProtocol));
   const ports: CopyPorts = {
     view,
     scheduler,
-    nowMs,
+    wallMs,
     monoMs: () => performance.now(),
     after: (ms, run) => nodeTimers.after(ms, run),
     valueBytesMax: parts.valueBytesMax,
@@ -107,7 +107,7 @@ export function openSharing(parts: SharingParts): Sharing {
     confirm: (feed) => confirm(scopesOf(feed)),
     lagMs: (feed) => fleet.freshness(scopesOf(feed)[0] ?? root).lastContactMs,
   });
-  const follower = new Follower({
+  const follower = new FeedFollower({
     ...ports,
     budgets: parts.budgets,
     isWriter: () => !machine.isStarting && replica.zoneReady({ prefix: '' }),
@@ -124,8 +124,8 @@ export function openSharing(parts: SharingParts): Sharing {
     const result = await fleet.call(writer, 'share', Buffer.from(id), catchUpMsMax);
     return result.ok ? confirm([root]) : result.error;
   };
-  const states = new CopyStates({ view, fleet, nowMs, seenOf: (origin) => replica.writer(origin)?.seen });
-  const rights = new HomeRights({ view, acls, nowMs });
+  const states = new CopyStates({ view, fleet, wallMs, seenOf: (origin) => replica.writer(origin)?.seen });
+  const rights = new HomeRights({ view, acls, wallMs });
   const { translateWanAddrs, discoveryStaleMsMax } = parts;
   const reaches = (datacenter: string): boolean =>
     gatewaysIn(fleet, datacenter).some((each) => !calls.isDown(each));

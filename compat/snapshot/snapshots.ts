@@ -28,7 +28,7 @@ export interface SnapshotsOptions {
   readonly gateway: GatewayFacts;
   readonly highestIndex: () => number;
   readonly propose: Propose;
-  readonly nowMs: () => number;
+  readonly fleetMs: () => number;
   readonly view: ReadView;
 }
 
@@ -63,11 +63,11 @@ export class Snapshots {
     outdated: readonly string[] = [],
     mirrored: readonly string[] = [],
   ): Promise<AsyncIterable<Uint8Array>> {
-    const { gateway, view, nowMs } = this.#options;
+    const { gateway, view, fleetMs } = this.#options;
     const place = newPlace(this.#options.directory);
     try {
       const stateFile = join(place, stateName);
-      const takenMs = nowMs();
+      const takenMs = fleetMs();
       const notes = [...outdated, ...lacks(view, mirrored)];
       const copied = this.#copying.then(() => this.#copy(place, stateFile));
       this.#copying = copied.catch(() => undefined);

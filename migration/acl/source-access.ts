@@ -200,7 +200,7 @@ export class SourceAccess implements AccessControl {
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
       defaultPolicy: acl,
       monoMs: gateway.clock.monoMs,
-      nowMs: () => gateway.clock.fleetMs(),
+      wallMs: () => gateway.clock.fleetMs(),
       sleep: (ms, signal) => gateway.clock.sleep(ms, signal),
     });
   }

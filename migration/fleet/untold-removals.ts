@@ -1,4 +1,4 @@
-import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
+import type { CatalogReverseReplication } from '../reverse/catalog/catalog-reverse-replication.ts';
 import type { Copier, Phases } from '../ports/parts.ts';
 import type { Peers } from './peers.ts';
 
@@ -14,7 +14,7 @@ const skewUs = 60_000_000;
 export function untoldRemovalsFrom(
   { phases, copier }: { readonly phases: Phases; readonly copier: Copier },
   peers: Peers,
-  exported: Pick<CatalogExportPart, 'toldThrough'> | undefined,
+  exported: Pick<CatalogReverseReplication, 'toldThrough'> | undefined,
 ): number | undefined {
   if (phases.catalog?.phase !== 'cutover') return undefined;
   if (copier.isHere) return exported?.toldThrough ?? 0;

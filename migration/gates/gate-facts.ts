@@ -3,8 +3,8 @@ import { phases, type MigrationKind, type Phase, type PhaseRule } from '../../sr
 import { compareSettings } from '../fleet/fleet-settings.ts';
 import { type HeldLock, locksOfRule } from '../locks/held-locks.ts';
 import { readUnmovedHolders, type UnmovedHolders } from '../locks/unmoved-holders.ts';
-import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
-import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
+import type { CatalogReverseReplication } from '../reverse/catalog/catalog-reverse-replication.ts';
+import type { KeyReverseReplication } from '../reverse/keys/key-reverse-replication.ts';
 import {
   hasConsul,
   type Copier,
@@ -37,10 +37,10 @@ export interface GateFactParts {
   readonly requests: ClientRequests;
   /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
-  readonly reverse: KeyCopyBack;
+  readonly reverse: KeyReverseReplication;
   readonly rehearsals: LastRehearsal;
   /** Copies the catalog back; undefined: this gateway has no `migration.source`. */
-  readonly exported: CatalogExportPart | undefined;
+  readonly exported: CatalogReverseReplication | undefined;
   /** The gates of the report for a step. */
   readonly evidence: (
     of: MigrationKind,

@@ -1,4 +1,4 @@
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { Visible } from '../../compat/routes/rights.ts';
 import { json, type ApiRequest, type Reply, type RouteResult } from '../../compat/wire/http.ts';
 import { Query } from '../../compat/wire/query.ts';
@@ -25,7 +25,7 @@ interface ListedSession {
  * Returns undefined once sessions are the gateways'.
  */
 export function consulLocks(
-  { request }: Asked,
+  { request }: RoutedRequest,
   sessions: SessionStrategy,
   context: Pick<PartContext, 'gateway' | 'phases'>,
 ): RouteResult | undefined {

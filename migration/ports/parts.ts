@@ -34,7 +34,7 @@ export interface MigrationSettings {
   /** The identity of Consul, in place of one that is made of its servers. */
   readonly sourceId: string | undefined;
   /** The longest write pause of a cutover or rollback. */
-  readonly holdMsMax: number;
+  readonly writePauseMsMax: number;
   /** How far replication may be behind Consul at a step. */
   readonly lagMsMax: number;
   /** How many keys may wait for reverse replication. With more, a rollback first needs a full comparison. */

@@ -12,14 +12,14 @@ import { topic } from '../../src/state/topics.ts';
 import { Zones, readGrants } from '../../src/state/zones/zones.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 import type { Compared, CompareOptions, ConsulContext } from '../ports/parts.ts';
-import { CatalogTail } from './catalog/catalog-tail.ts';
+import { CatalogReplication } from './catalog/catalog-replication.ts';
 import { closingPass, type PausedCatalog } from './cutover/closing-pass.ts';
 import { Comparison } from './cutover/comparison.ts';
 import type { TailDeps } from './deps.ts';
 import { orAborted } from './errors.ts';
-import { Follower } from './follow/follower.ts';
+import { PartFollower } from './follow/part-follower.ts';
 import { provenIndex, type TableName } from './follow/part.ts';
-import { KeyTail } from './keys/key-tail.ts';
+import { KeyReplication } from './keys/key-replication.ts';
 import type { TailReader } from './reader/tail-reader.ts';
 import type { RuleTail } from './rule-tail.ts';
 import { SourceAgreement } from './source-agreement.ts';
@@ -50,7 +50,7 @@ export class TailRun {
   readonly agreement: SourceAgreement;
   readonly #stop = new AbortController();
   readonly #deps: TailDeps;
-  readonly #follower: Follower;
+  readonly #follower: PartFollower;
   readonly #tails = new Map<string, Running>();
   readonly #ended: (() => void)[] = [];
   #zones: Zones;
@@ -98,7 +98,7 @@ export class TailRun {
       confirmSource: () => this.agreement.confirm(),
       readSlots: new ReadSlots(),
     };
-    this.#follower = new Follower(this.#deps, (table) => this.#tableIndex(table));
+    this.#follower = new PartFollower(this.#deps, (table) => this.#tableIndex(table));
   }
 
   get tails(): readonly RuleTail[] {
@@ -177,7 +177,7 @@ export class TailRun {
     const isWhole = await this.#within(waitMs, whyLate, (signal) =>
       isPaused ? comparison.finish(waitMs, signal) : comparison.prepare(gateways, signal).then(() => true),
     );
-    if (tail instanceof CatalogTail) {
+    if (tail instanceof CatalogReplication) {
       const { rule, term, serviceIndexes } = tail;
       const { checkpoint } = comparison;
       this.#closing = undefined;
@@ -280,7 +280,8 @@ export class TailRun {
       comparison?.close();
       await tail.stop();
       ended.set(name, tail);
-      if (tail instanceof KeyTail && !signal.aborted) await tail.cursor.dropLeaves().catch(() => undefined);
+      if (tail instanceof KeyReplication && !signal.aborted)
+        await tail.cursor.dropLeaves().catch(() => undefined);
     }
     for (const name of ended.keys()) this.#tails.delete(name);
     this.#tellOfRulesBelow();
@@ -291,8 +292,8 @@ export class TailRun {
       const [basis, counts] = [this.#basisOf(rule), ended.get(name)?.counts];
       const tail =
         rule.of === 'kv'
-          ? new KeyTail(rule, this.#deps, this.#follower, basis, counts)
-          : new CatalogTail(rule, this.#deps, this.#follower, { term: this.#catalogTerm, counts });
+          ? new KeyReplication(rule, this.#deps, this.#follower, basis, counts)
+          : new CatalogReplication(rule, this.#deps, this.#follower, { term: this.#catalogTerm, counts });
       this.#tails.set(name, { tail, basis });
       tail.start();
     }
@@ -304,7 +305,7 @@ export class TailRun {
     this.#prefixes = now;
     for (const prefix of [...before, ...now].filter((each) => before.has(each) !== now.has(each))) {
       for (const tail of this.tails)
-        if (tail instanceof KeyTail && prefix.startsWith(tail.rule.prefix)) tail.rulesChanged(prefix);
+        if (tail instanceof KeyReplication && prefix.startsWith(tail.rule.prefix)) tail.rulesChanged(prefix);
     }
   }
 

@@ -19,7 +19,7 @@ export type ReportExitCode = 0 | 1 | 2 | 3 | 4;
 export type ReportHost = {
   readonly print: (text: string) => void;
   readonly complain: (text: string) => void;
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   readonly stdin: () => Promise<string>;
 };
 
@@ -64,7 +64,7 @@ export function htmlCommand(path: string, flags: HtmlFlags, host: ReportHost): P
 export function gateCommand(path: string, flags: GateFlags, host: ReportHost): Promise<ReportExitCode> {
   return guarded(host, async () => {
     const [report, thresholds] = [await open(path, host), await thresholdsOf(flags)];
-    const gates = evaluateGates(report, thresholds, host.nowMs());
+    const gates = evaluateGates(report, thresholds, host.wallMs());
     if (flags.junit !== undefined)
       await write(flags.junit, gatesJunit(gates, `report gate ${report.run.id}`), report);
     const state = gatesState(gates);

@@ -1,15 +1,15 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 
 /** How a request is answered. Undefined: by this gateway's own route. */
 export type Routed = RouteResult | ProxiedRequest | undefined;
 
-export function isBlocking({ options }: Asked): boolean {
+export function isBlocking({ options }: RoutedRequest): boolean {
   return options.index > 0;
 }
 
-export function isConsistent({ options }: Asked): boolean {
+export function isConsistent({ options }: RoutedRequest): boolean {
   return options.consistency === 'consistent';
 }
 

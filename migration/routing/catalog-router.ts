@@ -6,7 +6,7 @@ import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.
 import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
-import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { relayNode } from './catalog-relay.ts';
 import {
   aboutGatewayEntry,
@@ -48,7 +48,7 @@ export class CatalogRouter {
     this.#parts = parts;
   }
 
-  route(asked: Asked): Routed {
+  route(asked: RoutedRequest): Routed {
     const { catalog } = this.#context.phases;
     const { request } = asked;
     if (request.method === 'GET') {
@@ -70,13 +70,13 @@ export class CatalogRouter {
       pause: this.#parts.pauses.pauseOf('catalog', ''),
       rules: catalog === undefined ? [] : [catalog],
       targets: [catalogTarget(this.#isHere(asked) ? '' : nodeOf(request))],
-      route: () => this.#write(asked) ?? answerHere(asked),
+      route: () => this.#write(asked) ?? serveLocally(asked),
     });
   }
 
   /** Changes an entry of a gateway's agent here, and at Consul, where clients may read it next. */
-  #gatewayEntry(asked: Asked, { here, atSource }: GatewayEntryRequest): RouteResult {
-    const result = answerHere({ ...asked, request: here });
+  #gatewayEntry(asked: RoutedRequest, { here, atSource }: GatewayEntryRequest): RouteResult {
+    const result = serveLocally({ ...asked, request: here });
     const { gateway, proxy } = this.#context;
     if (result.kind !== 'write' || proxy === undefined || this.#isHere(asked)) return result;
     const written = async (): Promise<Reply> => {
@@ -95,7 +95,7 @@ export class CatalogRouter {
   }
 
   /** Whether this gateway answers the request by its own route. */
-  #isHere(asked: Asked): boolean {
+  #isHere(asked: RoutedRequest): boolean {
     const { request } = asked;
     const { method, path } = request;
     const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
@@ -104,7 +104,7 @@ export class CatalogRouter {
     return readerOf(phase) === 'here' && !isWrite && !isConsistent(asked) && hasKnownRights(request);
   }
 
-  #write(asked: Asked): RouteResult | ProxiedRequest | undefined {
+  #write(asked: RoutedRequest): RouteResult | ProxiedRequest | undefined {
     const { phases } = this.#context;
     const { request } = asked;
     const { catalog } = phases;

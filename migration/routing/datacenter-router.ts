@@ -1,4 +1,4 @@
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { json, type Reply } from '../../compat/wire/http.ts';
 import { readerOf } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
@@ -17,14 +17,14 @@ export class DatacenterRouter {
   }
 
   /** Routes a request with `?dc=` that no gateway of that datacenter has taken. */
-  route(asked: Asked): Routed {
+  route(asked: RoutedRequest): Routed {
     const { gateway, proxy } = this.#context;
     if (!isBehindSource(gateway, asked.request.query.get('dc'))) return undefined;
     return proxy === undefined ? this.#source.passUnruled(asked) : this.#source.pass(asked);
   }
 
   /** Routes `/v1/catalog/datacenters`: those with gateways first, then those that only Consul knows. */
-  list(asked: Asked): Routed {
+  list(asked: RoutedRequest): Routed {
     const { gateway, phases, datacenters } = this.#context;
     const joined = gateway.wan?.datacenters() ?? [];
     const { catalog } = phases;

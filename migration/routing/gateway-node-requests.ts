@@ -5,7 +5,7 @@ import {
   type JsonObject,
   type JsonValue,
 } from '../../compat/wire/go-json.ts';
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { getCheck, getService } from '../../src/state/catalog/catalog.ts';
@@ -65,12 +65,12 @@ const nodeReads: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which Consul does not know. */
-export function readsGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
+export function readsGatewayNode({ request, route }: RoutedRequest, gateway: Gateway): boolean {
   return nodeReads.has(route.path) && ownNodes(gateway).has(request.rest.toLowerCase());
 }
 
 /** Whether a request sets the coordinate of such a node. */
-export function movesGatewayNode({ request, route }: Asked, gateway: Gateway): boolean {
+export function movesGatewayNode({ request, route }: RoutedRequest, gateway: Gateway): boolean {
   const parsed = route.path === '/v1/coordinate/update' && decodeJsonBody(request.body);
   if (parsed === false || !parsed.ok) return false;
   return ownNodes(gateway).has(new GoFields(parsed.value, 'Request').string('Node').toLowerCase());

@@ -30,7 +30,7 @@ import {
   treeTarget,
   type WriteTarget,
 } from '../consul/rules/write-target.ts';
-import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
 import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
@@ -80,7 +80,7 @@ export class KeyRouter {
     this.#indexes = new ConsulIndexes(context);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
-    const isCopyInDoubt = (asked: Asked): boolean =>
+    const isCopyInDoubt = (asked: RoutedRequest): boolean =>
       parts.newerAtConsul(keysRead(asked.request), asked) !== 'no';
     this.#merged = context.proxy && new MergedLists(context, context.proxy, isCopyInDoubt);
   }
@@ -100,7 +100,7 @@ export class KeyRouter {
     return this.#routingOfRead(request).rules;
   }
 
-  read(asked: Asked): Routed {
+  read(asked: RoutedRequest): Routed {
     const { request } = asked;
     const routing = this.#routingOfRead(request);
     if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
@@ -124,7 +124,7 @@ export class KeyRouter {
     });
   }
 
-  write(asked: Asked): Routed {
+  write(asked: RoutedRequest): Routed {
     const { phases } = this.#context;
     const { method, query, rest: key } = asked.request;
     const isTree = method === 'DELETE' && query.has('recurse');
@@ -138,14 +138,14 @@ export class KeyRouter {
       targets,
       route: () => {
         if (authority === undefined) return failure(409, mixedTree(phases, key));
-        if (authority === 'here') return this.#decideHere(answerHere(asked));
+        if (authority === 'here') return this.#decideHere(serveLocally(asked));
         return this.#writeAtConsul(asked, rules, { targets, deletes: method === 'DELETE' });
       },
     });
   }
 
   /** Consul may accept a transaction that this gateway cannot decode, such as a larger one. Then anything may have changed. */
-  #passUndecoded(asked: Asked): Routed {
+  #passUndecoded(asked: RoutedRequest): Routed {
     const { source, dual, underWay } = this.#parts;
     const passed = source.passUnruled(asked);
     const afterIndex = this.#context.proxy?.highWater ?? 0;
@@ -158,10 +158,10 @@ export class KeyRouter {
     return passed;
   }
 
-  txn(asked: Asked): Routed {
+  txn(asked: RoutedRequest): Routed {
     const { pauses, source, writes } = this.#parts;
     const { request } = asked;
-    const own = answerHere(asked);
+    const own = serveLocally(asked);
     if (own.kind !== 'write' || own.command.kind !== 'txn') {
       if (this.#isRefusedHere(asked)) return own;
       return writes.admit(asked, {
@@ -210,7 +210,7 @@ export class KeyRouter {
         if (authority === undefined) return mixedTxn(ops, routings);
         if (authority === 'here') return this.#decideHere(own);
         if (!changesCatalog) return this.#writeAtConsul(asked, rules, changesOf(ops), own);
-        const write = (now: Asked): RouteResult | ProxiedRequest =>
+        const write = (now: RoutedRequest): RouteResult | ProxiedRequest =>
           this.#writeAtConsul(now, rules, changesOf(ops));
         return this.#announcingCatalog(this.#translated(asked, own.command, write) ?? write(asked), ops);
       },
@@ -223,7 +223,7 @@ export class KeyRouter {
   }
 
   /** Serves a request about a probe's key as a client's is served in `local-reads`, also while that phase is still to come. */
-  async probe(asked: Asked): Promise<Reply> {
+  async probe(asked: RoutedRequest): Promise<Reply> {
     const { dual, source } = this.#parts;
     const { gateway, phases } = this.#context;
     const key = asked.request.rest;
@@ -231,7 +231,7 @@ export class KeyRouter {
     if (dual === undefined) return noSource(key);
     if (rule === undefined || authorityOf(rule.phase) === 'here')
       return failure(409, `Consul is not authoritative for ${key}`);
-    const own = answerHere(asked);
+    const own = serveLocally(asked);
     if (own.kind === 'write')
       return must(this.#writeDual(dual, asked, own.command, [{ ...rule, phase: 'local-reads' }]));
     if (this.#parts.newerAtConsul(keysRead(asked.request), asked) === 'no')
@@ -242,7 +242,7 @@ export class KeyRouter {
 
   /** A write of keys that Consul owns. `own`: what this gateway's route makes of it. */
   #writeAtConsul(
-    asked: Asked,
+    asked: RoutedRequest,
     rules: readonly PhaseRule[],
     { targets, deletes }: { readonly targets: readonly WriteTarget[]; readonly deletes: boolean },
     own?: RouteResult,
@@ -257,9 +257,9 @@ export class KeyRouter {
 
   /** Sends a transaction with Consul's indexes in place of a gateway's. Undefined: it has none of those. */
   #translated(
-    asked: Asked,
+    asked: RoutedRequest,
     command: Command,
-    send: (asked: Asked) => RouteResult | ProxiedRequest,
+    send: (asked: RoutedRequest) => RouteResult | ProxiedRequest,
   ): ProxiedRequest | undefined {
     const reply = this.#indexes.translate(asked.request, command)?.then(async (request) => {
       const sent = send({ ...asked, request });
@@ -304,8 +304,8 @@ export class KeyRouter {
   }
 
   /** The refusal of a write that takes a lock during a lock-delay that began at the gateways, before a rollback. */
-  #inLockDelay(asked: Asked): Reply | undefined {
-    const own = this.#lockDelays.isAnyRunning ? answerHere(asked) : undefined;
+  #inLockDelay(asked: RoutedRequest): Reply | undefined {
+    const own = this.#lockDelays.isAnyRunning ? serveLocally(asked) : undefined;
     if (own?.kind !== 'write') return undefined;
     const refusal = this.#lockDelays.refusal(own.command);
     return refusal && own.reply(refusal);
@@ -315,7 +315,7 @@ export class KeyRouter {
    * Whether this gateway both refuses a transaction and owns its keys. Other invalid transactions go to Consul, which returns its
    * own error.
    */
-  #isRefusedHere({ request, context }: Asked): boolean {
+  #isRefusedHere({ request, context }: RoutedRequest): boolean {
     const decoded = decodeTxn(request.body, context.limits);
     if (!decoded.ok || decoded.value.length === 0) return false;
     return joinRoutings(decoded.value.map((op) => this.#routingOfOp(op))).authority !== 'source';
@@ -343,7 +343,7 @@ export class KeyRouter {
   }
 
   /** Whether this gateway answers a read by its own route. */
-  #isReadHere(asked: Asked, { reader, authority }: KeyRouting): boolean {
+  #isReadHere(asked: RoutedRequest, { reader, authority }: KeyRouting): boolean {
     if (reader !== 'here') return false;
     if (authority === 'here') return true;
     if (isConsistent(asked) || !hasKnownRights(asked.request)) return false;
@@ -351,7 +351,7 @@ export class KeyRouter {
   }
 
   /** A list of which each side answers for some keys. */
-  #list(asked: Asked): DeferredReply | Reply {
+  #list(asked: RoutedRequest): DeferredReply | Reply {
     const merged = this.#merged;
     if (merged === undefined) return noSource(`the list below ${JSON.stringify(asked.request.rest)}`);
     const gone = new AbortController();
@@ -362,7 +362,7 @@ export class KeyRouter {
   }
 
   /** After a cutover or rollback a list is read again. A consistent one counts only if Consul still owned its part. */
-  async #checkedList(merged: MergedLists, asked: Asked, signal: AbortSignal): Promise<Reply> {
+  async #checkedList(merged: MergedLists, asked: RoutedRequest, signal: AbortSignal): Promise<Reply> {
     const { request, context, options } = asked;
     const denial = refusalOf(request.caller);
     if (denial !== undefined) return denial;
@@ -392,12 +392,16 @@ export class KeyRouter {
    * A write at Consul that checks the term keys of its rules; in the phases that are dual it is made here, too.
    * Undefined: it is only forwarded. `own`: what this gateway's route makes of it.
    */
-  #writeGuarded(asked: Asked, rules: readonly PhaseRule[], own?: RouteResult): DeferredReply | undefined {
+  #writeGuarded(
+    asked: RoutedRequest,
+    rules: readonly PhaseRule[],
+    own?: RouteResult,
+  ): DeferredReply | undefined {
     const { dual } = this.#parts;
     const { request } = asked;
     const guarded = rules.filter(isGuarded);
     if (dual === undefined || guarded.length === 0 || isGatewayKey(request.rest)) return undefined;
-    const parsed = own ?? answerHere(asked);
+    const parsed = own ?? serveLocally(asked);
     // A request that this gateway cannot parse is forwarded unchanged. If Consul accepts it, replication finds the write.
     if (parsed.kind !== 'write') return undefined;
     const reply = rules.some(({ phase }) => isDual(phase))
@@ -409,13 +413,13 @@ export class KeyRouter {
   /** Undefined: the command is no write of keys. */
   #writeDual(
     dual: DualWriter,
-    asked: Asked,
+    asked: RoutedRequest,
     command: Command,
     rules: readonly PhaseRule[],
   ): Promise<Reply> | undefined {
     const written =
       this.#indexes.translate(asked.request, command)?.then((request) => {
-        const parsed = answerHere({ ...asked, request });
+        const parsed = serveLocally({ ...asked, request });
         return must(dual.write(request, parsed.kind === 'write' ? parsed.command : command, rules));
       }) ?? dual.write(asked.request, command, rules);
     if (!rules.some(({ phase }) => readerOf(phase) === 'here')) return written;

@@ -14,7 +14,7 @@ import { upstreamRequest, without, type UpstreamRequest } from '../../compat/pro
 import { routingBelow, routingOfKey } from './key-routing.ts';
 import { ListMerge } from './merge-list.ts';
 import { noRoom } from './replies.ts';
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { freshnessHeaders, type Fresh } from '../../compat/wire/freshness.ts';
 import { isConsistent } from './asked.ts';
 
@@ -35,20 +35,20 @@ const rememberedMax = 10_000;
 export class MergedLists {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
-  readonly #isCopyInDoubt: (asked: Asked) => boolean;
+  readonly #isCopyInDoubt: (asked: RoutedRequest) => boolean;
   /** By list. */
   readonly #latest = new Map<string, ListIndex>();
   /** By list and shown index. */
   readonly #shown = new Map<string, ListIndex>();
 
-  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (asked: Asked) => boolean) {
+  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (asked: RoutedRequest) => boolean) {
     this.#context = context;
     this.#proxy = proxy;
     this.#isCopyInDoubt = isCopyInDoubt;
   }
 
   /** Waits as a blocking query does. Resolves to the request with the permissions that its token has by then. */
-  async afterWait(asked: Asked, signal: AbortSignal): Promise<Asked> {
+  async afterWait(asked: RoutedRequest, signal: AbortSignal): Promise<RoutedRequest> {
     const known = this.#shown.get(`${nameOf(asked)} ${asked.options.index}`);
     if (known === undefined || refusalOf(asked.request.caller) !== undefined) return asked;
     await this.#untilChanged(asked, known, signal);
@@ -56,7 +56,7 @@ export class MergedLists {
   }
 
   /** `fresh`: of this gateway's part. Undefined: Consul serves all keys that it owns. */
-  async list(asked: Asked, fresh: Fresh | undefined, signal: AbortSignal): Promise<Reply> {
+  async list(asked: RoutedRequest, fresh: Fresh | undefined, signal: AbortSignal): Promise<Reply> {
     const { request } = asked;
     // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
@@ -74,7 +74,7 @@ export class MergedLists {
   }
 
   async #merge(
-    asked: Asked,
+    asked: RoutedRequest,
     fresh: Fresh | undefined,
     source: SourceAnswer & KeptBody,
     signal: AbortSignal,
@@ -112,7 +112,7 @@ export class MergedLists {
   }
 
   /** Resolves when one of the sides has something newer, or the client's wait is over. */
-  async #untilChanged(asked: Asked, known: ListIndex, signal: AbortSignal): Promise<void> {
+  async #untilChanged(asked: RoutedRequest, known: ListIndex, signal: AbortSignal): Promise<void> {
     const { request } = asked;
     const done = new AbortController();
     const stop = (): void => done.abort();
@@ -158,7 +158,7 @@ export class MergedLists {
    * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
    * if Consul may have a newer state of them. That is the only reason to merge a list whose keys are all read here.
    */
-  #keysHere(asked: Asked, isUnchecked = false): (key: string) => boolean {
+  #keysHere(asked: RoutedRequest, isUnchecked = false): (key: string) => boolean {
     const { phases } = this.#context;
     const isInDoubt =
       routingBelow(phases, asked.request.rest).reader === 'here' || this.#isCopyInDoubt(asked);
@@ -180,7 +180,7 @@ export class MergedLists {
   }
 }
 
-function nameOf(asked: Asked): string {
+function nameOf(asked: RoutedRequest): string {
   const { query, rest: prefix } = asked.request;
   return `${query.has('keys') ? 'keys' : 'tree'} ${isConsistent(asked)} ${hash('sha256', prefix)}`;
 }

@@ -1,4 +1,4 @@
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import type { ReadScope } from '../../compat/wire/read-scope.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import type { LockedKeys } from '../locks/locked-keys.ts';
@@ -12,7 +12,7 @@ import type { GroupPeers } from './group-peers.ts';
  * - `perhaps`: Consul serves it, and the copy does if Consul is silent. This never applies to a stale read, or to a blocking query,
  *   which is woken when the write arrives.
  */
-export type NewerAtConsul = (scopes: readonly ReadScope[], asked: Asked) => 'yes' | 'perhaps' | 'no';
+export type NewerAtConsul = (scopes: readonly ReadScope[], asked: RoutedRequest) => 'yes' | 'perhaps' | 'no';
 
 export function newerAtConsul(
   peers: GroupPeers,

@@ -31,7 +31,7 @@ import type { SessionStrategy } from '../locks/session-pairs.ts';
 import type { UsageCounts } from '../report/usage/usage-counts.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
-import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
@@ -163,7 +163,7 @@ export class PhaseInterceptor implements Interceptor {
     return this.#context.evidence.responses();
   }
 
-  #route(asked: Asked): Routed {
+  #route(asked: RoutedRequest): Routed {
     const { request, route, context } = asked;
     const { phases } = this.#context;
     if (this.isIdle) return undefined;
@@ -201,7 +201,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   /** While the gateways are authoritative for all keys, they make a session that Consul fails to make. It cannot roll back. */
-  #session(asked: Asked): Routed {
+  #session(asked: RoutedRequest): Routed {
     const { sessions } = this.#parts;
     if (sessions === undefined) return this.#source.passUnruled(asked);
     const passed = sessions.intercept(asked.request);
@@ -221,7 +221,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   /** Consul serves ACL requests until the gateways have imported the ACLs, even if it owns no key any more. */
-  #acl(asked: Asked): Routed {
+  #acl(asked: RoutedRequest): Routed {
     if (asked.context.acl?.isOn === true) return undefined;
     const acl = this.#context.phases.source?.acl;
     if (acl !== 'allow' && acl !== 'deny') return this.#source.passUnruled(asked);
@@ -236,13 +236,13 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   /** The token is resolved again, because the gateways' own ACLs may be in force by then. */
-  async #afterAclPause(asked: Asked, paused: Promise<boolean>): Promise<Reply> {
+  async #afterAclPause(asked: RoutedRequest, paused: Promise<boolean>): Promise<Reply> {
     if (!(await paused)) return failure(500, aclsInDoubt);
     return this.#answer({ ...asked, request: await renewed(asked.request) });
   }
 
   /** An archive is whole only where one side decides everything. */
-  #snapshot(asked: Asked): Routed {
+  #snapshot(asked: RoutedRequest): Routed {
     const authorities = new Set(
       clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
     );
@@ -288,8 +288,8 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   /** Routes a request from the beginning, and answers it. */
-  async #answer(asked: Asked): Promise<Reply> {
-    const routed = this.#route(asked) ?? answerHere(asked);
+  async #answer(asked: RoutedRequest): Promise<Reply> {
+    const routed = this.#route(asked) ?? serveLocally(asked);
     switch (routed.kind) {
       case 'reply':
         return routed;

@@ -1,5 +1,5 @@
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
-import { answerHere, type Asked } from '../../compat/routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { renderDefinition } from '../../compat/prepared-query/definition.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -37,7 +37,7 @@ export class QueryRouter {
     this.#parts = parts;
   }
 
-  route(asked: Asked): Routed {
+  route(asked: RoutedRequest): Routed {
     const { request } = asked;
     const { catalog } = this.#context.phases;
     const { pauses, source, writes, underWay, newerAtConsul } = this.#parts;
@@ -62,7 +62,7 @@ export class QueryRouter {
     return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
   }
 
-  #isReadHere(asked: Asked): boolean {
+  #isReadHere(asked: RoutedRequest): boolean {
     const { gateway, phases, proxy } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
     // Consul still has the queries if the catalog was moved by an earlier release, which left them there.
@@ -72,10 +72,10 @@ export class QueryRouter {
     return readerOf(phase) === 'here' && !isConsistent(asked) && hasKnownRights(asked.request);
   }
 
-  #write(asked: Asked): RouteResult | ProxiedRequest {
+  #write(asked: RoutedRequest): RouteResult | ProxiedRequest {
     const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
     if (authorityOf(phase) === 'here') {
-      const result = answerHere(asked);
+      const result = serveLocally(asked);
       return phase === 'cutover' && asked.request.method === 'POST' ? this.#create(asked, result) : result;
     }
     const passed = this.#parts.source.pass(asked);
@@ -88,7 +88,7 @@ export class QueryRouter {
   }
 
   /** Creates a query at Consul first, which chooses ids itself. So the query keeps its id in a rollback. */
-  #create(asked: Asked, result: RouteResult): RouteResult {
+  #create(asked: RoutedRequest, result: RouteResult): RouteResult {
     const { gateway } = this.#context;
     const consul = this.#context.consul?.forClient;
     if (result.kind !== 'write' || result.command.kind !== 'prepared-query-put' || consul === undefined) {
@@ -103,7 +103,7 @@ export class QueryRouter {
       const answer = await inTime(gateway.clock, otherSideMsMax, told);
       const id = answer?.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
       const context = id === undefined ? asked.context : { ...asked.context, newId: () => id };
-      const again = answerHere({ ...asked, context });
+      const again = serveLocally({ ...asked, context });
       if (again.kind !== 'write') throw new Error(`a query that was valid is answered by ${again.kind}`);
       const reply = again.reply(await gateway.propose(again.command));
       if (reply.status !== 200 && id !== undefined) {

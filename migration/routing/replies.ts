@@ -6,7 +6,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
-import { answerHere, scopesToCheck, type Asked } from '../../compat/routes/answer-here.ts';
+import { serveLocally, scopesToCheck, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { freshnessHeaders } from '../../compat/wire/freshness.ts';
 
 /** Refuses a request that Consul would answer, at a gateway that has no `migration.source`. `what`: names the request. */
@@ -47,12 +47,12 @@ export function noRoom(why: string): Reply {
 }
 
 /** What this gateway's own route responds now, after the freshness check, in place of Consul. It never blocks. */
-export async function ownReplyOf(asked: Asked, gateway: GatewayPort): Promise<ProxiedReply> {
-  const early = asked.request.method === 'GET' ? undefined : answerHere(asked);
+export async function ownReplyOf(asked: RoutedRequest, gateway: GatewayPort): Promise<ProxiedReply> {
+  const early = asked.request.method === 'GET' ? undefined : serveLocally(asked);
   const scopes = early?.kind === 'write' ? (early.scopes ?? []) : scopesToCheck(asked);
   const fresh = await asked.context.freshness.beforeRead(scopes, asked.options);
   if (fresh.kind === 'not-fresh') return ownReply(failure(500, fresh.text));
-  const result = early ?? answerHere(asked, fresh);
+  const result = early ?? serveLocally(asked, fresh);
   if (result.kind === 'reply') return ownReply(result);
   if (result.kind === 'deferred') return ownReply(await result.reply);
   if (result.kind === 'write') {

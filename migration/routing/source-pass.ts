@@ -5,7 +5,7 @@ import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import type { Asked } from '../../compat/routes/answer-here.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { renewed } from '../../compat/routes/rights.ts';
 import { type Routed } from './asked.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
@@ -57,7 +57,7 @@ export class SourcePass {
   }
 
   /** Routes a request that no rule is about: Consul answers it for as long as it decides anything. */
-  passUnruled(asked: Asked): Routed {
+  passUnruled(asked: RoutedRequest): Routed {
     return this.#decidesAny ? this.pass(asked) : undefined;
   }
 
@@ -65,7 +65,11 @@ export class SourcePass {
    * `rules`: of what the request reads. `isHere`: whether this gateway answers such a request by now; a query that waits at
    * Consul is then answered here.
    */
-  pass(asked: Asked, rules: readonly PhaseRule[] = [], isHere?: () => boolean): ProxiedRequest | Reply {
+  pass(
+    asked: RoutedRequest,
+    rules: readonly PhaseRule[] = [],
+    isHere?: () => boolean,
+  ): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;
     const { request, route } = asked;
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
@@ -97,7 +101,7 @@ export class SourcePass {
    * `isCaughtUp` resolves with whether the copy has got what it lacked. It is then preferred: Consul has other names for swapped nodes.
    */
   orOwnCopy(
-    asked: Asked,
+    asked: RoutedRequest,
     rules: readonly PhaseRule[],
     atConsul: ProxiedRequest | DeferredReply | Reply,
     isCaughtUp?: Promise<boolean>,
@@ -121,13 +125,13 @@ export class SourcePass {
   }
 
   /** Serves a read at this gateway after it has waited at Consul. The token is resolved again, because minutes may have passed. */
-  async answerAfterWait(asked: Asked): Promise<ProxiedReply> {
+  async answerAfterWait(asked: RoutedRequest): Promise<ProxiedReply> {
     const request = await renewed(asked.request);
     return ownReplyOf({ ...asked, request }, this.#context.gateway);
   }
 
   #untilHere(
-    asked: Asked,
+    asked: RoutedRequest,
     passed: Promise<ProxiedReply>,
     isHere: () => boolean,
     cancel: () => void,

@@ -43,7 +43,7 @@ export class RequestsUnderWay {
 
   /**
    * What clients have written under a rule since the last call with this id, whatever the outcome. Writes that are under way follow
-   * when they end. Null: the record has a gap (rule P1 of ../replication/cutover/comparison.ts).
+   * when they end. Null: the record has a gap (rule K1 of ../replication/cutover/comparison.ts).
    */
   takeRecord(id: string, of: MigrationKind, prefix: string, isFirst: boolean): WriteTarget[] | null {
     const record = this.#records.get(id);

@@ -2,7 +2,7 @@ import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { Reply, RouteResult } from '../../compat/wire/http.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { WriteTarget } from '../consul/rules/write-target.ts';
-import { type Asked } from '../../compat/routes/answer-here.ts';
+import { type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 
 export interface AdmittedWrite {
@@ -17,15 +17,15 @@ export interface AdmittedWrite {
 /** Lets writes wait while authority moves, and counts them until they are answered. */
 export class WriteAdmission {
   readonly #underWay: RequestsUnderWay;
-  readonly #answer: (asked: Asked) => Promise<Reply>;
+  readonly #answer: (asked: RoutedRequest) => Promise<Reply>;
 
   /** `answer`: routes a request from the beginning, and answers it. */
-  constructor(underWay: RequestsUnderWay, answer: (asked: Asked) => Promise<Reply>) {
+  constructor(underWay: RequestsUnderWay, answer: (asked: RoutedRequest) => Promise<Reply>) {
     this.#underWay = underWay;
     this.#answer = answer;
   }
 
-  admit(asked: Asked, { pause, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
+  admit(asked: RoutedRequest, { pause, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
     // After the pause the other side may own the keys, so the request is routed again.
     if (pause !== undefined) return { kind: 'deferred', reply: pause.then(() => this.#answer(asked)) };
     const end = this.#underWay.begin(rules, targets);

@@ -24,7 +24,7 @@ export interface Move {
   readonly from: PhaseRule;
   readonly to: Phase;
   /** How long writes may be paused, milliseconds. */
-  readonly holdMsMax: number;
+  readonly writePauseMsMax: number;
   /** For a rollback: the operator accepts that Consul's values win for keys that were written directly at Consul. */
   readonly acceptsContested?: boolean;
   /** For a cutover: the operator accepts that clients see an index fall. */
@@ -148,10 +148,10 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
   const pausedMs = (): number => (pausedFromMs === undefined ? 0 : actions.monoMs() - pausedFromMs);
   /** The time that is left of the write pause. Throws when none is left. */
   const leftMs = (): number => {
-    const ms = move.holdMsMax - stepMs - pausedMs();
+    const ms = move.writePauseMsMax - stepMs - pausedMs();
     if (ms <= 0)
       throw new CalledOff(
-        `not done within ${move.holdMsMax} ms: repeat it with a longer -hold, or split the prefix`,
+        `not done within ${move.writePauseMsMax} ms: repeat it with a longer -hold, or split the prefix`,
       );
     return ms;
   };
@@ -194,7 +194,9 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
 
     enter('hold');
     pausedFromMs = actions.monoMs();
-    const pauses = await Promise.all(participants.map((name) => actions.pause(name, id, move.holdMsMax)));
+    const pauses = await Promise.all(
+      participants.map((name) => actions.pause(name, id, move.writePauseMsMax)),
+    );
     const heads = new Map<string, LogPosition>();
     let lowestIndex = Infinity;
     for (const [i, { open, head, groupHeads = [], highestIndex }] of pauses.entries()) {

@@ -457,12 +457,12 @@ export class StepCoordinator {
       },
     };
     if (isKv && to === 'cutover') await this.#parts.sessionsReady(actMs);
-    const holdMsMax = holdMsOf(order.hold ?? '') ?? settings.holdMsMax;
+    const writePauseMsMax = holdMsOf(order.hold ?? '') ?? settings.writePauseMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
     // That gate may have been green a moment ago.
     const acceptsLowerIndexes = [...order.skip, ...overridden].includes(indexesGrow);
     const outcome = await moveAuthority(
-      { of, prefix, from, to, holdMsMax, acceptsContested, acceptsLowerIndexes },
+      { of, prefix, from, to, writePauseMsMax, acceptsContested, acceptsLowerIndexes },
       actions,
     );
     // Consul's values of contested keys now win, so they are copied to the gateways.

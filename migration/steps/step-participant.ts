@@ -1,7 +1,7 @@
 import { ruleText } from '../../src/state/migration/commands.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
-import type { CatalogExportPart } from '../reverse/catalog/catalog-export.ts';
-import type { KeyCopyBack } from '../reverse/keys/key-copy-back.ts';
+import type { CatalogReverseReplication } from '../reverse/catalog/catalog-reverse-replication.ts';
+import type { KeyReverseReplication } from '../reverse/keys/key-reverse-replication.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import type { SessionPairs } from '../locks/session-pairs.ts';
 import type { PartContext, TailControl } from '../ports/parts.ts';
@@ -21,11 +21,11 @@ export interface ParticipantParts {
   readonly interceptor: PhaseInterceptor;
   /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
-  readonly reverse: KeyCopyBack;
+  readonly reverse: KeyReverseReplication;
   /** Undefined: this gateway has no `migration.source`. */
   readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
   /** Copies the catalog back; undefined: this gateway has no `migration.source`. */
-  readonly exported: Pick<CatalogExportPart, 'drained'> | undefined;
+  readonly exported: Pick<CatalogReverseReplication, 'drained'> | undefined;
 }
 
 /** Answers the coordinator of a step for this gateway. Returns a function that stops it. */

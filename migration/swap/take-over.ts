@@ -11,7 +11,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import { findConsulProcess } from './consul-process.ts';
 import { sessionFindings } from './findings.ts';
-import { Follower } from './follower.ts';
+import { AgentFileFollower } from './agent-file-follower.ts';
 import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { Publication } from '../../compat/light/gateway-link.ts';
@@ -82,7 +82,7 @@ export async function takeOver<Agent extends NewAgent>(
   // Before the database exists, or a crash would leave an empty one that counts as swapped.
   replaceFile(progressFile(config), '');
   const light = await openAgent();
-  const follower = new Follower(config, light.local);
+  const follower = new AgentFileFollower(config, light.local);
   try {
     await follower.begin(inspection.results);
     if (inspection.consul !== undefined) await replaceConsul(inspection.consul.pid, options, log);
@@ -133,7 +133,7 @@ async function replaceConsul(
 
 async function untilPublished(
   light: NewAgent,
-  follower: Follower,
+  follower: AgentFileFollower,
   options: TakeOverOptions,
   log: Log,
 ): Promise<void> {
@@ -208,7 +208,7 @@ function unshown(
 
 /** Resolves when Consul's agent has closed its port. It serves for some seconds after it has left. */
 async function dismissConsul(
-  follower: Follower,
+  follower: AgentFileFollower,
   { agent, timeoutMs }: TakeOverOptions,
   log: Log,
 ): Promise<void> {

@@ -11,18 +11,18 @@ const tasksPerRoundMax = 16;
 
 /** A budget of time and steps, which starts when it is created. */
 export class Slice {
-  readonly #nowMs: () => number;
+  readonly #monoMs: () => number;
   readonly #endMs: number;
   #stepsLeft: number;
 
-  constructor(nowMs: () => number, steps = sliceStepsDefault) {
-    this.#nowMs = nowMs;
-    this.#endMs = nowMs() + sliceMs;
+  constructor(monoMs: () => number, steps = sliceStepsDefault) {
+    this.#monoMs = monoMs;
+    this.#endMs = monoMs() + sliceMs;
     this.#stepsLeft = steps;
   }
 
   get isOver(): boolean {
-    return this.#stepsLeft <= 0 || this.#nowMs() >= this.#endMs;
+    return this.#stepsLeft <= 0 || this.#monoMs() >= this.#endMs;
   }
 
   /** Counts a step, and returns whether another one may follow. */
@@ -41,8 +41,7 @@ export class Slice {
 }
 
 export interface EventLoop {
-  /** Monotonic. */
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   /** As `setImmediate`: calls back after this round's I/O, in order, and settles promises between two callbacks. */
   readonly defer: (callback: () => void) => void;
 }
@@ -119,7 +118,7 @@ export class Scheduler {
   }
 
   #newSlice(): Slice {
-    return new Slice(this.#loop.nowMs, this.#sliceSteps);
+    return new Slice(this.#loop.monoMs, this.#sliceSteps);
   }
 
   /** Opening a slice also schedules the next round, which replaces it. */

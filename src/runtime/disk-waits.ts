@@ -21,8 +21,7 @@ const hungMs = 10_000;
 export interface DiskWaitsOptions {
   readonly disk: Disk;
   readonly timers: Timers;
-  /** Monotonic. */
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   /** Called when `isLate` turns true. */
   readonly onLate: () => void;
   /** Called then, and every `lateMs` until the wait ends. */
@@ -56,12 +55,12 @@ export class DiskWaits {
 
   /** Calls once, when a transaction may begin. */
   whenIdle(call: () => void): void {
-    const { disk, timers, nowMs, onSlow } = this.#options;
+    const { disk, timers, monoMs, onSlow } = this.#options;
     if (!disk.isBusy()) return call();
-    let [lookedMs, waitedMs] = [nowMs(), 0];
+    let [lookedMs, waitedMs] = [monoMs(), 0];
     const look = (): number => {
       const beforeMs = lookedMs;
-      lookedMs = nowMs();
+      lookedMs = monoMs();
       return (waitedMs += Math.min(lookedMs - beforeMs, waitedMs < hungMs ? gapMsMax : Infinity));
     };
     const again = (): void => {

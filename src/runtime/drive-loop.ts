@@ -8,7 +8,7 @@ import type { ManyKeys } from '../state/kv/many-keys.ts';
 import type { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
 import { DiskWaits } from './disk-waits.ts';
-import type { LoopHolds } from './loop-holds.ts';
+import type { LoopStalls } from './loop-stalls.ts';
 import { nodeTimers, type Timers } from './timers.ts';
 
 /**
@@ -58,7 +58,7 @@ export interface DriveLoopOptions {
    */
   readonly onDefect?: (error: unknown) => void;
   /** Learns how long each round takes. */
-  readonly holds?: LoopHolds;
+  readonly holds?: LoopStalls;
   /** Learns of each long wait for the disk. */
   readonly onSlowDisk?: (ms: number) => void;
 }
@@ -131,7 +131,7 @@ export class DriveLoop {
       new DiskWaits({
         disk: store.disk,
         timers: this.#timers,
-        nowMs: () => now().monoMs,
+        monoMs: () => now().monoMs,
         onLate: () => {
           for (const input of this.#queue.splice(0)) this.#takeLate(input);
         },

@@ -2,8 +2,7 @@ import type { DriveLoop } from './drive-loop.ts';
 
 export interface HousekeepingOptions {
   readonly loop: DriveLoop;
-  /** Monotonic. */
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   /** The highest index that this gateway has shown. */
   readonly highestIndex: () => number;
   /** How long a deletion is remembered at least (Consul's tombstone_ttl: 15 minutes). */
@@ -22,9 +21,9 @@ const collectMax = 64;
 
 /** Regularly removes old tombstones and checks the database file. Answers how to stop. */
 export function startHousekeeping(options: HousekeepingOptions): () => void {
-  const { loop, nowMs, highestIndex, tombstoneMs, intervalMs } = options;
+  const { loop, monoMs, highestIndex, tombstoneMs, intervalMs } = options;
   /** Indexes since the start, oldest first: what was shown long enough is told by them, not by the wall clock. */
-  const shown = [{ atMs: nowMs(), index: highestIndex() }];
+  const shown = [{ atMs: monoMs(), index: highestIndex() }];
   let belowIndex = 0;
   const collect = (): void => {
     const stableStamp = options.stableStamp?.();
@@ -34,7 +33,7 @@ export function startHousekeeping(options: HousekeepingOptions): () => void {
     });
   };
   const timer = setInterval(() => {
-    const now = nowMs();
+    const now = monoMs();
     for (; shown[0] !== undefined && shown[0].atMs <= now - tombstoneMs; shown.shift()) {
       belowIndex = shown[0].index + 1;
     }

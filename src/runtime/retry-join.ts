@@ -111,8 +111,7 @@ export interface RetryJoinOptions extends JoinSteps {
   readonly policy: RetryPolicy;
   /** Whether another member is alive, and this gateway belongs to a cluster. */
   readonly connected: () => boolean;
-  /** Monotonic milliseconds. */
-  readonly nowMs: () => number;
+  readonly monoMs: () => number;
   /** Answers how to cancel the timer. */
   readonly setTimer: (run: () => void, afterMs: number) => () => void;
   readonly log: Pick<Logger, 'info' | 'warn'>;
@@ -151,12 +150,12 @@ export class RetryJoin {
 
   #decide(): void {
     if (this.#stopped || this.#busy) return;
-    const { policy, connected, nowMs, setTimer, onExhausted, pool } = this.#options;
+    const { policy, connected, monoMs, setTimer, onExhausted, pool } = this.#options;
     this.#cancel();
     const isConnected = connected();
     // Another gateway may have joined this one first.
     if (isConnected) this.#state = { ...this.#state, joined: true };
-    const next = decideRetry(this.#state, policy, isConnected, nowMs());
+    const next = decideRetry(this.#state, policy, isConnected, monoMs());
     switch (next.kind) {
       case 'rest':
         return;
@@ -170,19 +169,19 @@ export class RetryJoin {
   }
 
   async #attempt(): Promise<void> {
-    const { addresses, nowMs } = this.#options;
+    const { addresses, monoMs } = this.#options;
     this.#cancelTimer = undefined;
     this.#busy = true;
     const attempt = await attemptJoin(addresses, this.#options);
     this.#busy = false;
     if (this.#stopped) return;
-    this.#state = afterAttempt(this.#state, attempt, nowMs());
+    this.#state = afterAttempt(this.#state, attempt, monoMs());
     this.#report(attempt);
     this.#decide();
   }
 
   #report(attempt: JoinAttempt): void {
-    const { log, pool, policy, connected, nowMs } = this.#options;
+    const { log, pool, policy, connected, monoMs } = this.#options;
     if (attempt.kind === 'joined') {
       log.info(
         {
@@ -193,7 +192,7 @@ export class RetryJoin {
       );
     }
     if (attempt.kind === 'failed') {
-      const exhausted = decideRetry(this.#state, policy, connected(), nowMs()).kind === 'exhausted';
+      const exhausted = decideRetry(this.#state, policy, connected(), monoMs()).kind === 'exhausted';
       log.warn(
         {
           cluster: pool,

@@ -14,8 +14,7 @@ import type { RowLimits } from './row-checks.ts';
 import { copiedRows } from './row-sources.ts';
 
 export interface CopyPorts extends SharingPorts, WanPorts, RowLimits {
-  /** The wall clock. */
-  readonly nowMs: () => number;
+  readonly wallMs: () => number;
   readonly propose: (command: Command) => Promise<CommandOutcome>;
 }
 
@@ -70,19 +69,19 @@ export class CopyLoop {
       sleep: (ms) => this.#stopping.sleep(ms),
       commit: (changes) => this.#commit({ changes }),
     });
-    const ageMs = follow.facts === null ? undefined : copyAgeMs(view, follow.id, ports.nowMs(), 0);
+    const ageMs = follow.facts === null ? undefined : copyAgeMs(view, follow.id, ports.wallMs(), 0);
     this.#asOfMs = ageMs === undefined ? undefined : ports.monoMs() - ageMs;
     // A new writer has not heard from the home either.
     this.#problem = ageMs === undefined ? '' : (progressOf(view).copies[follow.id]?.problem ?? '');
   }
 
   get progress(): CopyProgress {
-    const { nowMs, monoMs } = this.#ports;
+    const { wallMs, monoMs } = this.#ports;
     const { rows, bytes } = this.index.digests;
     const { skipped } = this.#writer;
     const [example] = skipped;
     return {
-      asOfMs: this.#asOfMs === undefined ? 0 : Math.max(1, Math.floor(nowMs() - (monoMs() - this.#asOfMs))),
+      asOfMs: this.#asOfMs === undefined ? 0 : Math.max(1, Math.floor(wallMs() - (monoMs() - this.#asOfMs))),
       rows: rows - skipped.size,
       bytes,
       skipped: skipped.size,

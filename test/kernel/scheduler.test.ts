@@ -6,7 +6,7 @@ import type { Steps } from '../../src/kernel/steps.ts';
 function clocked() {
   let nowMs = 0;
   let done = '';
-  const scheduler = new Scheduler({ nowMs: () => nowMs, defer: (callback) => setImmediate(callback) });
+  const scheduler = new Scheduler({ monoMs: () => nowMs, defer: (callback) => setImmediate(callback) });
   const work = (name: string, ms: number): void => {
     nowMs += ms;
     done += name;

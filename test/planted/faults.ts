@@ -22,7 +22,7 @@ const keyRouter = 'migration/routing/key-router.ts';
 const identity = 'migration/consul/cluster/consul-identity.ts';
 const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/report/bypass/bypass';
-const tailTest = 'migration/replication/keys/key-tail';
+const tailTest = 'migration/replication/keys/key-replication';
 const heldLocks = 'sim/held-locks';
 const sourceLocks = 'migration/locks/source-locks.ts';
 const afterCutover = 'migration/locks/locks-after-cutover.ts';
@@ -245,7 +245,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a zone that was delegated after the cutover is not copied back',
-    file: 'migration/reverse/keys/key-copy-back.ts',
+    file: 'migration/reverse/keys/key-reverse-replication.ts',
     change: ['owners.some(({ isOwn: isMine }) => isMine)', 'gateway.ownerOf(prefix) === gateway.nodeId'],
     caughtBy: 'simulator',
   },
@@ -265,7 +265,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'one refused registration keeps the others back',
     file: 'migration/reverse/rules/passing-trouble.ts',
     change: ['status === 500 && troubles.test(text)', 'true'],
-    caughtBy: ['migration/reverse/catalog/catalog-export', 'a refused registration'],
+    caughtBy: ['migration/reverse/catalog/catalog-reverse-replication', 'a refused registration'],
   },
   {
     name: 'a server without its id is another cluster',
@@ -290,7 +290,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'the catalog is exported into another cluster',
-    file: 'migration/reverse/catalog/catalog-export.ts',
+    file: 'migration/reverse/catalog/catalog-reverse-replication.ts',
     change: ["cluster.kind === 'other'", 'false'],
     caughtBy: ['sim/other-consul', 'no registration'],
   },

@@ -3,7 +3,7 @@ import type { PlantedFault } from './faults.ts';
 export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: 'freshness: a handler decides a 404 before the check',
-    file: 'compat/routes/answer-here.ts',
+    file: 'compat/routes/serve-locally.ts',
     change: ['? route.reads(request)', '? []'],
     caughtBy: ['sim/roaming', 'no fault'],
   },
@@ -43,7 +43,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: "freshness: Consul's tokens expire by the host's wall clock",
     file: 'migration/acl/source-access.ts',
-    change: ['nowMs: () => gateway.clock.fleetMs()', 'nowMs: () => Date.now()'],
+    change: ['wallMs: () => gateway.clock.fleetMs()', 'wallMs: () => Date.now()'],
     caughtBy: ['sim/token-expiry', 'token of Consul'],
   },
 ];

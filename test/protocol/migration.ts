@@ -9,7 +9,7 @@ import { ReplicaPhases } from '../../migration/fleet/replica-phases.ts';
 import { StepCoordinator, type StepCoordinatorParts } from '../../migration/steps/step-coordinator.ts';
 import { serveStepCalls } from '../../migration/steps/step-participant.ts';
 import { WritePauses } from '../../migration/routing/write-pauses.ts';
-import type { KeyCopyBack } from '../../migration/reverse/keys/key-copy-back.ts';
+import type { KeyReverseReplication } from '../../migration/reverse/keys/key-reverse-replication.ts';
 import type { GatewayPort } from '../../migration/ports/gateway-port.ts';
 import type { PartContext, TailControl } from '../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../migration/consul/proxy/source-proxy.ts';
@@ -43,7 +43,7 @@ const sourceMs = 2;
 const settings = {
   source: undefined,
   sourceId: undefined,
-  holdMsMax: 2000,
+  writePauseMsMax: 2000,
   lagMsMax: 1000,
   reverseKeysMax: 1000,
 };
@@ -153,7 +153,7 @@ export class Migration {
     const reverse = {
       state: () => undefined,
       untilKept: () => Promise.resolve(true),
-    } as unknown as KeyCopyBack;
+    } as unknown as KeyReverseReplication;
     serveStepCalls(context, { pauses, interceptor, tail, reverse, exported: undefined, sessions: undefined });
     const coordinator = new StepCoordinator(context, {
       requests,

@@ -17,7 +17,7 @@ beforeEach(() => {
       hurry: () => events.includes('blocked') || events.push('blocked'),
     },
     timers: nodeTimers,
-    nowMs: () => performance.now(),
+    monoMs: () => performance.now(),
     onLate: () => events.push('late'),
     onWaiting: () => undefined,
     onStalled: () => events.push('stalled'),

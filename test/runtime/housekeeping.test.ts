@@ -10,7 +10,7 @@ test('a deletion is remembered for the whole time, whatever the wall clock says'
   let [nowMs, index] = [0, 100];
   const stop = startHousekeeping({
     loop,
-    nowMs: () => nowMs,
+    monoMs: () => nowMs,
     highestIndex: () => index,
     tombstoneMs: 15 * 60_000,
     intervalMs: 60_000,

@@ -64,7 +64,7 @@ class World {
       addresses: ['seed'],
       policy: { intervalMs: 30_000, attemptsMax: 0 },
       connected: () => this.connected,
-      nowMs: () => this.nowMs,
+      monoMs: () => this.nowMs,
       setTimer: (run, afterMs) => {
         const timer = { atMs: this.nowMs + afterMs, run };
         this.#timers.push(timer);

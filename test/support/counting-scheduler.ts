@@ -6,7 +6,7 @@ import { Scheduler } from '../../src/kernel/scheduler.ts';
  */
 export function countingScheduler(sliceSteps?: number, beforeSlice?: () => void): Scheduler {
   const scheduler = new Scheduler(
-    { nowMs: () => 0, defer: (callback) => setImmediate(callback) },
+    { monoMs: () => 0, defer: (callback) => setImmediate(callback) },
     sliceSteps,
   );
   scheduler.observe = (_, slice) => {

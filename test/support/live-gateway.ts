@@ -159,7 +159,12 @@ export function partContext(
   settings: Partial<MigrationSettings> = {},
   proxy = new SourceProxy(gateway, source),
 ): ConsulContext {
-  const limits = { holdMsMax: 2000, lagMsMax: 1000, reverseKeysMax: 100_000, reportWindowMs: 86_400_000 };
+  const limits = {
+    writePauseMsMax: 2000,
+    lagMsMax: 1000,
+    reverseKeysMax: 100_000,
+    reportWindowMs: 86_400_000,
+  };
   const shadow = { isSet: () => false, shadowPercent: 100, shadowRequestsPerSecondMax: 10_000 };
   return {
     gateway,

@@ -86,7 +86,7 @@ export class StateFixture {
         serverPort: 8300,
       },
       limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 128, sessionTtlMsMin: 10_000 },
-      nowMs: () => Math.floor(this.nowUs / 1000),
+      fleetMs: () => Math.floor(this.nowUs / 1000),
       monoMs: () => this.nowUs / 1000,
       newId: () => {
         this.#ids += 1;

@@ -118,6 +118,6 @@ function thresholdsFlag() {
 export const reportHost: ReportHost = {
   print: (line) => console.log(terminalText(line)),
   complain: (line) => console.error(terminalText(withFileProblemsInWords(line))),
-  nowMs: () => Date.now(),
+  wallMs: () => Date.now(),
   stdin: () => text(process.stdin),
 };

@@ -47,8 +47,8 @@ interface KeySet {
 /** Finds the keys that may have signed a token. `again`: those at hand did not. */
 type Keys = (again: boolean) => Promise<KeySet>;
 
-/** The auth method `jwt`. `nowMs`: the wall clock. */
-export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): Result<LoginMethod, string> {
+/** The auth method `jwt`. `fleetMs`: the wall clock. */
+export function openJwt(given: JsonObject, ask: AskJson, fleetMs: () => number): Result<LoginMethod, string> {
   const read = MethodConfig.read(given, fields);
   if (!read.ok) return read;
   const config = read.value;
@@ -63,7 +63,7 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
   }
   const unsupported = config.texts('JWTSupportedAlgs').find((each) => !algorithms.includes(each));
   if (unsupported !== undefined) return err(`Invalid supported algorithm: ${unsupported}`);
-  const keys = pems.length > 0 ? configuredKeys(pems) : ok(remoteKeys(config, ask, nowMs));
+  const keys = pems.length > 0 ? configuredKeys(pems) : ok(remoteKeys(config, ask, fleetMs));
   if (!keys.ok) return keys;
   const [values, lists] = [config.map('ClaimMappings'), config.map('ListClaimMappings')];
   return ok({
@@ -79,7 +79,7 @@ export function openJwt(given: JsonObject, ask: AskJson, nowMs: () => number): R
       if (bearer === '') throw new Error('missing jwt');
       const claims = await verified(bearer, keys.value);
       const claimsProblem = discovery === '' ? plainProblem : discoveryProblem;
-      const problem = claimsProblem(claims, config, nowMs() / 1000) ?? audienceProblem(claims, config);
+      const problem = claimsProblem(claims, config, fleetMs() / 1000) ?? audienceProblem(claims, config);
       if (problem !== undefined) throw new Error(problem);
       return identityOf(claims, values, lists);
     },
@@ -104,11 +104,11 @@ const discovered = z.object({
 });
 
 /** Keys of a server, read when they are first needed, and again for a token that none of them has signed. */
-function remoteKeys(config: MethodConfig, ask: AskJson, nowMs: () => number): Keys {
+function remoteKeys(config: MethodConfig, ask: AskJson, fleetMs: () => number): Keys {
   let held: { readonly set: KeySet; readonly atMs: number } | undefined;
   return async (again) => {
-    if (held === undefined || (again && nowMs() - held.atMs >= keysMsMin)) {
-      held = { set: await readKeys(config, ask), atMs: nowMs() };
+    if (held === undefined || (again && fleetMs() - held.atMs >= keysMsMin)) {
+      held = { set: await readKeys(config, ask), atMs: fleetMs() };
     }
     return held.set;
   };

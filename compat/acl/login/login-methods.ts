@@ -12,14 +12,14 @@ const methodsMax = 100;
 /** The auth methods that clients log in with. */
 export class LoginMethods {
   readonly #ask: AskJson;
-  readonly #nowMs: () => number;
+  readonly #fleetMs: () => number;
   readonly #unseal: (stored: string) => string | undefined;
   readonly #open = new Map<string, Result<LoginMethod, string>>();
 
-  constructor(ask: AskJson, nowMs: () => number, unseal: (stored: string) => string | undefined) {
+  constructor(ask: AskJson, fleetMs: () => number, unseal: (stored: string) => string | undefined) {
     this.#unseal = unseal;
     this.#ask = ask;
-    this.#nowMs = nowMs;
+    this.#fleetMs = fleetMs;
   }
 
   readonly ruleProblem = ruleProblem;
@@ -40,7 +40,7 @@ export class LoginMethods {
   }
 
   #opened(type: string, config: JsonObject): Result<LoginMethod, string> {
-    if (type === 'jwt') return openJwt(config, this.#ask, this.#nowMs);
+    if (type === 'jwt') return openJwt(config, this.#ask, this.#fleetMs);
     if (type === 'kubernetes') return openKubernetes(config, this.#ask);
     return err('Type should be one of: [jwt kubernetes]');
   }

@@ -20,7 +20,7 @@ export function openLightMetrics(
     prefix: telemetry.metricsPrefix,
     hostname: telemetry.disableHostname ? undefined : hostname(),
     prometheusRetentionMs: telemetry.prometheusRetentionMs,
-    nowMs: Date.now,
+    wallMs: Date.now,
     filter: () => config().telemetry,
     processMetrics: processMetrics(),
     sink: openCollectors(telemetry.collectors, log),

@@ -98,7 +98,7 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
 }
 
 function legacyToken(
-  { newId, nowMs }: RouteContext,
+  { newId, fleetMs }: RouteContext,
   given: {
     readonly secretId: string;
     readonly name: string;
@@ -121,7 +121,7 @@ function legacyToken(
       templatedPolicies: [],
       local: false,
       authMethod: '',
-      createTime: goTimeMs(nowMs()),
+      createTime: goTimeMs(fleetMs()),
       expirationTime: '',
       expiresMs: 0,
       legacyType: given.type,

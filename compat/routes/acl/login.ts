@@ -77,7 +77,7 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
       ...grants,
       local: method.tokenLocality !== 'global',
       authMethod: method.name,
-      ...lifeOf(method, context.nowMs()),
+      ...lifeOf(method, context.fleetMs()),
       legacyType: '',
       legacyRules: '',
     },

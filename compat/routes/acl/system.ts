@@ -35,7 +35,7 @@ async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: A
     kind: 'acl-bootstrap',
     accessorId,
     secretId,
-    createTime: goTimeMs(context.nowMs()),
+    createTime: goTimeMs(context.fleetMs()),
     by: resetIndex === 0 ? 'request' : 'reset',
     resetIndex,
   });

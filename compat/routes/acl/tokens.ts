@@ -54,7 +54,7 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const key = `tokens:${mayChange}:${by}:${wanted}`;
   return tokenListing(request, key, (view, entry) => {
     const { value } = entry;
-    const isShown = !isOver(view, value, context.nowMs()) && (by === '' || grants(view, value, by, wanted));
+    const isShown = !isOver(view, value, context.fleetMs()) && (by === '' || grants(view, value, by, wanted));
     return isShown ? listedTokenJson(view, entry, mayChange) : undefined;
   });
 }
@@ -114,9 +114,9 @@ function selfRoute(request: ApiRequest, context: RouteContext): RouteResult {
 function unexpired(
   view: ReadView,
   entry: AclEntry<'token'> | undefined,
-  { nowMs }: RouteContext,
+  { fleetMs }: RouteContext,
 ): AclEntry<'token'> | undefined {
-  return entry === undefined || isOver(view, entry.value, nowMs()) ? undefined : entry;
+  return entry === undefined || isOver(view, entry.value, fleetMs()) ? undefined : entry;
 }
 
 /** All policies and roles behind a token, for `consul acl token read -expanded`. */
@@ -157,14 +157,14 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
 function orderOf(
   fields: GoFields,
   id: string,
-  { nowMs, newId, view }: RouteContext,
+  { fleetMs, newId, view }: RouteContext,
 ): Result<AclTokenPut, string> {
   const isNew = id === '';
   const accessorId = id || fields.string('AccessorID') || newId();
   const secretId = fields.string('SecretID') || (isNew ? newId() : '');
   const local = fields.bool('Local');
   const authMethod = fields.string('AuthMethod');
-  const now = nowMs();
+  const now = fleetMs();
   const life = lifeOf(fields, now, isNew);
   const grantsOrder = decodeGrants(fields, 'token', local);
   const problem = idProblem(accessorId, secretId, isNew);
@@ -240,13 +240,13 @@ async function clone(
   const problem = getAcl(context.view, 'token', id) === undefined ? await acl.catchUp() : undefined;
   if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
   const held = getAcl(context.view, 'token', id)?.value;
-  if (held === undefined || isOver(context.view, held, context.nowMs())) {
+  if (held === undefined || isOver(context.view, held, context.fleetMs())) {
     return failure(404, 'Requested token does not exist: ACL not found');
   }
   if (held.authMethod !== '') return failure(500, 'Cannot clone a token created from an auth method');
   if (held.legacyRules !== '') return failure(500, 'Cannot clone a legacy ACL with this endpoint');
   const link = (each: string): { id: string; name: string } => ({ id: each, name: '' });
-  const now = context.nowMs();
+  const now = context.fleetMs();
   return store({ query }, context, acl, {
     kind: 'acl-token-put',
     isNew: true,

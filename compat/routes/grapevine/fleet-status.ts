@@ -33,8 +33,8 @@ function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResu
 const reverseLagMs = 60_000;
 
 /** How many tombstones are older than that, and still needed by it. */
-function keptForConsul({ view, nowMs, tombstonesNeededFrom }: RouteContext): number {
-  const [from = Infinity, to] = [tombstonesNeededFrom?.(), (nowMs() - reverseLagMs) * 1000];
+function keptForConsul({ view, fleetMs, tombstonesNeededFrom }: RouteContext): number {
+  const [from = Infinity, to] = [tombstonesNeededFrom?.(), (fleetMs() - reverseLagMs) * 1000];
   return from < to ? view.tombstoneCount(to) - view.tombstoneCount(from + 1) : 0;
 }
 
@@ -94,7 +94,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
       Invalid: isInvalid,
     })),
   };
-  return json({ ...status, Problems: statusProblems(status, context.nowMs()) }, query.has('pretty'));
+  return json({ ...status, Problems: statusProblems(status, context.fleetMs()) }, query.has('pretty'));
 }
 
 /** GET /v1/grapevine/why/kv/:key — who wrote the value of a key, who owns the key, and how fresh this replica is. */

@@ -70,7 +70,7 @@ const names = withAgents(({ query, caller }, { searchNames }) => {
 const rights: Handler = (request, context) => {
   const node = askingNode(request, context);
   const needsNames = context.lightAgents?.attachments.needsNames(node) === true;
-  return plainJson(hostRights(request.caller, { node, needsNames }, context.nowMs()));
+  return plainJson(hostRights(request.caller, { node, needsNames }, context.fleetMs()));
 };
 
 /** Tokens are in the bodies. */

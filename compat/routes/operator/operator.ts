@@ -194,9 +194,9 @@ interface MeshExtra {
 }
 
 /** When the root zone was granted: since then writes are possible. */
-function stableSince({ view, nowMs }: RouteContext): string {
+function stableSince({ view, fleetMs }: RouteContext): string {
   const stamp = view.get(Kind.zone, '')?.stamp;
-  return goTime(stamp === undefined ? nowMs() : Math.floor(stamp / 1000));
+  return goTime(stamp === undefined ? fleetMs() : Math.floor(stamp / 1000));
 }
 
 function highestIndex(view: ReadView): number {

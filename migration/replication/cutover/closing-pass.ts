@@ -6,14 +6,14 @@ import type { TxnOp } from '../../../src/state/kv/txn.ts';
 import type { RowView } from '../../../src/state/store.ts';
 import type { ServiceValue } from '../../../src/state/values.ts';
 import { nodeOfRow } from '../catalog/catalog-entries.ts';
-import { CatalogTail, type CatalogTailOptions } from '../catalog/catalog-tail.ts';
+import { CatalogReplication, type CatalogReplicationOptions } from '../catalog/catalog-replication.ts';
 import type { TailDeps } from '../deps.ts';
-import type { Follower } from '../follow/follower.ts';
+import type { PartFollower } from '../follow/part-follower.ts';
 import { stillStands, type Checkpoint } from './checkpoint.ts';
 
 /** What the copier knew of the catalog in the write pause. */
-export interface PausedCatalog extends Pick<CatalogTail, 'rule' | 'term'> {
-  readonly serviceIndexes: NonNullable<CatalogTailOptions['serviceIndexes']>;
+export interface PausedCatalog extends Pick<CatalogReplication, 'rule' | 'term'> {
+  readonly serviceIndexes: NonNullable<CatalogReplicationOptions['serviceIndexes']>;
   readonly checkpoint: Checkpoint;
 }
 
@@ -23,7 +23,7 @@ export interface PausedCatalog extends Pick<CatalogTail, 'rule' | 'term'> {
  */
 export async function closingPass(
   deps: TailDeps,
-  follower: Follower,
+  follower: PartFollower,
   { rule, term, serviceIndexes, checkpoint }: PausedCatalog,
   signal: AbortSignal,
 ): Promise<number> {
@@ -56,7 +56,7 @@ export async function closingPass(
     for (const ofNode of Map.groupBy(records, nodeOfRow).values()) await adopt(ofNode);
   };
   const fork = (): never => fail('Consul was restored');
-  const tail = new CatalogTail(rule, { ...deps, fork }, follower, { term, serviceIndexes, store });
+  const tail = new CatalogReplication(rule, { ...deps, fork }, follower, { term, serviceIndexes, store });
   tail.start();
   try {
     await tail.parts.pass(AbortSignal.any([signal, failed.signal]));

@@ -7,10 +7,10 @@
 // name, all the time and once more in the pause.
 //
 // Rules:
-// P1. The pause has another whole pass unless every gateway has an unbroken record, and the checkpoint still stands. A gateway that
+// K1. The pause has another whole pass unless every gateway has an unbroken record, and the checkpoint still stands. A gateway that
 //     has restarted, is left out or is of release 0.4 has no record.
-// P2. The pause also has a whole pass if that is quick. Then no direct write from before the pause is missed.
-// P3. A direct write of a key that is missed is never taken for a copied one (../../consul/rules/copied-mark.ts). One of the catalog
+// K2. The pause also has a whole pass if that is quick. Then no direct write from before the pause is missed.
+// K3. A direct write of a key that is missed is never taken for a copied one (../../consul/rules/copied-mark.ts). One of the catalog
 //     is adopted after the step (closing-pass.ts).
 
 import { Kind } from '../../../src/state/kinds.ts';
@@ -31,7 +31,7 @@ const keptMs = 30_000;
 export class Comparison {
   readonly tail: RuleTail;
   checkpoint: Checkpoint | undefined;
-  /** Why the pause needs a whole pass (rule P1). */
+  /** Why the pause needs a whole pass (rule K1). */
   whyWhole: string | undefined = 'the comparison before the pause was made by another gateway';
   readonly #deps: TailDeps;
   readonly #id: string;
@@ -148,7 +148,7 @@ export class Comparison {
     return (await Promise.all(this.#gateways.map(askOne))).flat();
   }
 
-  /** Rule P3. */
+  /** Rule K3. */
   async #mark(): Promise<void> {
     const { gateway, phases, stepReader } = this.#deps;
     const { of, prefix } = this.tail.rule;

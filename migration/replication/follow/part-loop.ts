@@ -20,12 +20,15 @@ interface Shared {
   readonly ruleTurns: Slots;
 }
 
-/** Follows one part, by a watch or by polling, and knows how current its copy is (rules F1 to F3 of follower.ts). */
+/** Follows one part, by a watch or by polling, and knows how current its copy is (rules W1 to W3 of part-follower.ts). */
 export class PartLoop implements TableMember, Watcher {
   readonly part: Part;
   /** Every change that Consul acknowledged before this time is stored, if a silent watch can be believed. -Infinity: not known. */
   currentMs: number;
-  /** The same without that belief. */
+  /**
+   * The copy has every change that Consul acknowledged before this time, as a completed read has proved. A silent watch never
+   * advances it, so a cutover may rely on it.
+   */
   provedMs = -Infinity;
   changedMs = 0;
   /** How long the last look took that was no watch. */

@@ -2,7 +2,7 @@ import { Slots } from '../../../src/kernel/slots.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { TailDeps } from '../deps.ts';
 import { describe, retryMsAfter } from '../errors.ts';
-import type { Follower } from './follower.ts';
+import type { PartFollower } from './part-follower.ts';
 import type { Inherited, PartLoop } from './part-loop.ts';
 import type { Part, Role, TableName } from './part.ts';
 import { looksAtOnce, type Table } from './table.ts';
@@ -14,7 +14,7 @@ export class PartSet {
   /** Every change up to this index of Consul is proved to be stored. */
   verifiedThroughIndex = 0;
   readonly #deps: TailDeps;
-  readonly #follower: Follower;
+  readonly #follower: PartFollower;
   readonly #tables: readonly Table[];
   readonly #loops = new Map<Part, PartLoop>();
   /** Only so many parts of a rule queue at their table, so that the initial copy of one rule does not hold up the others. */
@@ -25,7 +25,7 @@ export class PartSet {
   #passes = 0;
   #passProblem: string | undefined;
 
-  constructor(deps: TailDeps, follower: Follower, tables: readonly TableName[]) {
+  constructor(deps: TailDeps, follower: PartFollower, tables: readonly TableName[]) {
     this.#deps = deps;
     this.#follower = follower;
     this.#tables = tables.map((name) => follower.tables[name]);

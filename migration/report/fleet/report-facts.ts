@@ -1,5 +1,5 @@
 import { isCompared, isRehearsalRule, type PhaseRule } from '../../../src/state/migration/phases.ts';
-import type { KeyCopyBack } from '../../reverse/keys/key-copy-back.ts';
+import type { KeyReverseReplication } from '../../reverse/keys/key-reverse-replication.ts';
 import type { BypassControl } from '../bypass/bypass.ts';
 import type { RunFacts } from '../run-facts.ts';
 import type { PartContext, TailControl } from '../../ports/parts.ts';
@@ -18,7 +18,7 @@ export interface ReportFactParts {
   readonly bypass: BypassControl;
   /** Copies from Consul; undefined: this gateway has none. */
   readonly tail: TailControl | undefined;
-  readonly reverse: KeyCopyBack;
+  readonly reverse: KeyReverseReplication;
   readonly rehearsals: LastRehearsal;
   readonly lags: LagSamples;
   /** When the window of the rule with this prefix began. What happened before does not count. */

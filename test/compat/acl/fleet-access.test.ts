@@ -40,7 +40,7 @@ describe("the fleet's own tokens", () => {
       defaultPolicy: 'deny',
       keyListPolicy: false,
       downPolicy: 'extend-cache',
-      nowMs: () => nowMs,
+      fleetMs: () => nowMs,
       tokens: new AgentTokens({ agent_recovery: 'rescue' }, undefined),
       catchUp: new CatchUp({
         confirm: () => {

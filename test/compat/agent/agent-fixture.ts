@@ -220,7 +220,7 @@ export class AgentFixture {
           return () => void this.monitors.delete(monitor);
         },
       },
-      metrics: new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, nowMs: () => this.ports.nowMs() }),
+      metrics: new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, wallMs: () => this.ports.monoMs() }),
       host: { describe: () => Promise.resolve({ Errors: null }) },
       self: { debugConfig: () => ({ GRPCPort: -1 }), stats: () => ({ agent: { checks: '0' } }) },
     };
@@ -229,8 +229,8 @@ export class AgentFixture {
       view: this.store,
       gateway: this.gateway,
       limits: { kvValueBytesMax: 1024, txnBytesMax: 1024, txnOpsMax: 1, sessionTtlMsMin: 0 },
-      nowMs: () => this.ports.nowMs(),
-      monoMs: () => this.ports.nowMs(),
+      fleetMs: () => this.ports.monoMs(),
+      monoMs: () => this.ports.monoMs(),
       agent,
     };
     return parts as RouteContext;

@@ -5,7 +5,7 @@ import { StateFixture } from '../../support/state.ts';
 
 test('the counters of the fleet are read once for all metrics, and anew the next time', async () => {
   const { fleet } = new StateFixture().context.agent;
-  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, nowMs: () => 0 });
+  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, wallMs: () => 0 });
   addFleetMetrics(metrics, fleet);
   const before = fleet.counters();
   const counters = jest.spyOn(fleet, 'counters');
@@ -19,7 +19,7 @@ test('the counters of the fleet are read once for all metrics, and anew the next
 
 test('a gauge follows the links that are down', () => {
   const { fleet } = new StateFixture().context.agent;
-  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, nowMs: () => 0 });
+  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, wallMs: () => 0 });
   addFleetMetrics(metrics, fleet);
   for (const names of [['b', 'c'], []]) {
     Object.assign(fleet, { linksDown: () => names });

@@ -12,7 +12,7 @@ import type { Command } from '../../../src/state/command.ts';
 
 function metricsAt(options: Partial<MetricsOptions> = {}) {
   let now = 1_000_000_005;
-  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, nowMs: () => now, ...options });
+  const metrics = new Metrics({ prefix: 'consul', prometheusRetentionMs: 0, wallMs: () => now, ...options });
   const shown = () => JSON.parse(renderJson(metrics.snapshot())) as Record<string, { Name: string }[]>;
   const advance = (ms: number): void => {
     now += ms;

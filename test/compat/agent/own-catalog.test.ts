@@ -45,7 +45,7 @@ describe("the agent's own node in the catalog", () => {
     const fixture = await AgentFixture.start();
     await register(fixture, { Name: 'web', Check: { TTL: '10m' } });
     const { ports } = fixture;
-    const startedMs = ports.nowMs();
+    const startedMs = ports.monoMs();
     for (let round = 0; round < 2; round++) {
       await fixture.commit({ kind: 'catalog-deregister', node: 'N1', serviceId: '', checkId: '' });
       expect(getNode(fixture.store, 'n1')).toBeUndefined();
@@ -55,7 +55,7 @@ describe("the agent's own node in the catalog", () => {
       expect(fixture.catalogIds()).toEqual(['consul', 'web', 'service:web']);
       expect(coordinateSet(fixture.store, 'n1').size).toBe(1);
     }
-    expect(ports.nowMs()).toBe(startedMs);
+    expect(ports.monoMs()).toBe(startedMs);
   });
 
   test('the node gets a coordinate unless coordinates are off, and a measured coordinate is kept', async () => {

@@ -10,7 +10,7 @@ export class FakePorts implements RunnerPorts {
   #order = 0;
   readonly #timers = new Map<number, { readonly atMs: number; readonly call: () => void }>();
 
-  nowMs(): number {
+  monoMs(): number {
     return this.#nowMs;
   }
 

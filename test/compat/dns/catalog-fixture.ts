@@ -176,7 +176,7 @@ export function serve(
     caller: () => unrestricted,
     execute: () => ({ kind: 'unknown' }),
     random: Math.random,
-    nowMs: Date.now,
+    wallMs: Date.now,
     monoMs: () => performance.now(),
     onDefect: (error) => {
       throw error;

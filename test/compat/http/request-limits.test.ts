@@ -7,7 +7,7 @@ function limiter(config: RequestLimitsConfig) {
   const state = { nowMs: 0, exceeded: 0 };
   const limits = new RequestLimits({
     config: () => config,
-    nowMs: () => state.nowMs,
+    monoMs: () => state.nowMs,
     limits: {
       kvValueBytesMax: 1000,
       txnBytesMax: 1000,

@@ -76,7 +76,7 @@ function gateway(name: string, datacenter = 'dc1'): Made {
     },
     highestIndex: () => replica.highestIndex,
     propose,
-    nowMs: () => 1_700_000_000_000,
+    fleetMs: () => 1_700_000_000_000,
   });
   return {
     store,
@@ -278,7 +278,7 @@ describe('snapshots', () => {
       database: gateway('a').store,
       directory: left,
       highestIndex: () => 1,
-      nowMs: () => 1,
+      fleetMs: () => 1,
       view: new MemoryStore(),
     };
     const facts = {

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
-import { openKeyCopyBack } from '../../../migration/reverse/keys/key-copy-back.ts';
+import { openKeyReverseReplication } from '../../../migration/reverse/keys/key-reverse-replication.ts';
 import { catalogSide } from '../../../migration/report/compare/entries.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { ConsulReader } from '../../../migration/consul/read/consul-reader.ts';
@@ -102,7 +102,7 @@ describeRealConsul('a newer Consul', () => {
     const settings = sourceSettings(newer.url);
     const proxy = new SourceProxy(gateway, settings);
     await new TermKeys(consulOver(proxy)).check({ prefix: '', term: 1 });
-    const part = openKeyCopyBack({ ...partContext(gateway, phases, settings), proxy });
+    const part = openKeyReverseReplication({ ...partContext(gateway, phases, settings), proxy });
     const put = (key: string): Promise<unknown> =>
       gateway.propose({
         kind: 'kv-put',

@@ -2,7 +2,10 @@ import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { ReplicaPhases, ruleAt } from '../../../migration/fleet/replica-phases.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, PartContext, ConsulContext } from '../../../migration/ports/parts.ts';
-import { openTail, type Tail } from '../../../migration/replication/tail.ts';
+import {
+  openConsulReplication,
+  type ConsulReplication,
+} from '../../../migration/replication/consul-replication.ts';
 import type { TailLimits } from '../../../migration/replication/limits.ts';
 import type { TailReader } from '../../../migration/replication/reader/tail-reader.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
@@ -37,7 +40,7 @@ export class TailFixture {
   readonly phases: ReplicaPhases;
   readonly marks: string[] = [];
   readonly commands: Command[] = [];
-  readonly tail: Tail;
+  readonly tail: ConsulReplication;
   members: GatewayMember[] = [{ nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true }];
   isRunner = true;
   /** Whether a dual write of the key is under way. */
@@ -74,7 +77,7 @@ export class TailFixture {
     const settings: MigrationSettings = {
       source,
       sourceId: undefined,
-      holdMsMax: 1,
+      writePauseMsMax: 1,
       lagMsMax: 1,
       reverseKeysMax: 1,
       acl: defaultAclSettings,
@@ -108,7 +111,7 @@ export class TailFixture {
         mark: (what, detail) => this.marks.push(`${what}: ${detail}`),
       },
     };
-    this.tail = openTail(context as ConsulContext, {
+    this.tail = openConsulReplication(context as ConsulContext, {
       isOpen: (key) => this.isOpen(key),
       limits: { ...fastLimits, ...options.limits },
       ...(reader === undefined ? {} : { reader }),

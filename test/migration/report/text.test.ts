@@ -274,7 +274,7 @@ function hostOf(printed: string[]): ReportHost {
   return {
     print: (line) => void printed.push(line),
     complain: (line) => void printed.push(line),
-    nowMs: () => 1_800_000_002_000,
+    wallMs: () => 1_800_000_002_000,
     stdin: () => Promise.resolve(''),
   };
 }

@@ -5,11 +5,11 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../support/live-gateway.ts';
 import { chanceOf, FleetModel, names, type FleetModelOptions } from './model-fleet.ts';
 
-const holdMsMax = 2000;
+const writePauseMsMax = 2000;
 async function move(fleet: FleetModel): Promise<MoveOutcome> {
   const from = ruleOf('kv', 'app/', fleet.phase, { step: 5, term: 1 });
   const to = fleet.phase === 'cutover' ? 'local-reads' : 'cutover';
-  return moveAuthority({ of: 'kv', prefix: 'app/', from, to, holdMsMax }, fleet.actions());
+  return moveAuthority({ of: 'kv', prefix: 'app/', from, to, writePauseMsMax }, fleet.actions());
 }
 
 describe('a move of authority', () => {
@@ -83,7 +83,7 @@ describe('a move of authority', () => {
     const actions = fleet.actions();
     let [rounds, lateMs] = [0, 0];
     const outcome = await moveAuthority(
-      { of: 'kv', prefix: 'app/', from, to: 'local-reads', holdMsMax },
+      { of: 'kv', prefix: 'app/', from, to: 'local-reads', writePauseMsMax },
       {
         ...actions,
         monoMs: () => actions.monoMs() + lateMs,
@@ -102,7 +102,7 @@ describe('a move of authority', () => {
     const from = ruleOf('kv', 'app/', 'local-reads', { step: 5 });
     const actions = { ...fleet.actions(), sourceIndex: () => 5_000_000 };
     const outcome = await moveAuthority(
-      { of: 'kv', prefix: 'app/', from, to: 'cutover', holdMsMax },
+      { of: 'kv', prefix: 'app/', from, to: 'cutover', writePauseMsMax },
       actions,
     );
     expect(outcome).toMatchObject({
@@ -114,7 +114,7 @@ describe('a move of authority', () => {
   test('is made although indexes fall, if the operator has skipped their gate', async () => {
     const from = ruleOf('kv', 'app/', 'local-reads', { step: 5 });
     const outcome = await moveAuthority(
-      { of: 'kv', prefix: 'app/', from, to: 'cutover', holdMsMax, acceptsLowerIndexes: true },
+      { of: 'kv', prefix: 'app/', from, to: 'cutover', writePauseMsMax, acceptsLowerIndexes: true },
       { ...fleetOf(quick).actions(), sourceIndex: () => 5_000_000 },
     );
     expect(outcome.kind).toBe('moved');
@@ -127,7 +127,7 @@ describe('a move of authority', () => {
     const actions = { ...fleet.actions(), stage: (stage: string) => void stages.push(stage) };
     const untilLeasesExpire = (): Promise<void> => Promise.resolve(void stages.push('leases expire'));
     const outcome = await moveAuthority(
-      { of: 'kv', prefix: 'app/', from, to: 'cutover', holdMsMax },
+      { of: 'kv', prefix: 'app/', from, to: 'cutover', writePauseMsMax },
       { ...actions, untilLeasesExpire },
     );
     expect(outcome.kind).toBe('moved');

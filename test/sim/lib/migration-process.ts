@@ -23,7 +23,7 @@ export interface MigrationProcessOptions {
   readonly time: VirtualTime;
   readonly log: (fields: object, text: string) => void;
   readonly onDefect: (error: unknown) => void;
-  readonly holdMsMax: number;
+  readonly writePauseMsMax: number;
   readonly requestsPerSecondMax: number;
   readonly shadowPercent: number;
   readonly lagMsMax: number;
@@ -60,7 +60,7 @@ export class MigrationProcess {
               timeoutMs: 10_000,
             },
             sourceId: undefined,
-            holdMsMax: options.holdMsMax,
+            writePauseMsMax: options.writePauseMsMax,
             lagMsMax: options.lagMsMax,
             reverseKeysMax: 10_000,
             shadowPercent: options.shadowPercent,
@@ -74,7 +74,7 @@ export class MigrationProcess {
           random: () => options.life.rng.float(),
           secret: Buffer.from(options.life.rng.split('secret').hex(64), 'hex'),
           fleet: this.#process,
-          metrics: new Metrics({ prefix: 'sim', prometheusRetentionMs: 0, nowMs: () => 0 }),
+          metrics: new Metrics({ prefix: 'sim', prometheusRetentionMs: 0, wallMs: () => 0 }),
           log: { child: () => this.#log() } as never,
           routeContext: () => this.#context,
           dataDir: undefined,
@@ -123,10 +123,10 @@ export class MigrationProcess {
 
   /** A DNS query for addresses. `done` gets `ok`, or the name of the error. */
   lookUp(name: string, done: (outcome: string) => void): void {
-    const { view, nowMs, monoMs } = this.#context;
+    const { view, fleetMs, monoMs } = this.#context;
     const handler = new QueryHandler({
       view,
-      nowMs,
+      wallMs: fleetMs,
       monoMs,
       scheduler,
       config: defaultDnsConfig,

@@ -24,7 +24,7 @@ const relayEveryMs = 400;
 const lateMsMax = 5000;
 /** After this time without an answer the operator goes on. */
 const operatorPatienceMs = 5000;
-const holdMsMax = 2000;
+const writePauseMsMax = 2000;
 
 /**
  * A live migration of some prefixes from a source Consul, with the gateways' real code: an operator walks them through the
@@ -119,7 +119,7 @@ export class Migration {
         time: this.time,
         log,
         onDefect: (error) => this.#fleet.observer.problem(`${gateway.name}: a route threw ${String(error)}`),
-        holdMsMax,
+        writePauseMsMax,
         requestsPerSecondMax: this.#fleet.plan.requestsPerSecondMax,
         shadowPercent: this.#fleet.plan.shadowPercent,
         lagMsMax: this.#fleet.plan.lagMsMax ?? 60_000,

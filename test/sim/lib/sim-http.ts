@@ -68,7 +68,7 @@ export function contextOf({ gateway, rng }: Life): RouteContext {
     },
     limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 64, sessionTtlMsMin: 10_000 },
     freshness: freshnessCheck(port),
-    nowMs: port.clock.fleetMs,
+    fleetMs: port.clock.fleetMs,
     monoMs: port.clock.monoMs,
     newId: () => `${rng.hex(8)}-${rng.hex(4)}-4${rng.hex(3)}-8${rng.hex(3)}-${rng.hex(12)}`,
   };

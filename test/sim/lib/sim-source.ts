@@ -1,6 +1,6 @@
 import { routeTable } from '../../../compat/routes/table.ts';
 import type { Method, Read, RouteResult } from '../../../compat/wire/http.ts';
-import { answerHere } from '../../../compat/routes/answer-here.ts';
+import { serveLocally } from '../../../compat/routes/serve-locally.ts';
 import { Router } from '../../../compat/http/router.ts';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
@@ -108,7 +108,7 @@ export class SimSource {
     const match = router.match(request.path);
     if (match === undefined) throw new Error(`the source has no ${method} ${path}`);
     const { context } = this.#state;
-    const result = answerHere({ request: { ...request, rest: match.rest }, route: match.route, context });
+    const result = serveLocally({ request: { ...request, rest: match.rest }, route: match.route, context });
     if (result.kind === 'deferred') {
       void result.reply.then((made) => reply(this.#write(made, path)));
       return () => {};

@@ -104,7 +104,7 @@ export class World {
     const { loop, machine, port } = gateway.process;
     const { queue } = this.fleet;
     const ports = {
-      nowMs: () => gateway.now.monoMs,
+      monoMs: () => gateway.now.monoMs,
       setTimer: (afterMs: number, call: () => void) => {
         let isCancelled = false;
         queue.after(afterMs, () => gateway.run === run && gateway.whenAwake(() => isCancelled || call()));
@@ -137,7 +137,7 @@ export class World {
       massFailureShare: 0.9,
       criticalMsMax: this.#options.criticalMsMax ?? Infinity,
       newId: () => this.rng.hex(32),
-      wallMs: () => gateway.now.wallUs / 1000,
+      fleetMs: () => gateway.now.wallUs / 1000,
       ports,
       log: { ...silent, error: (_, message) => this.alerts.push(`${gateway.name}: ${message}`) },
     });
@@ -205,7 +205,7 @@ export class SimHost {
     const { fleet, rng } = this.#world;
     const run = (this.#run += 1);
     const ports: RunnerPorts = {
-      nowMs: () => fleet.nowMs,
+      monoMs: () => fleet.nowMs,
       random: () => rng.float(),
       setTimer: (afterMs, call) => {
         let isCancelled = false;

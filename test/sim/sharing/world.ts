@@ -1,7 +1,7 @@
 import { atOnce } from '../../../src/kernel/steps.ts';
 import type { CallResult } from '../../../src/node/requests/calls.ts';
 import { defaultBudgets, type BudgetSettings } from '../../../src/sharing/budgets.ts';
-import { Follower } from '../../../src/sharing/follower.ts';
+import { FeedFollower } from '../../../src/sharing/feed-follower.ts';
 import { Home } from '../../../src/sharing/home.ts';
 import { fetchedSchema, requestSchema, watchedSchema, type Fetched } from '../../../src/sharing/messages.ts';
 import { copiedRows, sharedRows, type RowSource } from '../../../src/sharing/row-sources.ts';
@@ -29,7 +29,7 @@ export class SimGateway {
   isCut = false;
   /** It gets nothing from the other gateway, and has had everything until this time. */
   stalledSinceMs: number | undefined;
-  #life: { readonly home: Home; readonly follower: Follower; isOver: boolean };
+  #life: { readonly home: Home; readonly follower: FeedFollower; isOver: boolean };
 
   constructor(datacenter: Datacenter, name: string) {
     this.id = this.name = name;
@@ -46,7 +46,7 @@ export class SimGateway {
     return this.#life.home;
   }
 
-  get follower(): Follower {
+  get follower(): FeedFollower {
     return this.#life.follower;
   }
 
@@ -86,7 +86,7 @@ export class SimGateway {
     return result;
   }
 
-  #start(): { readonly home: Home; readonly follower: Follower; isOver: boolean } {
+  #start(): { readonly home: Home; readonly follower: FeedFollower; isOver: boolean } {
     const { datacenter } = this;
     const { world } = datacenter;
     const ports = {
@@ -109,11 +109,11 @@ export class SimGateway {
           return Promise.resolve(this.isWriter || this.stalledSinceMs === undefined ? undefined : 'stalled');
         },
       }),
-      follower: new Follower({
+      follower: new FeedFollower({
         ...ports,
         valueBytesMax,
         budgets: world.budgets,
-        nowMs: () => datacenter.wallMs,
+        wallMs: () => datacenter.wallMs,
         isWriter: () => this.isWriter,
         propose: (command) => new Promise((resolve) => ports.after(2, () => resolve(this.do(command)))),
         gatewaysOf: (name) => world.datacenter(name).gateways,

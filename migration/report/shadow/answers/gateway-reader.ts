@@ -1,5 +1,5 @@
 import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
-import { answerHere, type Asked } from '../../../../compat/routes/answer-here.ts';
+import { serveLocally, type RoutedRequest } from '../../../../compat/routes/serve-locally.ts';
 import { Router } from '../../../../compat/http/router.ts';
 import type { RouteContext } from '../../../../compat/routes/context.ts';
 import type { Route } from '../../../../compat/routes/route.ts';
@@ -31,7 +31,7 @@ export interface GatewayReader {
   /** The gateway as a connection, which readers of Consul's whole API take. It shows everything. */
   readonly connection: Requester;
   /** A request as the router would hand it to its route. Undefined: it names no endpoint, or the gateway does not respond yet. */
-  readonly asked: (request: InProcessRequest) => Asked | undefined;
+  readonly asked: (request: InProcessRequest) => RoutedRequest | undefined;
 }
 
 type InProcessRequest = Pick<ApiRequest, 'method' | 'body' | 'caller' | 'token'> & { readonly url: string };
@@ -48,7 +48,7 @@ export function openGatewayReader({ gateway, routes, context }: GatewayReaderOpt
 
   const handle = (method: Method, url: string, body: Uint8Array, caller: Caller): RouteResult | undefined => {
     const asked = askedInProcess(router, context(), { method, url, body, caller, token: '' });
-    return asked && answerHere(asked);
+    return asked && serveLocally(asked);
   };
 
   /** Makes little more of a body than `bytesMax`. */
@@ -97,7 +97,7 @@ function askedInProcess(
   router: Router,
   context: RouteContext | undefined,
   { url, ...given }: InProcessRequest,
-): Asked | undefined {
+): RoutedRequest | undefined {
   const cut = url.indexOf('?');
   const path = decodeURIComponent(cut < 0 ? url : url.slice(0, cut));
   const match = router.match(path);

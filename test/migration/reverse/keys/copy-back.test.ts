@@ -2,7 +2,10 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { encodeKv } from '../../../../src/state/values.ts';
-import { openKeyCopyBack, type KeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
+import {
+  openKeyReverseReplication,
+  type KeyReverseReplication,
+} from '../../../../migration/reverse/keys/key-reverse-replication.ts';
 import { mismatchOf } from '../../../../migration/report/compare/entries.ts';
 import { SideReader } from '../../../../migration/report/compare/side-reader.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
@@ -27,7 +30,7 @@ describeRealConsul('after a cutover', () => {
   let gateway: LiveGateway;
   let phases: FakePhases;
   let proxy: SourceProxy;
-  let part: KeyCopyBack;
+  let part: KeyReverseReplication;
   let bypassed: string[];
   let openNames: readonly string[];
   let onOpenChange: () => void;
@@ -37,9 +40,9 @@ describeRealConsul('after a cutover', () => {
   let run = 0;
   let prefix = '';
 
-  const open = (): KeyCopyBack => {
+  const open = (): KeyReverseReplication => {
     const context = partContext(gateway, phases, sourceSettings(consul.url));
-    return openKeyCopyBack({
+    return openKeyReverseReplication({
       ...context,
       consul: consulOver(proxy),
       openGateways: {

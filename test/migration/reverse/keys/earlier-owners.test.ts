@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { openKeyCopyBack } from '../../../../migration/reverse/keys/key-copy-back.ts';
+import { openKeyReverseReplication } from '../../../../migration/reverse/keys/key-reverse-replication.ts';
 import { writeTogether } from '../../../../migration/reverse/keys/source-writes.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { TermKeys } from '../../../../migration/consul/write/term-keys.ts';
@@ -44,7 +44,7 @@ describeRealConsul('a new owner of a zone that is copied back', () => {
       await gateway.propose({ kind: 'zone-delegate', prefix, toNodeId: id });
       await gateway.propose({ kind: 'zone-takeover', prefix, reason: 'a test' });
       const phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: id }));
-      const part = openKeyCopyBack({ ...partContext(gateway, phases, settings), proxy });
+      const part = openKeyReverseReplication({ ...partContext(gateway, phases, settings), proxy });
       part.start();
       try {
         expect(await part.drained(prefix, 10_000)).toBe(true);

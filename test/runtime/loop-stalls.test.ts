@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals';
-import { LoopHolds, type Hold } from '../../src/runtime/loop-holds.ts';
+import { LoopStalls, type Hold } from '../../src/runtime/loop-stalls.ts';
 
-function clocked(): { now: { ms: number }; long: Hold[]; holds: LoopHolds } {
+function clocked(): { now: { ms: number }; long: Hold[]; holds: LoopStalls } {
   const now = { ms: 0 };
   const long: Hold[] = [];
-  const holds = new LoopHolds({ nowMs: () => now.ms, longMs: 100, onLong: (hold) => long.push(hold) });
+  const holds = new LoopStalls({ monoMs: () => now.ms, longMs: 100, onLong: (hold) => long.push(hold) });
   return { now, long, holds };
 }
 

@@ -25,7 +25,7 @@ const agesMsMax = 1500;
 const lookMs = 250;
 
 /** Runs the copies of this datacenter while this gateway is their writer. Without copies it has no timer and writes nothing. */
-export class Follower {
+export class FeedFollower {
   readonly #ports: FollowerPorts;
   readonly #budgets: Budgets;
   readonly #loops = new Map<string, CopyLoop>();
@@ -92,12 +92,12 @@ export class Follower {
   }
 
   #writeAges(): void {
-    const { monoMs, nowMs, propose, onDefect } = this.#ports;
+    const { monoMs, wallMs, propose, onDefect } = this.#ports;
     const isDue = monoMs() - this.#agesMs >= (this.#hasNews ? agesMsMin : agesMsMax);
     if (!isDue || this.#isWritingAges || this.#loops.size === 0) return;
     [this.#agesMs, this.#hasNews, this.#isWritingAges] = [monoMs(), false, true];
     const copies = Object.fromEntries([...this.#loops].map(([id, { progress }]) => [id, progress]));
-    propose({ kind: 'copy-ages', progress: { writtenMs: nowMs(), copies } })
+    propose({ kind: 'copy-ages', progress: { writtenMs: wallMs(), copies } })
       .finally(() => (this.#isWritingAges = false))
       .catch(onDefect);
   }

@@ -33,7 +33,7 @@ import { until } from '../../../src/kernel/clock.ts';
  * Replicates keys to Consul from a cutover until `final`, so that a rollback is possible. Each gateway does this for the zones
  * that it owns, or whose group it leads.
  */
-export interface KeyCopyBack extends MigrationPart {
+export interface KeyReverseReplication extends MigrationPart {
   /** Undefined: this gateway runs no reverse replication for the prefix. */
   state(prefix: string): KeyCopyBackState | undefined;
   /** Resolves once everything was compared and copied; to false where that takes longer than `waitMs`. */
@@ -68,10 +68,10 @@ export interface KeyCopyBack extends MigrationPart {
 const handOverMs = 10_000;
 
 /** `untilApplied`: resolves once all gateways have applied the step of a rule, or have had their time. */
-export function openKeyCopyBack(
+export function openKeyReverseReplication(
   context: PartContext,
   untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
-): KeyCopyBack {
+): KeyReverseReplication {
   const { gateway, phases, settings, evidence } = context;
   const store = new CopyBackStore(gateway, async ({ key, contested }) => {
     if (hasConsul(context)) await writeMark(context.consul, key, contested);

@@ -8,7 +8,7 @@ import type { ReadOptions } from '../wire/read-options.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 
 /** A request with the route that this gateway has for it. */
-export interface Asked {
+export interface RoutedRequest {
   readonly request: ApiRequest;
   readonly route: Route;
   readonly context: RouteContext;
@@ -16,17 +16,17 @@ export interface Asked {
   readonly options: ReadOptions;
 }
 
-type Routed = Omit<Asked, 'options'>;
+type Routed = Omit<RoutedRequest, 'options'>;
 
 /** What this gateway itself answers the caller: every request that it does not pass on goes through here. */
-export function answerHere(asked: Routed, fresh?: Fresh): RouteResult {
+export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
   const { request, route, context } = asked;
   const handler = route.methods[request.method];
   if (handler === undefined) return failure(405, `method ${request.method} not allowed`);
   return refusalHere(asked) ?? handler(request, context, fresh);
 }
 
-/** What must pass the freshness check before `answerHere`. Nobody is asked for a request that is refused anyway. */
+/** What must pass the freshness check before `serveLocally`. Nobody is asked for a request that is refused anyway. */
 export function scopesToCheck(asked: Routed): readonly ReadScope[] {
   const { request, route } = asked;
   return request.method === 'GET' && route.reads && refusalHere(asked) === undefined

@@ -4,9 +4,8 @@ export interface Hold {
   readonly ms: number;
 }
 
-export interface LoopHoldsOptions {
-  /** Monotonic. */
-  readonly nowMs: () => number;
+export interface LoopStallsOptions {
+  readonly monoMs: () => number;
   /** Called for each hold of at least `longMs`. */
   readonly onLong: (hold: Hold) => void;
   readonly longMs: number;
@@ -26,8 +25,8 @@ const partMsMin = 2;
 const none: Hold = { what: 'nothing', ms: 0 };
 
 /** Knows what holds the event loop: while one piece of work runs, nobody else is served. */
-export class LoopHolds {
-  readonly #options: LoopHoldsOptions;
+export class LoopStalls {
+  readonly #options: LoopStallsOptions;
   #depth = 0;
   /** How long named work has run since the last `beat`. */
   #namedMs = 0;
@@ -37,26 +36,26 @@ export class LoopHolds {
   #longest = none;
   #longestBefore = none;
 
-  constructor(options: LoopHoldsOptions) {
+  constructor(options: LoopStallsOptions) {
     this.#options = options;
   }
 
   /** The longest hold of the last 10 to 20 seconds. */
   get longest(): Hold {
-    this.#turn(this.#options.nowMs());
+    this.#turn(this.#options.monoMs());
     return this.#longest.ms >= this.#longestBefore.ms ? this.#longest : this.#longestBefore;
   }
 
   /** Runs a piece of work, which may be a part of a longer one. `what` names it, where that is of interest. */
   during<T>(what: () => string, work: () => T): T {
-    const { nowMs } = this.#options;
-    const beganMs = nowMs();
+    const { monoMs } = this.#options;
+    const beganMs = monoMs();
     this.#depth += 1;
     try {
       return work();
     } finally {
       this.#depth -= 1;
-      const now = nowMs();
+      const now = monoMs();
       const ms = now - beganMs;
       if (this.#depth > 0) {
         if (ms > this.#part.ms && ms >= partMsMin) this.#part = { what: what(), ms };
@@ -71,7 +70,7 @@ export class LoopHolds {
 
   /** A timer has come so much too late. What named work does not explain of that, other work has caused. */
   beat(lateMs: number): void {
-    this.#turn(this.#options.nowMs());
+    this.#turn(this.#options.monoMs());
     if (lateMs > this.#namedMs) this.#end(() => unnamed, lateMs - this.#namedMs);
     this.#namedMs = 0;
   }
@@ -93,7 +92,7 @@ export class LoopHolds {
 }
 
 /** Has `holds` learn of work that does not name itself. Answers how to stop. */
-export function startBeats(holds: LoopHolds): () => void {
+export function startBeats(holds: LoopStalls): () => void {
   let lastMs: number | undefined;
   const timer = setInterval(() => {
     const nowMs = performance.now();

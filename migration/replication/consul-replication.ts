@@ -26,7 +26,7 @@ import type {
   ConsulContext,
 } from '../ports/parts.ts';
 import { isOver } from '../ports/is-over.ts';
-import { KeyTail } from './keys/key-tail.ts';
+import { KeyReplication } from './keys/key-replication.ts';
 import { defaultTailLimits, type TailLimits } from './limits.ts';
 import { TailRun } from './tail-run.ts';
 import { Throttles } from './throttles.ts';
@@ -37,7 +37,7 @@ import type { Role } from './follow/part.ts';
 import type { PartsStatus } from '../status.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
-export interface Tail extends MigrationPart<PartsStatus['tail']>, TailControl {
+export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, TailControl {
   /** Keys whose lock a session of Consul holds. Only the copier knows them. */
   heldLocks(): ReadonlySet<string>;
   /** Takes the other cluster that responds at Consul's address as the Consul to migrate. False: there is none. */
@@ -54,11 +54,11 @@ export interface TailOptions {
   readonly reader?: TailReader;
 }
 
-export function openTail(context: ConsulContext, options: TailOptions = {}): Tail {
+export function openConsulReplication(context: ConsulContext, options: TailOptions = {}): ConsulReplication {
   return new LiveTail(context, options);
 }
 
-class LiveTail implements Tail {
+class LiveTail implements ConsulReplication {
   readonly #context: ConsulContext;
   readonly #options: TailOptions;
   readonly #limits: TailLimits;
@@ -226,7 +226,7 @@ class LiveTail implements Tail {
         const progress = this.progress(of, prefix);
         const tail = run?.tail(of, prefix);
         if (progress === undefined || tail === undefined) return [];
-        const details = tail instanceof KeyTail ? keyDetails(tail) : { counts: tail.counts };
+        const details = tail instanceof KeyReplication ? keyDetails(tail) : { counts: tail.counts };
         // The names of uncopied keys are shown only with the rule's status, where they are filtered by the caller's token.
         const { uncopied: _, ...counts } = progress;
         return [{ of, prefix, line: lineOf(prefix, progress), ...counts, ...details }];
@@ -255,8 +255,8 @@ class LiveTail implements Tail {
     ];
   }
 
-  #kvTails(): readonly KeyTail[] {
-    return (this.#run?.tails ?? []).filter((tail) => tail instanceof KeyTail);
+  #kvTails(): readonly KeyReplication[] {
+    return (this.#run?.tails ?? []).filter((tail) => tail instanceof KeyReplication);
   }
 
   /** Starts or stops copying as the settings say. One change after the other. */
@@ -297,7 +297,7 @@ function finite(ms: number): number | undefined {
   return Number.isFinite(ms) ? ms : undefined;
 }
 
-function keyDetails({ counts, table, parts, content, uncopied, breaker }: KeyTail): object {
+function keyDetails({ counts, table, parts, content, uncopied, breaker }: KeyReplication): object {
   return {
     counts,
     leaves: table.all.length,

@@ -7,11 +7,11 @@
 // transport only sets the number of watches.
 //
 // Rules:
-// F1. A look proves that the copy of its part has every change from before the look was sent.
-// F2. A table index that has not moved since a look extends that proof to the time when the index was asked for.
-// F3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
-//     only on F1 and F2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
-// F4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
+// W1. A look proves that the copy of its part has every change from before the look was sent.
+// W2. A table index that has not moved since a look extends that proof to the time when the index was asked for.
+// W3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
+//     only on W1 and W2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
+// W4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
 
 import type { Slots } from '../../../src/kernel/slots.ts';
 import { Task } from '../../../src/kernel/task.ts';
@@ -21,11 +21,11 @@ import type { Part, TableName } from './part.ts';
 import { Table } from './table.ts';
 import { Watches } from './watches.ts';
 
-/** What a request counts for in the pace of rule F4, beside its response. */
+/** What a request counts for in the pace of rule W4, beside its response. */
 const requestBytes = 2000;
 
 /** Follows the parts of all rules, which share the watches and the table indexes. */
-export class Follower {
+export class PartFollower {
   readonly tables: Readonly<Record<TableName, Table>>;
   readonly watches: Watches;
   readonly #deps: TailDeps;
@@ -71,7 +71,7 @@ export class Follower {
     await Promise.all(tasks.map((task) => task.runUntil(signal)));
   }
 
-  /** Rule F4. A small Consul is compared about twice a minute, and one with 300 MB in four hours. */
+  /** Rule W4. A small Consul is compared about twice a minute, and one with 300 MB in four hours. */
   async #scrub(): Promise<number> {
     const { gateway, limits, signal } = this.#deps;
     await gateway.clock.sleep(limits.waitMs, signal);

@@ -1,4 +1,4 @@
-// Replication of the catalog from Consul, under the rules R1 to R3 of ../tail.ts.
+// Replication of the catalog from Consul, under the rules R1 to R3 of ../consul-replication.ts.
 //
 // Promise: the gateways converge on Consul's nodes, services, checks and prepared queries. The gateways' own nodes are left
 // alone.
@@ -32,7 +32,7 @@ import { pathOf, type WriteTarget } from '../../consul/rules/write-target.ts';
 import { Committer, noCounts, type TailCounts } from '../committer.ts';
 import type { TailDeps } from '../deps.ts';
 import { orAborted } from '../errors.ts';
-import type { Follower } from '../follow/follower.ts';
+import type { PartFollower } from '../follow/part-follower.ts';
 import { PartSet } from '../follow/part-set.ts';
 import { restAfter } from '../limits.ts';
 import type { CatalogItem } from '../reader/tail-reader.ts';
@@ -59,7 +59,7 @@ const namesCost = 10;
 const [shortAuditCost, shortAuditRestMsMax] = [6, 5000];
 const [nodeTopic, serviceTopic] = [topic.node(''), topic.service('')];
 
-export interface CatalogTailOptions {
+export interface CatalogReplicationOptions {
   /** The term under which the catalog is lent to Consul. */
   readonly term: number;
   /** Those of the tail that this one follows. */
@@ -70,13 +70,13 @@ export interface CatalogTailOptions {
   readonly serviceIndexes?: ReadonlyMap<string, number | undefined>;
 }
 
-export class CatalogTail implements RuleTail {
+export class CatalogReplication implements RuleTail {
   readonly rule: PhaseRule;
   readonly timeline: number;
   readonly term: number;
   readonly parts: PartSet;
   readonly #deps: TailDeps;
-  readonly #options: CatalogTailOptions;
+  readonly #options: CatalogReplicationOptions;
   readonly #stop = new AbortController();
   readonly #commits: Committer;
   readonly #copier: CatalogCopier;
@@ -93,7 +93,7 @@ export class CatalogTail implements RuleTail {
   readonly #unread = new Set<string>();
   #running: Promise<void> | undefined;
 
-  constructor(rule: PhaseRule, deps: TailDeps, follower: Follower, options: CatalogTailOptions) {
+  constructor(rule: PhaseRule, deps: TailDeps, follower: PartFollower, options: CatalogReplicationOptions) {
     const { signal } = this.#stop;
     const [timeline, term] = [deps.timeline(), options.term];
     setMaxListeners(0, signal);

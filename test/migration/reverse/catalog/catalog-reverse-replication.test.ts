@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import {
-  type CatalogExportPart,
-  openCatalogExport,
-} from '../../../../migration/reverse/catalog/catalog-export.ts';
+  type CatalogReverseReplication,
+  openCatalogReverseReplication,
+} from '../../../../migration/reverse/catalog/catalog-reverse-replication.ts';
 import { decodeDefinition } from '../../../../compat/prepared-query/definition.ts';
 import { GoFields } from '../../../../compat/wire/go-json.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
@@ -30,7 +30,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
   let gateway: LiveGateway;
   let phases: FakePhases;
   let proxy: SourceProxy;
-  let exported: CatalogExportPart;
+  let exported: CatalogReverseReplication;
   beforeAll(async () => {
     consul = await startRealConsul();
     source = new FleetClient(consul.url);
@@ -42,7 +42,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     const settings = sourceSettings(consul.url);
     proxy = new SourceProxy(gateway, settings);
     const context = partContext(gateway, phases, settings);
-    exported = openCatalogExport(
+    exported = openCatalogReverseReplication(
       { ...context, consul: consulOver(proxy, settings.token) },
       { isDecidedHere: (row) => row.term > 0 },
     );
@@ -378,7 +378,7 @@ describeRealConsul('the export of the catalog to a Consul that refuses some of i
   let consul: RealConsul;
   let gateway: LiveGateway;
   let proxy: SourceProxy;
-  let exported: CatalogExportPart;
+  let exported: CatalogReverseReplication;
   /** With all rights, since requests without a token have those of the agent's default token. */
   const atSource = async (method: string, path: string, body?: object): Promise<unknown> => {
     const answer = await fetch(`${consul.url}${path}`, { method, body: JSON.stringify(body) ?? null });
@@ -411,7 +411,7 @@ describeRealConsul('the export of the catalog to a Consul that refuses some of i
     const settings = sourceSettings(consul.url, { token: token.SecretID });
     proxy = new SourceProxy(gateway, settings);
     const context = partContext(gateway, new FakePhases(ruleOf('catalog', '', 'passthrough')), settings);
-    exported = openCatalogExport(
+    exported = openCatalogReverseReplication(
       { ...context, consul: consulOver(proxy, settings.token) },
       { isDecidedHere: (row) => row.term > 0 },
     );

@@ -12,7 +12,7 @@ const textOf = ({ definition, token }: LocalCheck): string =>
   JSON.stringify([encodeCheckDefinition(definition), token]);
 
 /** Keeps a light agent's registrations equal to those of Consul's agent, which programs go on using until it has left. */
-export class Follower {
+export class AgentFileFollower {
   readonly #config: AgentConfig;
   readonly #local: LocalAgent;
   /** The last update of each TTL check that was taken over. */

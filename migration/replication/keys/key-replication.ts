@@ -1,4 +1,4 @@
-// Replication of keys from Consul, under the rules R1 to R4 of ../tail.ts.
+// Replication of keys from Consul, under the rules R1 to R4 of ../consul-replication.ts.
 //
 // Promise: every change below a rule's prefix is found, with responses of bounded size.
 //
@@ -25,7 +25,7 @@ import { Committer, noCounts, type TailCounts } from '../committer.ts';
 import { DeleteBreaker } from '../delete-breaker.ts';
 import type { TailDeps } from '../deps.ts';
 import { orAborted } from '../errors.ts';
-import type { Follower } from '../follow/follower.ts';
+import type { PartFollower } from '../follow/part-follower.ts';
 import { PartSet } from '../follow/part-set.ts';
 import type { RuleTail } from '../rule-tail.ts';
 import { DeletedTrees } from './deleted-trees.ts';
@@ -44,7 +44,7 @@ const recheckedMax = 1024;
 /** The more leaves there are, the less often they are stored. */
 const cursorMsPerLeaf = 5;
 
-export class KeyTail implements RuleTail, AuditHost {
+export class KeyReplication implements RuleTail, AuditHost {
   readonly rule: PhaseRule;
   readonly timeline: number;
   readonly deps: TailDeps;
@@ -53,7 +53,7 @@ export class KeyTail implements RuleTail, AuditHost {
   readonly breaker: DeleteBreaker;
   readonly copier: KeyCopier;
   readonly cursor: KvCursor;
-  readonly #follower: Follower;
+  readonly #follower: PartFollower;
   readonly #audit: NameAudit;
   readonly #commits: Committer;
   readonly #stop = new AbortController();
@@ -68,7 +68,7 @@ export class KeyTail implements RuleTail, AuditHost {
   #toldUncertainty: string | undefined;
 
   /** `basis`: as for `KvCursor`. `counts`: those of the tail that this one follows. */
-  constructor(rule: PhaseRule, deps: TailDeps, follower: Follower, basis: string, counts?: TailCounts) {
+  constructor(rule: PhaseRule, deps: TailDeps, follower: PartFollower, basis: string, counts?: TailCounts) {
     const { signal } = this.#stop;
     setMaxListeners(0, signal);
     this.rule = rule;

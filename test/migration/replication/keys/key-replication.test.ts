@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { KeyTail } from '../../../../migration/replication/keys/key-tail.ts';
+import { KeyReplication } from '../../../../migration/replication/keys/key-replication.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../src/state/migration/mirror.ts';
 import { rehearsalPrefix } from '../../../../src/state/migration/phases.ts';
@@ -69,7 +69,7 @@ describe('the tail of keys', () => {
 
   test('does not begin again when a rehearsal leaves its zone behind', async () => {
     const fixture = await mirrored({ a: '1' });
-    const starts = jest.spyOn(KeyTail.prototype, 'start');
+    const starts = jest.spyOn(KeyReplication.prototype, 'start');
     expect(fixture.step('kv', rehearsalPrefix, 'mirror').kind).toBe('migration');
     await until(() => fixture.tail.progress('kv', rehearsalPrefix)?.backfilled === true);
     expect(fixture.step('kv', rehearsalPrefix, 'passthrough').kind).toBe('migration');
@@ -78,7 +78,9 @@ describe('the tail of keys', () => {
     expect(fixture.phases.ofKey(rehearsalPrefix)?.prefix).toBe('');
     source.set('a', '2');
     await caughtUp(fixture);
-    expect(starts.mock.contexts.map((tail) => (tail as KeyTail).rule.prefix)).toEqual([rehearsalPrefix]);
+    expect(starts.mock.contexts.map((tail) => (tail as KeyReplication).rule.prefix)).toEqual([
+      rehearsalPrefix,
+    ]);
     starts.mockRestore();
   });
 

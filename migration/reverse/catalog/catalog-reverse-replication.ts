@@ -48,7 +48,7 @@ export interface ExportOptions {
   readonly isDecidedHere: (row: Row) => boolean;
 }
 
-export interface CatalogExportPart extends MigrationPart {
+export interface CatalogReverseReplication extends MigrationPart {
   /** How far Consul is behind. Undefined: another gateway does the export. */
   state(): ExportState | undefined;
   /**
@@ -73,11 +73,14 @@ export interface ExportState {
  * after the catalog's cutover every change. The copier does it for all, since its replica has everything. A gateway or light agent
  * that fails is shown as critical.
  */
-export function openCatalogExport(context: ConsulContext, options: ExportOptions): CatalogExportPart {
+export function openCatalogReverseReplication(
+  context: ConsulContext,
+  options: ExportOptions,
+): CatalogReverseReplication {
   return new CatalogExport(context, options);
 }
 
-class CatalogExport implements CatalogExportPart {
+class CatalogExport implements CatalogReverseReplication {
   readonly #context: ConsulContext;
   readonly #options: ExportOptions;
   readonly #stops: (() => void)[] = [];
