@@ -3,7 +3,7 @@ const pure =
   '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/((consul|replication|reverse|locks|report)/rules|report/evidence))/';
 
 /** The folders of a migration that know its phases, and tell the others what to do. */
-const deciding = 'routing|dual-write|steps|gates|acl|fleet|operators|report/fleet';
+const deciding = 'routing|dual-write|steps|gates|acl|fleet|operators';
 
 /** Belongs to the process, as the event loop does, and not to a gateway. */
 const scheduler = '^src/runtime/scheduler';
@@ -97,13 +97,13 @@ module.exports = {
       name: 'src-knows-no-upper-layer',
       severity: 'error',
       from: { path: '^src/' },
-      to: { path: '^(compat|migration|bin|test|bench|scripts)/' },
+      to: { path: '^(compat|migration|daemon|cli|bin|test|bench|scripts)/' },
     },
     {
       name: 'compat-knows-no-upper-layer',
       severity: 'error',
       from: { path: '^compat/' },
-      to: { path: '^(migration|bin|test|bench|scripts)/' },
+      to: { path: '^(migration|daemon|cli|bin|test|bench|scripts)/' },
     },
     {
       name: 'migration-layers',
@@ -128,7 +128,7 @@ module.exports = {
       name: 'report-knows-no-neighbour',
       severity: 'error',
       comment: 'What measures moves no key.',
-      from: { path: '^migration/report/(?!fleet/)' },
+      from: { path: '^migration/report/' },
       to: { path: `^migration/(${deciding}|replication|once|reverse|locks)/` },
     },
     {
@@ -136,9 +136,9 @@ module.exports = {
       severity: 'error',
       comment:
         'The one-time commands talk to a gateway as any client does: they must work against one on another machine.',
-      from: { path: '^(migration/(once|report/compare|terminal)|compat/cli/terminal|bin/cli/migrate/once)/' },
+      from: { path: '^(migration/(once|report/compare|terminal)|compat/text|cli/migrate/once)/' },
       to: {
-        path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|bin/gateway|test)/',
+        path: '^(compat/(routes|http|watch|agent|checks)|src/(io|runtime|node|state)|daemon/gateway|test)/',
         pathNot: scheduler,
       },
     },
@@ -149,7 +149,7 @@ module.exports = {
         'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor. A swap runs on a host, without a gateway.',
       from: { path: '^migration/(?!swap/)' },
       to: {
-        path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|bin|test)/',
+        path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|daemon|cli|bin|test)/',
         // The commands among them run on the clock of their own process, and connections to Consul look up names as all others do.
         pathNot: [scheduler, '^src/io/host/(clock|lookup)\\.ts$'],
       },
@@ -160,9 +160,16 @@ module.exports = {
       comment: 'A report is read on any machine: it knows no gateway.',
       from: { path: '^migration/report/(evidence/|html/|[^/]+$)' },
       to: {
-        path: '^(migration/(report/(shadow|bypass|fleet)|consul|ports)/|compat/(?!wire/|cli/terminal/)|src/(?!kernel/|state/migration)|bin/|test/)',
+        path: '^(migration/(report/(shadow|bypass)|operators|consul|ports)/|compat/(?!wire/|text/)|src/(?!kernel/|state/migration)|daemon/|cli/|bin/|test/)',
       },
     },
+    {
+      name: 'top-folders-in-order',
+      severity: 'error',
+      from: { path: '^migration/' },
+      to: { path: '^(daemon|cli)/' },
+    },
+    { name: 'daemon-knows-no-command', severity: 'error', from: { path: '^daemon/' }, to: { path: '^cli/' } },
     {
       name: 'nobody-imports-bin',
       severity: 'error',

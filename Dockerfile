@@ -9,6 +9,8 @@ COPY scripts/build.ts scripts/bundled-packages.ts scripts/foreign-package.ts scr
 COPY src src
 COPY compat compat
 COPY migration migration
+COPY daemon daemon
+COPY cli cli
 COPY bin bin
 COPY ui ui
 RUN npm run build

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemPorts } from '../compat/checks/runner-ports.ts';
 import { GatewayLink } from '../compat/light/gateway-link.ts';
 import { GatewayList } from '../compat/light/gateway-list.ts';
-import { GatewayClient } from '../compat/light/host/gateway-client.ts';
+import { GatewayClient } from '../compat/host/gateway-client.ts';
 import { silenceMsMax, type HostState } from '../compat/light/protocol.ts';
 import { errorText } from '../src/kernel/error-text.ts';
 import { ReferenceFleet } from '../test/support/reference/fleet.ts';

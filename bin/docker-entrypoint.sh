@@ -6,7 +6,7 @@ set -eu
 trap 'exit 143' TERM
 trap 'exit 130' INT
 
-# Read by bin/cli/agent/in-image.ts, which chooses between them once the configuration is known.
+# Read by cli/agent/in-image.ts, which chooses between them once the configuration is known.
 export GRAPEVINE_IMAGE_VOLUMES=/var/lib/grapevine:/consul/data
 config_dir=${CONSUL_CONFIG_DIR:-/consul/config}
 

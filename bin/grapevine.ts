@@ -11,7 +11,7 @@ if (problem === undefined) {
   const directory = compileCacheDirectory(process.env, process.argv[1]);
   if (directory !== undefined) process.getBuiltinModule('node:module').enableCompileCache(directory);
   // Only now: the rest needs a newer Node to be loaded at all, and is what the cache is for.
-  void import('./cli/run.ts').then(({ run }) => run(process.argv.slice(2)));
+  void import('../cli/run.ts').then(({ run }) => run(process.argv.slice(2)));
 } else {
   console.error(problem);
   process.exitCode = 1;

@@ -1,4 +1,4 @@
-import { duration } from '../compat/cli/terminal/format.ts';
+import { duration } from '../compat/text/format.ts';
 import type { DatacenterRow } from './status.ts';
 
 // The table of a federation's datacenters, as `migrate status` and the UI show it.

@@ -1,4 +1,4 @@
-import { count, printable } from '../compat/cli/shared/table.ts';
+import { count, printable } from '../compat/text/table.ts';
 import { uncopiedText } from './consul/rules/uncopied-keys.ts';
 import type { RuleStatus, SettingsStatus, StatusBody } from './status.ts';
 

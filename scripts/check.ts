@@ -10,10 +10,11 @@ const checks = [
   'oxlint --type-aware',
   'tsc --noEmit',
   'knip',
-  'depcruise src compat migration bin',
+  'depcruise src compat migration daemon cli bin',
   'oxfmt --check',
   'tsc --noEmit -p ui',
   'node scripts/tidy.ts',
+  'node scripts/folder-order.ts',
   ...generatedPages.map((name) => `node scripts/${name}.ts --check`),
 ];
 

@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { agentOptions, flagKeys } from '../bin/cli/agent/agent-flags.ts';
+import { agentOptions, flagKeys } from '../cli/agent/agent-flags.ts';
 import { fragmentSchema } from '../compat/config/config-schema.ts';
 import { reloadableKeys } from '../compat/config/reload.ts';
 import { keysOf, type ConfigKey } from '../compat/config/schema-keys.ts';

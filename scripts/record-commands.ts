@@ -1,12 +1,12 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { currentConfig, currentScripts } from '../test/bin/consul/cases-current.ts';
-import { recordingFile, runCases, writeCaseFiles, type Recording } from '../test/bin/consul/recording.ts';
+import { currentConfig, currentScripts } from '../test/cli/consul/cases-current.ts';
+import { recordingFile, runCases, writeCaseFiles, type Recording } from '../test/cli/consul/recording.ts';
 import { runCommand, type CommandResult } from '../test/support/agent-process.ts';
 import { consulBinary, consulVersion, startRealConsul } from '../test/support/real-consul.ts';
 
-// Records the commands and flags of the Consul in CONSUL_BIN, and what it prints for test/bin/consul/cases-current.ts.
+// Records the commands and flags of the Consul in CONSUL_BIN, and what it prints for test/cli/consul/cases-current.ts.
 // Run it as `CONSUL_BIN=/path/to/consul npx tsx scripts/record-commands.ts && npm run format`.
 
 /** The flags of this command and of all below it, as their help lists them. */

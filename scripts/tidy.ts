@@ -41,7 +41,7 @@ const banned: readonly { readonly pattern: RegExp; readonly where: RegExp; reado
   },
   {
     pattern: /^export default /,
-    where: /^(src|compat|migration|bin|test|bench|scripts)\//,
+    where: /^(src|compat|migration|daemon|cli|bin|test|bench|scripts)\//,
     message: 'default export: name it',
   },
 ];
@@ -56,7 +56,7 @@ function problemsOf(file: string): readonly Problem[] {
   const problems: Problem[] = [];
   const name = file.split('/').at(-1) ?? '';
   if (
-    /^(src|compat|migration|bin|bench|scripts|test)\//.test(file) &&
+    /^(src|compat|migration|daemon|cli|bin|bench|scripts|test)\//.test(file) &&
     file.endsWith('.ts') &&
     !kebabCase.test(name)
   ) {

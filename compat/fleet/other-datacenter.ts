@@ -53,7 +53,7 @@ export async function handOn(
   answerMsMax = answerMsDefault,
   signal?: AbortSignal,
 ): Promise<Reply> {
-  const { packRequest, unpackReply } = await import('../http/datacenter-forwarding.ts');
+  const { packRequest, unpackReply } = await import('./datacenter-forwarding.ts');
   const calls = watchedCalls(fleet, pool);
   const [isRepeatable, blocksMs] = [request.method === 'GET', waitOf(request)];
   const dueMs = fleet.clock.monoMs() + answerMsMax + blocksMs;

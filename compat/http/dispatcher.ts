@@ -3,7 +3,7 @@ import { authorizerOf } from '../acl/authorizer.ts';
 import { serveLocally, scopesToCheck } from '../routes/serve-locally.ts';
 import { isOtherDatacenter, noPathToDatacenter, withDatacenterOfBody } from '../routes/datacenter.ts';
 import { untilComplete } from '../routes/readiness.ts';
-import { callerOf, renewed, withCaller } from '../routes/rights.ts';
+import { callerOf, renewed, withCaller } from '../acl/rights.ts';
 import type { Route } from '../routes/route.ts';
 import {
   empty,

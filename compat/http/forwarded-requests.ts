@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { ByteBudget } from '../../src/kernel/byte-budget.ts';
-import { responseBytesMax } from './datacenter-forwarding.ts';
+import { responseBytesMax } from '../fleet/datacenter-forwarding.ts';
 import type { Serve } from './exchange.ts';
 import { serveInProcess, type InProcessResponse } from './in-process.ts';
 

@@ -1,5 +1,5 @@
-import { Frame, type ResponseHead } from '../multiplex/frames.ts';
-import { MultiplexedResponse, RequestSocket } from '../multiplex/response.ts';
+import { Frame, type ResponseHead } from './multiplex/frames.ts';
+import { MultiplexedResponse, RequestSocket } from './multiplex/response.ts';
 import type { Method } from '../wire/http.ts';
 import type { Serve } from './exchange.ts';
 import { PlainRequest } from './plain-request.ts';

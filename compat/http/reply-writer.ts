@@ -2,7 +2,7 @@ import { ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
-import { MultiplexedResponse } from '../multiplex/response.ts';
+import { MultiplexedResponse } from './multiplex/response.ts';
 import { headerOf, withoutHeaders } from '../proxy/replies.ts';
 import type { Reply, StoredBody } from '../wire/http.ts';
 import { unpooled } from '../wire/unpooled.ts';

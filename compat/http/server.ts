@@ -25,7 +25,7 @@ import { logRequest, type RequestLog, type RequestTimes, timeRequest } from './r
 import { ownApiPrefix } from './router.ts';
 import type { TlsOptions } from './tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
-import { MultiplexServer } from '../multiplex/server.ts';
+import { MultiplexServer } from './multiplex/server.ts';
 import type { HttpRequest, HttpResponse, Serve } from './exchange.ts';
 
 export type ListenAddress =

@@ -4,7 +4,7 @@ import { checkValue, getCheck, getService, serviceValue } from '../../src/state/
 import type { Row, RowView } from '../../src/state/store.ts';
 import { encodeValue } from '../../src/state/values.ts';
 import type { Resolution } from '../acl/access-control.ts';
-import { callerOf, deniedText, servicesOf, type Written } from '../routes/rights.ts';
+import { callerOf, deniedText, servicesOf, type Written } from '../acl/rights.ts';
 import type { Blocked, HostState, WithToken } from './protocol.ts';
 
 export type Resolve = (secret: string) => Resolution | Promise<Resolution>;

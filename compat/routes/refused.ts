@@ -13,7 +13,7 @@ import {
 import { decodeJsonBody } from '../wire/json-body.ts';
 import type { RouteContext } from './context.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
-import { denied, lacks, needs, type Guard } from './rights.ts';
+import { denied, lacks, needs, type Guard } from '../acl/rights.ts';
 import type { Handler, Route, RouteState } from './route.ts';
 
 // Endpoints of features that Grapevine does not have. Each answers as a Consul without the feature, with a message.

@@ -1,7 +1,7 @@
 import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
 import type { RouteContext } from './context.ts';
 import { incompleteRefusal } from './readiness.ts';
-import { refusalOf } from './rights.ts';
+import { refusalOf } from '../acl/rights.ts';
 import type { Route } from './route.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadOptions } from '../wire/read-options.ts';

@@ -20,7 +20,7 @@ import { forOwnClients } from '../fleet/wan-answers.ts';
 import { checkedInstances, type CheckedInstance, type CopiedService } from '../prepared-query/instances.ts';
 import { serveLocally, type RoutedRequest } from '../routes/serve-locally.ts';
 import { isOtherDatacenter } from '../routes/datacenter.ts';
-import { withCaller } from '../routes/rights.ts';
+import { withCaller } from '../acl/rights.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import { failure, type Read, type Reply } from '../wire/http.ts';
 import type { ReadScope } from '../wire/read-scope.ts';

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { externalNodes } from '../../src/state/zones/zones.ts';
-import { duration } from '../cli/terminal/format.ts';
+import { duration } from '../text/format.ts';
 import type { FleetPort, ZoneView } from '../fleet/fleet-port.ts';
 import { neverProvedMs } from '../fleet/zone-freshness.ts';
 import type { Demand } from '../wire/freshness.ts';

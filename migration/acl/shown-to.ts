@@ -4,10 +4,10 @@ import type {
   MigrationOrder,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
-import { deniedText, readsCatalog, readsEverything } from '../../compat/routes/rights.ts';
+import { deniedText, readsCatalog, readsEverything } from '../../compat/acl/rights.ts';
 import type { Overview } from '../gates/gate-overview.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
-import type { Verification } from '../report/fleet/verification.ts';
+import type { Verification } from '../operators/report/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import type { GatewayAnswer, RuleStatus, StatusBody } from '../status.ts';

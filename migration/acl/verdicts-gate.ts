@@ -1,4 +1,4 @@
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { plural } from '../../compat/text/format.ts';
 import type { GateFinding } from '../gates/gate.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 

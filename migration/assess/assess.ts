@@ -10,7 +10,7 @@
 import { setMaxListeners } from 'node:events';
 import type { z } from 'zod';
 import { planMigration } from '../operators/plan.ts';
-import { judgeMesh, readLeftBehind } from '../steps/left-behind.ts';
+import { judgeMesh, readLeftBehind } from '../gates/left-behind.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';

@@ -5,7 +5,7 @@ import { ConnectionError, type Requester } from '../consul/http/connection.ts';
 import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
-import { addressHint } from '../../compat/cli/terminal/hints.ts';
+import { addressHint } from '../../compat/text/hints.ts';
 import { lackingPermissions, type Permission } from './permissions.ts';
 import { openConsul, type Consul } from '../consul/consul.ts';
 import { systemClock } from '../../src/io/host/clock.ts';

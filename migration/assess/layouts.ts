@@ -2,7 +2,7 @@ import { html, visible, type Child } from '../report/html/markup.ts';
 import { page } from '../report/html/page.ts';
 import { section } from '../report/html/section.ts';
 import { prose, table } from '../report/html/tables.ts';
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import type { Assessment } from './model.ts';
 import { consulText, headlines, outline, type Section, type Table } from './outline.ts';
 

@@ -1,6 +1,6 @@
 import { swapOrderText } from '../swap/swap-order.ts';
 import { msText } from '../report/number-text.ts';
-import { bytes, count, duration, plural, shellWord } from '../../compat/cli/terminal/format.ts';
+import { bytes, count, duration, plural, shellWord } from '../../compat/text/format.ts';
 import { commitMs, siteMs } from './distances.ts';
 import type { Assessment, PrefixUse, Suitability } from './model.ts';
 

@@ -1,5 +1,5 @@
 import { msText } from '../report/number-text.ts';
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { siteMs } from './distances.ts';
 import { federationGain } from './federation-gain.ts';
 import type { Distances, Suitability } from './model.ts';

@@ -10,7 +10,7 @@
 // C1. Only requests that a client waits for (`forClient`) bypass the budget. Their number follows the clients' traffic.
 // C2. A write is sent again only after Consul has refused it for its rate, or if it was unsent.
 
-import { connectionHint } from '../../compat/cli/terminal/hints.ts';
+import { connectionHint } from '../../compat/text/hints.ts';
 import { tooLarge } from '../../compat/proxy/bodies.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';

@@ -14,15 +14,15 @@ import {
 } from '../ports/parts.ts';
 import { sumUncopied } from '../consul/rules/uncopied-keys.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
-import { askConsulClients, judgeConsulClients } from '../steps/consul-clients.ts';
+import { askConsulClients, judgeConsulClients } from './consul-clients.ts';
 import { readSourceFit, readUnreadable } from './source-gates.ts';
 import type { ClientRequests } from '../client-requests.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import type { Peer, Peers } from '../fleet/peers.ts';
 import type { AccessFact, Gate, GateFacts, ReverseFact } from './gates.ts';
-import { readFederation } from '../steps/federation.ts';
-import { isDnsTokenless, readLeftBehind, readUnswapped } from '../steps/left-behind.ts';
+import { readFederation } from './federation.ts';
+import { isDnsTokenless, readLeftBehind, readUnswapped } from './left-behind.ts';
 import { lostLocks } from '../locks/lost-locks.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';

@@ -29,10 +29,10 @@ import {
   judgeServers,
   judgeUncopiedKeys,
   type LeftBehind,
-} from '../steps/left-behind.ts';
-import { judgeFederation, type Federation } from '../steps/federation.ts';
+} from './left-behind.ts';
+import { judgeFederation, type Federation } from './federation.ts';
 import { judgeLostLocks, type LostLocks } from '../locks/lost-locks.ts';
-import { duration, plural } from '../../compat/cli/terminal/format.ts';
+import { duration, plural } from '../../compat/text/format.ts';
 import type { Gate, GateFinding } from './gate.ts';
 
 export type { Gate, GateFinding };

@@ -2,7 +2,7 @@ import type { CopySummary } from './copy.ts';
 import type { Counts } from './counts.ts';
 import { noticeTexts, type NoticeSummary } from './notices.ts';
 import type { MirrorKind } from '../consul/rules/canonical.ts';
-import { bytes, count, duration, plural, shownKey } from '../../compat/cli/terminal/format.ts';
+import { bytes, count, duration, plural, shownKey } from '../../compat/text/format.ts';
 
 const kindNames: Readonly<Record<MirrorKind, string>> = {
   kv: 'keys',

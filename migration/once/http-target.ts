@@ -1,6 +1,6 @@
 import { GoFields, isJsonObject, parseJson, renderJson, type JsonValue } from '../../compat/wire/go-json.ts';
 import { Connection, ConnectionError } from '../consul/http/connection.ts';
-import { addressHint } from '../../compat/cli/terminal/hints.ts';
+import { addressHint } from '../../compat/text/hints.ts';
 import {
   type ApplyOutcome,
   type TargetEntry,

@@ -1,5 +1,5 @@
-import { CommandFailure } from '../../compat/cli/shared/failure.ts';
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { CommandFailure } from '../../compat/client/failure.ts';
+import { plural } from '../../compat/text/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { GatewayAnswer, StatusBody } from '../status.ts';
 import { finishAdvice } from './finish-advice.ts';

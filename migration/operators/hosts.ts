@@ -4,7 +4,7 @@ import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { HostCounts } from '../status.ts';
 import { inTime } from '../../src/kernel/clock.ts';
-import { readUnswapped } from '../steps/left-behind.ts';
+import { readUnswapped } from '../gates/left-behind.ts';
 
 const namesMax = 1000;
 /** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */

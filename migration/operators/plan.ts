@@ -19,14 +19,14 @@ import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves
 import type { PlannedLeaf } from '../consul/rules/leaves.ts';
 import { copiedValueBytesMax } from '../consul/rules/uncopied-keys.ts';
 import type { UsageSummary } from '../report/usage/usage-model.ts';
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { plural } from '../../compat/text/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
 import type { SettingsStatus } from '../status.ts';
-import { datacenterText, readFederation } from '../steps/federation.ts';
-import { leftBehindLines, readUnswapped } from '../steps/left-behind.ts';
+import { datacenterText, readFederation } from '../gates/federation.ts';
+import { leftBehindLines, readUnswapped } from '../gates/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 import { readingForecast, type ConsulLink } from '../replication/forecast.ts';

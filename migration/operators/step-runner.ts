@@ -9,13 +9,13 @@ import {
   subjectText,
   withZones,
 } from './run-steps.ts';
-import { isEqual, type Verification } from '../report/fleet/verification.ts';
+import { isEqual, type Verification } from './report/verification.ts';
 import { type Gate, remedyOf } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import { closeConnectionsText, indexFallsText, keepConsulText } from '../steps/phase-order.ts';
-import { duration, terminalText } from '../../compat/cli/terminal/format.ts';
+import { duration, terminalText } from '../../compat/text/format.ts';
 import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
-import { CommandFailure } from '../../compat/cli/shared/failure.ts';
+import { CommandFailure } from '../../compat/client/failure.ts';
 import { finishedText } from '../../src/state/migration/commands.ts';
 import type { StatusBody } from '../status.ts';
 import { systemClock } from '../../src/io/host/clock.ts';

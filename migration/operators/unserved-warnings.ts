@@ -1,4 +1,4 @@
-import { CommandFailure } from '../../compat/cli/shared/failure.ts';
+import { CommandFailure } from '../../compat/client/failure.ts';
 import type { Report } from '../report/model.ts';
 
 /** Who is not served now, for an operator who is about to make a step. It stops no step, even if it cannot be told. */

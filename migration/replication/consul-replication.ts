@@ -12,7 +12,7 @@
 // R4. An unusually large deletion of keys waits for an operator. One in the catalog does not: clients must stop calling dead
 //     instances, as Consul's own clients do.
 
-import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
+import { bytes, count, duration } from '../../compat/text/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { commonPrefix, sortedUnique } from '../../src/kernel/utf8-order.ts';
 import type { TailDeps } from './deps.ts';
 import { breakerFloor, tripsBreaker } from './rules/breaker.ts';

@@ -1,4 +1,4 @@
-import { bytes, count, duration } from '../../compat/cli/terminal/format.ts';
+import { bytes, count, duration } from '../../compat/text/format.ts';
 import { entryBytes } from './keys/leaf-planner.ts';
 import { defaultTailLimits } from './limits.ts';
 

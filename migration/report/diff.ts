@@ -1,4 +1,4 @@
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { differencesOf, keyText, lastingCount } from './differences.ts';
 import { comparedRules } from './gates.ts';
 import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { clientText } from './client-text.ts';
 import { differencesOf } from './differences.ts';
 import { acrossText, upperOf } from './gates.ts';

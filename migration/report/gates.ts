@@ -1,4 +1,4 @@
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { lastingCount } from './differences.ts';
 import type { ReportGateName } from './gate-names.ts';

@@ -1,4 +1,4 @@
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import type { Metric } from './judge-metric.ts';
 import { spreadOf } from './findings.ts';
 import type { Report, ReportHistogram } from './model.ts';

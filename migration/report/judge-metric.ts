@@ -1,4 +1,4 @@
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import { quantile, type Histogram } from './evidence/histogram.ts';
 import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { ReportHistogram } from './model.ts';

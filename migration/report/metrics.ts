@@ -1,4 +1,4 @@
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import type { RateInterval } from './evidence/statistics.ts';
 import { intervalOf } from './build.ts';
 import { rateOf } from './counts.ts';

@@ -1,4 +1,4 @@
-import { shellWord } from '../../compat/cli/terminal/format.ts';
+import { shellWord } from '../../compat/text/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { decisionOf, endedRules, endOf, nextRules } from './decision.ts';
 import { differencesOf, lastingCount } from './differences.ts';

@@ -1,4 +1,4 @@
-import { count, percent } from '../../compat/cli/terminal/format.ts';
+import { count, percent } from '../../compat/text/format.ts';
 
 // Numbers as reports show them, in text and in HTML.
 

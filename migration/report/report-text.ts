@@ -1,4 +1,4 @@
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import type { Metric } from './judge-metric.ts';
 import { unservedTexts } from './subjects/subject-text.ts';
 import { usageInReport } from './usage/usage-text.ts';

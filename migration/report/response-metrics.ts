@@ -1,4 +1,4 @@
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import { timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import { wilson95 } from './evidence/intervals.ts';

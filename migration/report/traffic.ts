@@ -1,4 +1,4 @@
-import { count } from '../../compat/cli/terminal/format.ts';
+import { count } from '../../compat/text/format.ts';
 import type { Report } from './model.ts';
 import type { GateLimits } from './thresholds.ts';
 

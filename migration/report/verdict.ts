@@ -1,5 +1,5 @@
 import type { EvidencePart } from './evidence/snapshot.ts';
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { lastingCount } from './differences.ts';
 import { acrossText, readsForBound, ruleName, upperOf } from './gates.ts';
 import type { Report } from './model.ts';

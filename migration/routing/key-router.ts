@@ -50,7 +50,7 @@ import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { isListing, keysRead } from '../../compat/routes/kv/kv.ts';
 import type { NewerAtConsul } from './newer-at-consul.ts';
-import { refusalOf } from '../../compat/routes/rights.ts';
+import { refusalOf } from '../../compat/acl/rights.ts';
 
 export interface KeyRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { KeptBody } from '../../compat/http/body-store.ts';
-import { refusalOf, renewed } from '../../compat/routes/rights.ts';
+import { refusalOf, renewed } from '../../compat/acl/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Kind } from '../../src/state/kinds.ts';

@@ -15,7 +15,7 @@
 import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
-import { renewed } from '../../compat/routes/rights.ts';
+import { renewed } from '../../compat/acl/rights.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import {
@@ -35,7 +35,7 @@ import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-loca
 import { type Routed } from './asked.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
-import { consulLocks } from '../locks/consul-locks.ts';
+import { consulLocks } from './consul-locks.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';

@@ -6,7 +6,7 @@ import { isTrial, type PartContext } from '../ports/parts.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { renewed } from '../../compat/routes/rights.ts';
+import { renewed } from '../../compat/acl/rights.ts';
 import { type Routed } from './asked.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';

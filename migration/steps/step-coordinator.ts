@@ -34,7 +34,7 @@ import { ask } from '../calls/calls.ts';
 import { calls, closingMsMax } from '../calls/table.ts';
 import type { LogPosition } from '../calls/schemas.ts';
 import type { StepsStatus } from '../status.ts';
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { plural } from '../../compat/text/format.ts';
 import { inTime, until } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 

@@ -1,7 +1,7 @@
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
-import { plural } from '../../compat/cli/terminal/format.ts';
+import { plural } from '../../compat/text/format.ts';
 import { meshProblem, type ConsulFiles, type Registrations } from './consul-files.ts';
 import type { Results } from './host.ts';
 import type { Running, Self } from './running-agent.ts';

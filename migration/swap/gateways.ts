@@ -3,7 +3,7 @@ import type { Holder } from './findings.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { GatewayClient } from '../../compat/light/host/gateway-client.ts';
+import { GatewayClient } from '../../compat/host/gateway-client.ts';
 
 /** A permission to write, as `/v1/internal/acl/authorize` names it. */
 export type Write = readonly [resource: 'node' | 'service', name: string];

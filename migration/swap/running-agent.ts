@@ -4,8 +4,8 @@ import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { isCheckStatus } from '../../compat/checks/thresholds.ts';
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import type { ClientFlags } from '../../compat/cli/shared/client-flags.ts';
-import { findTarget, openClient } from '../../compat/cli/shared/http-client.ts';
+import type { ClientFlags } from '../../compat/client/client-flags.ts';
+import { findTarget, openClient } from '../../compat/client/http-client.ts';
 import type { Results } from './host.ts';
 
 export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import tls from 'node:tls';
-import type { ConsulEnvironment } from '../../compat/cli/shared/consul-environment.ts';
+import type { ConsulEnvironment } from '../../compat/client/consul-environment.ts';
 import { parseAddress, type TlsSettings } from '../consul/http/address.ts';
 
 /**

@@ -3,7 +3,7 @@ import { join, relative } from 'node:path';
 import type { GroupRow } from '../../compat/fleet/fleet-json.ts';
 import type { Report } from '../../migration/report/model.ts';
 import { msText } from '../../migration/report/number-text.ts';
-import { count, plural } from '../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../compat/text/format.ts';
 import { phases, type Phase } from '../../src/state/migration/phases.ts';
 import { makeToken, rightsOfClient, rightsOfGateways } from './access.ts';
 import { LiveClients, Watcher } from './clients.ts';

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
-import { sourceStack } from '../../bin/gateway/source-stack.ts';
+import { sourceStack } from '../../daemon/gateway/source-stack.ts';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 
 test('a defect in the built program is told by its place in the sources', async () => {

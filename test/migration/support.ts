@@ -9,7 +9,7 @@ import {
 } from '../../migration/consul/read/http-consul-reader.ts';
 import { sourceIdentity } from '../../migration/consul/cluster/cluster-id.ts';
 import type { MirrorTarget } from '../../migration/once/target.ts';
-import type { Host } from '../../bin/cli/migrate/host.ts';
+import type { Host } from '../../cli/migrate/host.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 

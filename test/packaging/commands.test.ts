@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import type { Command } from 'commander';
-import { buildProgram } from '../../bin/cli/main.ts';
+import { buildProgram } from '../../cli/main.ts';
 import { projectRoot } from '../support/agent-process.ts';
 
 const root = projectRoot();

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { ConfigMap, Service } from 'kubernetes-types/core/v1.d.ts';
 import type { DaemonSet, StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
 import { parse, parseAllDocuments } from 'yaml';
-import { buildProgram } from '../../bin/cli/main.ts';
+import { buildProgram } from '../../cli/main.ts';
 import { metricNames } from '../../compat/agent/metric-texts/all.ts';
 import { projectRoot } from '../support/agent-process.ts';
 import { describeNeeding } from '../support/tools.ts';

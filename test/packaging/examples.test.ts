@@ -91,7 +91,7 @@ describeNeeding(['git'], 'in a clone', () => {
       encoding: 'utf8',
     }).split('\n');
     const paths = problems(
-      /`((?:src|compat|migration|bin|ui|test|bench|scripts|deploy)\/[a-zA-Z0-9_./-]+)`/g,
+      /`((?:src|compat|migration|daemon|cli|bin|ui|test|bench|scripts|deploy)\/[a-zA-Z0-9_./-]+)`/g,
       ([, path = '']) =>
         files.some((file) => file === path || file.startsWith(`${path.replace(/\/$/, '')}/`))
           ? undefined

@@ -65,7 +65,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'grapevine snapshot restores the source',
-    file: 'bin/cli/fleet/snapshot.ts',
+    file: 'cli/fleet/snapshot.ts',
     change: ["'/v1/grapevine/snapshot'", "'/v1/snapshot'"],
     caughtBy: ['migration/operators/snapshots', 'leaves the source alone'],
   },
@@ -392,12 +392,12 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a database that is put back at the start goes unnoticed',
-    file: 'bin/gateway/open-state.ts',
+    file: 'daemon/gateway/open-state.ts',
     change: [
       'earlyWatch ?? (file === undefined ? undefined : databaseWatch(file))',
       '() => databaseWatch(file)()',
     ],
-    caughtBy: ['bin/open-state', 'put back'],
+    caughtBy: ['daemon/open-state', 'put back'],
   },
   {
     name: 'the deletion of a tree misses keys that are not stored yet',

@@ -36,7 +36,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   },
   {
     name: "freshness: a migration goes by its host's wall clock",
-    file: 'bin/gateway/run-migration.ts',
+    file: 'daemon/gateway/run-migration.ts',
     change: ['clock: port.clock,', 'clock: { ...port.clock, fleetMs: () => Date.now() },'],
     caughtBy: ['sim/held-locks', 'an hour ahead'],
   },

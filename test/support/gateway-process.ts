@@ -64,7 +64,9 @@ export function isBuilt(): boolean {
   const built = join(root, 'dist/bin/grapevine.js');
   if (!existsSync(built)) return false;
   const builtAt = statSync(built).mtimeMs;
-  return ['bin', 'src', 'compat', 'migration'].every((dir) => newestIn(join(root, dir)) < builtAt);
+  return ['bin', 'cli', 'daemon', 'src', 'compat', 'migration'].every(
+    (dir) => newestIn(join(root, dir)) < builtAt,
+  );
 }
 
 function newestIn(dir: string): number {

@@ -1,5 +1,5 @@
 import { getAcl, listAcl, type AclAuthMethod } from '../../../src/state/acl/values.ts';
-import { authMethodJson } from '../../wire/acl-json.ts';
+import { authMethodJson } from './json.ts';
 import { formatGoDuration } from '../../wire/go-duration.ts';
 import { isJsonObject, renderJson, type JsonValue } from '../../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';

@@ -1,6 +1,6 @@
 import { getAcl, listAcl, type AclBindingRule } from '../../../src/state/acl/values.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
-import { bindingRuleJson } from '../../wire/acl-json.ts';
+import { bindingRuleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';

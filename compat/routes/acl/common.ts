@@ -22,7 +22,7 @@ import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply, failedRead, unansweredHeaders } from '../deferred-reply.ts';
-import { denied, type Guard } from '../rights.ts';
+import { denied, type Guard } from '../../acl/rights.ts';
 import type { Handler } from '../route.ts';
 import { followOfAcls } from '../../../src/state/sharing/settings.ts';
 import { writtenAtHome } from './at-home.ts';

@@ -12,7 +12,7 @@ import { uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { parseRules, statusOfRefusal } from '../../acl/rules.ts';
 import { translateRules } from '../../acl/translate-rules.ts';
-import { shownSecret } from '../../wire/acl-json.ts';
+import { shownSecret } from './json.ts';
 import type { JsonObject } from '../../wire/go-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, textType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
@@ -32,7 +32,7 @@ import { decodeAclBody } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
-import { needsAclWrite } from '../rights.ts';
+import { needsAclWrite } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 // Consul's first ACLs, from before 1.4: a token has a type and rules of its own, and its secret is its id. The Go client of

@@ -13,7 +13,7 @@ import { incompleteText } from '../../acl/fleet-access.ts';
 import type { Bound } from '../../acl/login/binding.ts';
 import type { Identity } from '../../acl/login/identity.ts';
 import { distinctTemplatedPolicies, mergedServiceIdentities } from '../../acl/synthetic-policies.ts';
-import { tokenJson } from '../../wire/acl-json.ts';
+import { tokenJson } from './json.ts';
 import { nsPerMs } from '../../wire/go-duration.ts';
 import { renderJson } from '../../wire/go-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';

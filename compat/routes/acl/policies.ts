@@ -2,7 +2,7 @@ import { findAcl, getAcl, listAcl, type AclPolicy } from '../../../src/state/acl
 import { builtInPolicies } from '../../../src/state/acl/built-in.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import { parseRules, statusOfRefusal } from '../../acl/rules.ts';
-import { listedPolicyJson, policyJson } from '../../wire/acl-json.ts';
+import { listedPolicyJson, policyJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
 import { bodyFields, decodeAclBody, sameId } from './decode.ts';

@@ -1,6 +1,6 @@
 import { findAcl, getAcl, listAcl } from '../../../src/state/acl/values.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
-import { roleJson } from '../../wire/acl-json.ts';
+import { roleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
 import { bodyFields, decodeAclBody, decodeGrants, sameId } from './decode.ts';

@@ -3,7 +3,7 @@ import { levels, namedResources, plainResources, type Level } from '../../acl/ru
 import type { Access } from '../../acl/authorizer.ts';
 import { rulesText } from '../../acl/synthetic-policies.ts';
 import { templateProblem, templates, type Template } from '../../acl/templates.ts';
-import { syntheticPolicyJson, tokenJson } from '../../wire/acl-json.ts';
+import { syntheticPolicyJson, tokenJson } from './json.ts';
 import { GoFields, goKind, type JsonObject, type JsonValue } from '../../wire/go-json.ts';
 import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';

@@ -12,7 +12,7 @@ import { changing, refusedWrite } from './common.ts';
 import { itemsOf } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
-import { needsAclWrite } from '../rights.ts';
+import { needsAclWrite } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** Room for a thousand tokens with long descriptions. */

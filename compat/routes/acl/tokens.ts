@@ -13,13 +13,7 @@ import {
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { syntheticPolicies } from '../../acl/synthetic-policies.ts';
-import {
-  listedTokenJson,
-  policyJson,
-  roleJson,
-  syntheticPolicyJson,
-  tokenJson,
-} from '../../wire/acl-json.ts';
+import { listedTokenJson, policyJson, roleJson, syntheticPolicyJson, tokenJson } from './json.ts';
 import { formatGoDuration, nsPerMs } from '../../wire/go-duration.ts';
 import type { GoFields, JsonObject } from '../../wire/go-json.ts';
 import { goTimeMs, parseGoTime } from '../../wire/go-time.ts';
@@ -30,7 +24,7 @@ import { bodyFields, decodeAclBody, decodeGrants, lifeNsMin, linksOf, sameId } f
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
-import { refusalOf } from '../rights.ts';
+import { refusalOf } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 const reservedIds = '00000000-0000-0000-0000-0000000000';

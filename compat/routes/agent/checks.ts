@@ -9,7 +9,7 @@ import { agentCheckRow, jsonReply, mapJson } from './json.ts';
 import { laterOutcome, ofThisAgent } from './common.ts';
 import { lacksForCheck, lacksForHeldCheck, ownTokenOf } from './rights.ts';
 import type { RouteContext } from '../context.ts';
-import { Visible } from '../rights.ts';
+import { Visible } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** GET /v1/agent/checks */

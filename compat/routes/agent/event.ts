@@ -7,7 +7,7 @@ import { base64 } from '../../wire/kv-json.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
-import { lacks, Visible } from '../rights.ts';
+import { lacks, Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** PUT /v1/event/fire/:name — the body is the payload. */

@@ -1,7 +1,7 @@
 import type { ServiceRegistration } from '../../agent/registration.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
-import { lacks, lacksWrite, servicesOf } from '../rights.ts';
+import { lacks, lacksWrite, servicesOf } from '../../acl/rights.ts';
 
 type Agent = Pick<RouteContext, 'agent' | 'gateway'>;
 

@@ -6,7 +6,7 @@ import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { memberRow } from './cluster.ts';
 import type { RouteContext } from '../context.ts';
-import { needsAgent, needsOperator } from '../rights.ts';
+import { needsAgent, needsOperator } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/agent/self — without `xDS`, as there is no service mesh. */

@@ -8,7 +8,7 @@ import { agentServiceJson, agentServiceRow, jsonReply, mapJson } from './json.ts
 import { filterOf, isReply, laterOutcome, maintenanceSwitch, ofThisAgent } from './common.ts';
 import { lacksForRegistration, lacksForService, ownTokenOf } from './rights.ts';
 import type { RouteContext } from '../context.ts';
-import { lacks, Visible } from '../rights.ts';
+import { lacks, Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /**

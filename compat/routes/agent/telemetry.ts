@@ -1,7 +1,7 @@
 import { renderLogJson, renderLogText, type LogLevel } from '../../../src/kernel/log-line.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
-import { needsAgent } from '../rights.ts';
+import { needsAgent } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/agent/metrics?format=prometheus */

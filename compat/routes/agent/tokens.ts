@@ -3,7 +3,7 @@ import { empty, failure, type ApiRequest, type RouteResult } from '../../wire/ht
 import { needsAclOn } from '../acl/common.ts';
 import { decodeAclBody } from '../acl/decode.ts';
 import type { RouteContext } from '../context.ts';
-import { needsAgent } from '../rights.ts';
+import { needsAgent } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** PUT /v1/agent/token/:name — sets a token that this gateway itself holds. */

@@ -47,7 +47,7 @@ import {
 import { finderOf, type Lookup } from './instances.ts';
 import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
-import { Visible } from '../rights.ts';
+import { Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 const missingService = failure(400, 'Missing service name');

@@ -11,7 +11,7 @@ import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
 import { sortedZones } from './zones.ts';
-import { lacks, needsOperator } from '../rights.ts';
+import { lacks, needsOperator } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 import { copyRows } from './sharing-port.ts';
 import { statusProblems } from './status-problems.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
 import type { AskAbroad, MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
-import { lacks, needsAclWrite, needsOperator, type Guard } from '../rights.ts';
+import { lacks, needsAclWrite, needsOperator, type Guard } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 const orderBytesMax = 64 * 1024 * 1024;

@@ -26,7 +26,7 @@ import {
 } from './mirror-decode.ts';
 import { rowDigest, type MirrorDigest } from './mirror-digest.ts';
 import { lacksForRecords, liveMigrationRefusal } from './mirror-rights.ts';
-import { denied, needsOperator, readsEverything } from '../rights.ts';
+import { denied, needsOperator, readsEverything } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 // Grapevine's own endpoints for `grapevine migrate`: read what is stored here, and apply batches of what a source

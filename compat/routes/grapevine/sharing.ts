@@ -21,7 +21,7 @@ import { refusalReply } from '../../wire/refusal-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
-import { denied, lacks, needsOperator, refusalOf } from '../rights.ts';
+import { denied, lacks, needsOperator, refusalOf } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 import { copyRows, type CopyRow, type SharingPort } from './sharing-port.ts';
 import { GoFields } from '../../wire/go-json.ts';

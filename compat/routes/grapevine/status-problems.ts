@@ -1,5 +1,5 @@
-import { count, printable } from '../../cli/shared/table.ts';
-import { duration } from '../../cli/terminal/format.ts';
+import { count, printable } from '../../text/table.ts';
+import { duration } from '../../text/format.ts';
 import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../fleet/fleet-json.ts';
 import { parseGoTime } from '../../wire/go-time.ts';
 import type { CopyRow } from './sharing-port.ts';

@@ -15,7 +15,7 @@ import {
 } from '../../wire/http.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { denied, lacks, needsOperator } from '../rights.ts';
+import { denied, lacks, needsOperator } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/grapevine/zones — all zones with their owners, sorted by prefix. */

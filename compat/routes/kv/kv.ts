@@ -17,7 +17,7 @@ import type { RouteContext } from '../context.ts';
 import { readKeys, readTree } from './lists.ts';
 import { windowOf } from './list-window.ts';
 import { streamTree } from './stream.ts';
-import { denied, lacks } from '../rights.ts';
+import { denied, lacks } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 

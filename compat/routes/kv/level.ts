@@ -7,7 +7,7 @@ import { renderJsonString } from '../../wire/go-json.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ListPages } from './list-pages.ts';
 import type { ItemLimit } from './list-window.ts';
-import { Visible } from '../rights.ts';
+import { Visible } from '../../acl/rights.ts';
 
 /** Keys read at once: many where there are names to list, few where each name has many keys below it. */
 const [keysMin, keysMax] = [2, 1000];

@@ -11,7 +11,7 @@ import { renderKvEntry } from '../../wire/kv-json.ts';
 import { parseRoundedIndex } from '../../wire/rounded-index.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter } from '../datacenter.ts';
-import { renewed } from '../rights.ts';
+import { renewed } from '../../acl/rights.ts';
 
 /** A line ends with the entry with which it reaches this length: a client that reads slowly keeps one or two of them in memory. */
 const lineLengthMax = 64 * 1024;

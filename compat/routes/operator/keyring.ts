@@ -8,7 +8,7 @@ import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } f
 import { deferredReply } from '../deferred-reply.ts';
 import { decodeBody } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { needs } from '../rights.ts';
+import { needs } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** Highest relay factor that Serf allows. */

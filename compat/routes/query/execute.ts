@@ -10,7 +10,7 @@ import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import { isListed, shownTo } from './rights.ts';
-import { deniedText, Visible } from '../rights.ts';
+import { deniedText, Visible } from '../../acl/rights.ts';
 import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 
 const notFound = refusedRead(404, 'Query not found');

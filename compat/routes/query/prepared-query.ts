@@ -19,7 +19,7 @@ import type { RouteContext } from '../context.ts';
 import { deferredReply, failedRead } from '../deferred-reply.ts';
 import { executeRoute, explainRoute } from './execute.ts';
 import { isListed, queryRefusal, shownTo } from './rights.ts';
-import { Visible } from '../rights.ts';
+import { Visible } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 import { wholeCatalog } from '../../wire/read-scope.ts';
 

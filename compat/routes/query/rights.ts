@@ -3,7 +3,7 @@ import type { Caller } from '../../acl/access-control.ts';
 import { hiddenToken } from '../../prepared-query/definition.ts';
 import { isTemplate } from '../../prepared-query/template.ts';
 import type { Reply } from '../../wire/http.ts';
-import { lacks, type Visible } from '../rights.ts';
+import { lacks, type Visible } from '../../acl/rights.ts';
 
 /** Whether rights on names apply. A query with neither a name nor a template is known by its id alone. */
 function isNamed(query: PreparedQueryValue): boolean {

@@ -18,7 +18,7 @@ import { eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/step
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { askingNode } from '../asking-node.ts';
-import { lacks, Visible } from '../rights.ts';
+import { lacks, Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
 import { onceFound } from './once-found.ts';

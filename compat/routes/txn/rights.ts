@@ -3,7 +3,7 @@ import type { TxnOp, TxnResult } from '../../../src/state/kv/txn.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { ownerOf, writtenByCheck, writtenByNode, writtenByService } from '../catalog/rights.ts';
-import { deniedText, type Written } from '../rights.ts';
+import { deniedText, type Written } from '../../acl/rights.ts';
 
 /** Operations that only look at keys without showing them: they need to see the key. All others change it, or might tell of it. */
 const lookingVerbs: readonly string[] = ['check-index', 'check-session'];

@@ -14,7 +14,7 @@ import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
-import { connectionHint } from '../../../compat/cli/terminal/hints.ts';
+import { connectionHint } from '../../../compat/text/hints.ts';
 import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from '../../../compat/proxy/bodies.ts';

@@ -1,7 +1,7 @@
 import { renderJson } from '../../../compat/wire/go-json.ts';
 import type { Result } from '../../../src/kernel/result.ts';
 import { ConnectionError, type Requester, type WireAnswer } from '../http/connection.ts';
-import { addressHint } from '../../../compat/cli/terminal/hints.ts';
+import { addressHint } from '../../../compat/text/hints.ts';
 import type { ReadMeta, ReadOptions } from './consul-reader.ts';
 
 export type Answer = Extract<WireAnswer, { kind: 'answer' }>;

@@ -18,7 +18,7 @@
 // node lack it and the token may read it (read-nodes.ts). In both cases the agreed cluster must still respond afterwards.
 
 import { setMaxListeners } from 'node:events';
-import { plural } from '../../../compat/cli/terminal/format.ts';
+import { plural } from '../../../compat/text/format.ts';
 import { filterEach, forEach } from '../../../src/kernel/steps.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';

@@ -1,4 +1,4 @@
-import { plural } from '../../../compat/cli/terminal/format.ts';
+import { plural } from '../../../compat/text/format.ts';
 import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
 import { isNodeNameMirrored, isPathSafe } from '../../consul/rules/key-rules.ts';

@@ -5,7 +5,7 @@ import { preparedQueryValue } from '../../../src/state/catalog/prepared-queries.
 import type { ReadView } from '../../../src/state/store.ts';
 import { sourceQueries, type SourceQueries } from '../../consul/read/read-queries.ts';
 import { digestQuery, goneQueryRecord, queryRecord } from '../../consul/rules/prepared-query.ts';
-import { plural } from '../../../compat/cli/terminal/format.ts';
+import { plural } from '../../../compat/text/format.ts';
 import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
 import type { TailDeps } from '../deps.ts';

@@ -9,7 +9,7 @@
 // this replica is in a leaf, which notices its deletion.
 
 import { setMaxListeners } from 'node:events';
-import { plural } from '../../../compat/cli/terminal/format.ts';
+import { plural } from '../../../compat/text/format.ts';
 import { forEach } from '../../../src/kernel/steps.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';

@@ -1,4 +1,4 @@
-import { bytes, count, duration, percent, shownKey } from '../../../compat/cli/terminal/format.ts';
+import { bytes, count, duration, percent, shownKey } from '../../../compat/text/format.ts';
 import type { MirrorKind } from '../../consul/rules/canonical.ts';
 import type { SweepReport } from './sweep-report.ts';
 

@@ -1,6 +1,6 @@
 import { scaleLinear, scaleLog } from 'd3-scale';
 import { area, curveStepAfter, line } from 'd3-shape';
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import type { ReportHistogram } from '../model.ts';
 import { middleOf } from '../evidence/histogram.ts';
 import { msText, probabilityText, shortCount } from '../number-text.ts';

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { isPartial, type Comparison, type KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
 import { comparisonHeadline, namesWho, notJudgedText, trafficRows } from '../report-text.ts';

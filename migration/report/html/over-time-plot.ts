@@ -1,6 +1,6 @@
 import { scaleLinear, scaleUtc } from 'd3-scale';
 import { area, curveStepAfter } from 'd3-shape';
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import type { Report } from '../model.ts';
 import { msText, rateText, shortCount } from '../number-text.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import { usageInReport } from '../usage/usage-text.ts';
 import { verdictWord } from '../decision.ts';
 import type { Report } from '../model.ts';

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { keyText } from '../differences.ts';
 import type { Report, ReportSample } from '../model.ts';
 import { msText } from '../number-text.ts';

@@ -1,4 +1,4 @@
-import { count, percent, plural } from '../../../compat/cli/terminal/format.ts';
+import { count, percent, plural } from '../../../compat/text/format.ts';
 import { endOf, decisionOf, decisionReasons, decisionText, verdictWord } from '../decision.ts';
 import { differencesOf, keyText, lastingCount } from '../differences.ts';
 import {

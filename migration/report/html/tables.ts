@@ -1,4 +1,4 @@
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { lowerOf, upperOf } from '../gates.ts';
 import type { Gate, Report, ReportQuantiles, ReportRate } from '../model.ts';
 import { hitsText, msText, rateText, shortCount } from '../number-text.ts';

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import { chanceOfRise } from '../evidence/statistics.ts';
 import type { Metric } from '../judge-metric.ts';

@@ -1,4 +1,4 @@
-import { count, plural } from '../../../compat/cli/terminal/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import type { Report } from '../model.ts';
 import { msText } from '../number-text.ts';

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/cli/terminal/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import { addUses, noUses, type Usage, type UsageRow } from './usage-counts.ts';
 import type { UsageSummary } from './usage-model.ts';

@@ -1,4 +1,4 @@
-import { count, percent, plural, shownKey } from '../../../compat/cli/terminal/format.ts';
+import { count, percent, plural, shownKey } from '../../../compat/text/format.ts';
 import { clientText } from '../client-text.ts';
 import type { Immutable } from '../model-values.ts';
 import type { Report } from '../model.ts';

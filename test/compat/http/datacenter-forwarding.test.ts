@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { responseBytesMax, unpackReply } from '../../../compat/http/datacenter-forwarding.ts';
+import { responseBytesMax, unpackReply } from '../../../compat/fleet/datacenter-forwarding.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
-import { Frame } from '../../../compat/multiplex/frames.ts';
-import { MultiplexedResponse } from '../../../compat/multiplex/response.ts';
+import { Frame } from '../../../compat/http/multiplex/frames.ts';
+import { MultiplexedResponse } from '../../../compat/http/multiplex/response.ts';
 import { HttpFixture } from './http-fixture.ts';
 import { ForwardedRequests } from '../../../compat/http/forwarded-requests.ts';
 

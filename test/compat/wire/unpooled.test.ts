@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import { expect, test } from '@jest/globals';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { gzipped } from '../../../compat/http/reply-writer.ts';
-import { ReceivedVersions, SentVersions } from '../../../compat/multiplex/versions.ts';
+import { ReceivedVersions, SentVersions } from '../../../compat/http/multiplex/versions.ts';
 import { must } from '../../../src/kernel/assert.ts';
 
 const small = Buffer.from('a response '.repeat(100));

@@ -1,7 +1,7 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from '@jest/globals';
-import { aclCommand } from '../../../bin/cli/migrate/once/acl-command.ts';
+import { aclCommand } from '../../../cli/migrate/once/acl-command.ts';
 import { jumpingClock, testHost } from '../support.ts';
 
 const servers: Server[] = [];

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { SweepReport } from '../../../migration/report/compare/sweep-report.ts';
 import { MemoryTarget } from './memory-target.ts';
-import { compareCommand } from '../../../bin/cli/migrate/once/compare-command.ts';
+import { compareCommand } from '../../../cli/migrate/once/compare-command.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { ask, copy, jumpingClock, putByTxn, readerOf, testHost } from '../support.ts';
 

@@ -1,4 +1,4 @@
-import { makeMigration, type RunningMigration } from '../../../bin/gateway/run-migration.ts';
+import { makeMigration, type RunningMigration } from '../../../daemon/gateway/run-migration.ts';
 import { unrestricted, type Resolution } from '../../../compat/acl/access-control.ts';
 import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';

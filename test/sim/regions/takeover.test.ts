@@ -3,7 +3,7 @@ import { bootstrapProblem } from '../../../compat/acl/bootstrap.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { put } from '../../node/machine.ts';
 import { createSession, cutRegion, regionsOfThree, serversOf } from '../lib/regions.ts';
-import { renderConflicts } from '../../../bin/cli/fleet/zone.ts';
+import { renderConflicts } from '../../../cli/fleet/zone.ts';
 import { conflictRow } from '../../../compat/fleet/fleet-json.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { SimGateway } from '../lib/gateway.ts';

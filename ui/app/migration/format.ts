@@ -1,4 +1,4 @@
-import { duration as durationText } from '../../../compat/cli/terminal/format.ts';
+import { duration as durationText } from '../../../compat/text/format.ts';
 import { visible } from '../parts/text.ts';
 
 // Numbers and times as text. `null` stands for a number that is not known.

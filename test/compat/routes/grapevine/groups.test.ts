@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { StatusView } from '../../../../compat/routes/grapevine/status-problems.ts';
-import { renderStatus } from '../../../../bin/cli/fleet/render-status.ts';
+import { renderStatus } from '../../../../cli/fleet/render-status.ts';
 import type { GroupView } from '../../../../compat/fleet/fleet-port.ts';
 import { ask } from '../../../support/ask.ts';
 import { FakeFleet, groupView, nodeIdOf, zoneView } from '../../../support/fleet.ts';

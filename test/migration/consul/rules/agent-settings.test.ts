@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { loadAgentConfig } from '../../../../compat/config/load-config.ts';
 import { noOptions } from '../../../../compat/config/load-options.ts';
-import { isGiven } from '../../../../bin/gateway/open-migration.ts';
+import { isGiven } from '../../../../daemon/gateway/open-migration.ts';
 import {
   agentSelfOf,
   comparedKeys,

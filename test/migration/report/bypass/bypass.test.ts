@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { bypassLines } from '../../../../bin/cli/migrate/bypass-text.ts';
+import { bypassLines } from '../../../../cli/migrate/bypass-text.ts';
 import { openBypass, type BypassPart } from '../../../../migration/report/bypass/bypass.ts';
 import { OwnWrites } from '../../../../migration/dual-write/own-writes.ts';
 import { kvAbsence, kvRecord } from '../../../../migration/consul/rules/kv-record.ts';

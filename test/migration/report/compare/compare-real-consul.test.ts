@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import type { SweepReport } from '../../../../migration/report/compare/sweep-report.ts';
-import { compareCommand, type CompareFlags } from '../../../../bin/cli/migrate/once/compare-command.ts';
+import { compareCommand, type CompareFlags } from '../../../../cli/migrate/once/compare-command.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { projectRoot } from '../../../support/agent-process.ts';
 import { ask, jumpingClock, put, register, testHost } from '../../support.ts';

@@ -3,7 +3,7 @@ import { unrestricted } from '../../../../compat/acl/access-control.ts';
 import { catalogRoutes } from '../../../../compat/routes/catalog/catalog.ts';
 import { openConsul } from '../../../../migration/consul/consul.ts';
 import { allTime } from '../../../../migration/report/evidence/window.ts';
-import { withSubjectsOf } from '../../../../migration/report/fleet/report-subjects.ts';
+import { withSubjectsOf } from '../../../../migration/operators/report/report-subjects.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import {
   FakePhases,

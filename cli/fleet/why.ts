@@ -1,0 +1,134 @@
+import type { Command } from 'commander';
+import type { OriginRow, ZoneRow } from '../../compat/fleet/fleet-json.ts';
+import { duration } from '../../compat/text/format.ts';
+import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
+import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
+import { gapText } from './render-status.ts';
+import { ago, count, printable } from '../../compat/text/table.ts';
+import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
+import { causeText, ownerName } from './zone.ts';
+
+/** `/v1/grapevine/why/kv/:key`. */
+export interface Why {
+  readonly Key: string;
+  readonly Exists: boolean;
+  readonly Deleted: boolean;
+  readonly Bytes: number | null;
+  readonly Session: string;
+  readonly ModifyIndex: number | null;
+  readonly Version: { readonly Term: number; readonly Written: string | null; readonly Stamp: number } | null;
+  readonly Writer: {
+    readonly Node: string;
+    readonly NodeID: string;
+    readonly Region: string;
+    readonly Origin: string;
+    readonly Seq: number;
+  } | null;
+  readonly Zone: ZoneRow | null;
+  /** The phase of its migration. Gateways of earlier releases do not say it. */
+  readonly Phase?: string;
+  readonly DecidedBySource?: boolean;
+  readonly KnownLeader: boolean;
+  readonly LastContactMs: number;
+  readonly OwnerLogs: readonly OriginRow[];
+  readonly Behind: readonly OriginRow[];
+}
+
+export function registerWhy(program: Command): void {
+  addClientFlags(
+    program
+      .command('why')
+      .summary('Show who wrote a key, who owns it, and how fresh it is')
+      .description(
+        'Shows for KEY, as one gateway sees it: who wrote it and when, which gateway owns it and why, how fresh this\n' +
+          "gateway's replica is, and what it is known to lack.",
+      )
+      .argument('<key>', 'key of the KV store')
+      .addOption(jsonFlag()),
+  )
+    .addHelpText(
+      'after',
+      `
+Example:
+  $ grapevine why eu/config/limits -http-addr=gw-tokyo:8500`,
+    )
+    .action(async (key: string, flags: ClientFlags & JsonFlag) => {
+      const path = `/v1/grapevine/why/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
+      process.exitCode = await withGateway(flags, 'Error explaining the key', async (api) => {
+        if (flags.json === true) return api.ownText(path);
+        return renderWhy(await api.own<Why>('GET', path), Date.now());
+      });
+    });
+}
+
+export function renderWhy(why: Why, nowMs: number): string {
+  return [
+    `${printable(why.Key)}: ${contents(why)}`,
+    `  written   ${written(why, nowMs)}`,
+    `  decided   ${decided(why, nowMs)}`,
+    `  fresh     ${fresh(why)}`,
+    `  missing   ${missing(why)}`,
+  ].join('\n');
+}
+
+function contents({ Exists, Deleted, Bytes, Session, ModifyIndex }: Why): string {
+  if (!Exists) return Deleted ? `deleted, ModifyIndex ${ModifyIndex}` : 'not found at this gateway';
+  const locked = Session === '' ? '' : `, locked by session ${Session}`;
+  return `${count(Bytes ?? 0, 'byte')}, ModifyIndex ${ModifyIndex}${locked}`;
+}
+
+function written({ Version, Writer }: Why, nowMs: number): string {
+  if (Version === null || Writer === null) return 'by an unknown gateway';
+  const name = Writer.Node || Writer.NodeID || 'a gateway that is not known any more';
+  const by = Writer.Region === '' ? name : `${name} (${Writer.Region})`;
+  const log = `entry ${Writer.Seq} of its log, term ${Version.Term}`;
+  if (Version.Written === null) return `by Consul, at its index ${Version.Stamp}; relayed by ${by}`;
+  return `${Version.Written} (${ago(Version.Written, nowMs)}) by ${by}: ${log}`;
+}
+
+function decided({ Zone: zone, DecidedBySource, Phase }: Why, nowMs: number): string {
+  if (DecidedBySource === true) {
+    const owner =
+      zone === null ? '' : `; from the cutover on by ${ownerName(zone)}, who owns ${zoneName(zone)}`;
+    return `by Consul: its migration is in phase ${Phase ?? ''}${owner}`;
+  }
+  if (zone === null) return 'by nobody: this datacenter was not founded, or this gateway has not joined it';
+  const since = ago(zone.Since, nowMs);
+  const place = zone.Region === '' ? '' : ` (${zone.Region})`;
+  const state = zone.Problem === '' ? 'it can be reached' : zone.Problem;
+  return (
+    `by ${ownerName(zone)}${place}, who owns ${zoneName(zone)} since term ${zone.Term}` +
+    `${since === '' ? '' : `, ${since}`} (${causeText(zone)}); ${state}`
+  );
+}
+
+/** More than this stands for "never" in LastContact. */
+const neverMs = 30 * 86_400_000;
+
+function fresh({ KnownLeader, LastContactMs, Zone: zone, DecidedBySource, Phase }: Why): string {
+  if (DecidedBySource === true) {
+    return Phase === 'passthrough'
+      ? 'not replicated: nothing is copied in this phase, and requests go to Consul'
+      : 'as far as it was replicated: "grapevine migrate status" shows the lag';
+  }
+  const owner = zone === null ? 'the owner' : ownerName(zone);
+  const leader = KnownLeader ? '' : '; the owner cannot be asked now';
+  if (LastContactMs >= neverMs) return `not proved since this gateway started${leader}`;
+  if (LastContactMs === 0 && KnownLeader) return 'current: this gateway owns it';
+  return `this gateway has all that ${owner} had written up to ${duration(LastContactMs)} ago${leader}`;
+}
+
+function missing({ OwnerLogs, Behind }: Why): string {
+  const ofOwner = OwnerLogs.filter(({ Missing }) => Missing > 0);
+  if (ofOwner.length > 0) {
+    return ofOwner
+      .map(
+        (log) =>
+          `${count(log.Missing, 'entry', 'entries')} of ${log.Node || log.NodeID} (${gapText(log)}): this key may be among them`,
+      )
+      .join('; ');
+  }
+  return Behind.length === 0
+    ? 'nothing that is known'
+    : `nothing of the owner; entries of ${count(Behind.length, 'other gateway')}`;
+}

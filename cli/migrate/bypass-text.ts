@@ -1,0 +1,36 @@
+import { printable } from '../../compat/text/table.ts';
+import { seenWritesText } from '../../migration/report/traffic.ts';
+import type { StatusBody } from '../../migration/status.ts';
+
+const keysShown = 10;
+
+/** Each key with the time of its last such write, the newest first. Empty if there was none. */
+export function bypassLines({ gateways }: Pick<StatusBody, 'gateways'>): readonly string[] {
+  const told = gateways.flatMap(({ status }) => status?.parts?.bypass ?? []);
+  // Every gateway knows what all gateways have found.
+  const recent = Math.max(0, ...told.map((each) => each.recent));
+  if (recent === 0) return [];
+  const writes = told.flatMap(({ some }) => some).toSorted((a, b) => b.atMs - a.atMs);
+  const lasts = writes.filter(({ key }, at) => writes.findIndex((each) => each.key === key) === at);
+  const unknown = new Set(writes.filter(isOriginUnknown).map(({ key, atMs }) => `${atMs} ${key}`)).size;
+  const headings = [
+    recent > unknown &&
+      `Writes that bypassed the gateways in the last 10 minutes: ${seenWritesText(recent - unknown)}. Point these clients at a gateway.`,
+    unknown > 0 &&
+      `Writes at Consul whose origin is not known: ${unknown}. A gateway was lost or restarted at that time, and may have made them.`,
+  ];
+  return [
+    '',
+    ...headings.filter((line) => line !== false),
+    ...lasts.slice(0, keysShown).map((write) => {
+      const { key, atMs, deleted } = write;
+      const time = new Date(atMs).toISOString().slice(11, 19);
+      return `  ${time} UTC  ${deleted ? 'deleted' : 'written'}  ${printable(key)}${isOriginUnknown(write) ? '  (origin not known)' : ''}`;
+    }),
+    ...(lasts.length > keysShown ? [`  and ${lasts.length - keysShown} more keys (see -json)`] : []),
+  ];
+}
+
+function isOriginUnknown(write: object): boolean {
+  return 'isOriginUnknown' in write && write.isOriginUnknown === true;
+}

@@ -1,0 +1,104 @@
+import type { Command } from 'commander';
+import { addClientFlags } from '../../compat/client/client-flags.ts';
+import { CommandFailure } from '../../compat/client/failure.ts';
+import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
+import type { ImportState } from './once/acl-command.ts';
+import { runOn } from './run-on.ts';
+import { runSteps, type StepFlags } from './step-command.ts';
+import type { StepRunner } from '../../migration/operators/step-runner.ts';
+import { finish } from '../../migration/operators/finish.ts';
+
+interface FinishFlags extends StepFlags {
+  readonly from?: string;
+  readonly fromTokenFile?: string;
+}
+
+export function registerFinish(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('finish')
+      .summary('End a migration, so that Consul can be turned off')
+      .description(
+        'Imports the ACLs, takes all keys and the catalog from cutover to final, waits until the sessions have moved, and\n' +
+          "removes Consul's servers from the catalog. It checks everything first, and then asks. You can run it again.",
+      )
+      .addOption(textFlag('from', 'address', 'A server of Consul. Required if Consul has ACLs.'))
+      .addOption(
+        textFlag(
+          'from-token-file',
+          'file',
+          'A token with acl:write at Consul. Default: that of this command.',
+        ),
+      )
+      .addOption(boolFlag('yes', 'Do not ask.'))
+      .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
+      .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
+      .addOption(
+        listFlag('without', 'gateway', 'Do not wait for this gateway, which is down. Needs -reason.'),
+      )
+      .addOption(textFlag('reason', 'text', 'Why. Kept with each rule.')),
+  )
+    .addHelpText(
+      'after',
+      '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage.',
+    )
+    .action(async (flags: FinishFlags) => {
+      const { importGates } = await import('../../migration/once/acl-gates.ts');
+      const said = new Set<string>();
+      const state: ImportState = { known: new Map(), without: flags.without ?? [] };
+      const skip = (flags.skip ?? []).filter((name) => !importGates.includes(name));
+      return runSteps({ ...flags, skip }, (runner) =>
+        finish(runner, async (dryRun) => {
+          await importAcls(runner, flags, dryRun, said, state);
+          return state.directChanges ?? [];
+        }),
+      );
+    });
+}
+
+/** `said`: the lines that were printed. The import repeats the checks of its dry run, and prints only what is new. */
+async function importAcls(
+  runner: StepRunner,
+  flags: FinishFlags,
+  dryRun: boolean,
+  said: Set<string>,
+  state: ImportState,
+): Promise<void> {
+  const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
+  if (from === undefined)
+    throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
+  const { aclCommand } = await import('./once/acl-command.ts');
+  const { skippableGates } = await import('../../migration/once/acl-gates.ts');
+  const given = {
+    from,
+    to: httpAddr,
+    token,
+    fromTokenFile: fromTokenFile ?? tokenFile,
+    caFile,
+    toCaFile: caFile,
+  };
+  const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  const once =
+    (write: (text: string) => void) =>
+    (text: string): void => {
+      if (!said.has(text)) write(text);
+      for (const line of text.split('\n')) said.add(line);
+    };
+  await runOn((host) =>
+    aclCommand(
+      { ...set, dryRun, skip: skip.filter((name) => skippableGates.includes(name)) },
+      {
+        ...host,
+        print: once((text) => runner.say(text)),
+        complain: once(host.complain),
+        progress: { ...host.progress, line: once(host.progress.line) },
+      },
+      state,
+    ),
+  );
+  // With 1 the command has named what it leaves out, and imports the rest.
+  const isRefused = process.exitCode === 2;
+  process.exitCode = 0;
+  if (isRefused)
+    throw new CommandFailure('Stopped: the ACLs cannot be imported. Fix that and run this command again');
+}

@@ -1,0 +1,123 @@
+import { text } from 'node:stream/consumers';
+import type { Command } from 'commander';
+import { withFileProblemsInWords } from '../../compat/client/file-problem.ts';
+import { terminalText } from '../../compat/text/format.ts';
+import type {
+  DiffFlags,
+  GateFlags,
+  HtmlFlags,
+  ReportHost,
+  ShowFlags,
+} from '../../migration/report/command.ts';
+import { boolFlag, textFlag } from '../../compat/client/flags.ts';
+
+export function registerReport(program: Command): void {
+  const report = program
+    .command('report')
+    .summary('Read, compare and judge read-consistency reports')
+    .description(
+      'Works on report files alone (readconsistency/1), on any machine: those of `migrate report -json` and of\n' +
+        '`migrate compare`. FILE may be - for standard input.',
+    )
+    .usage('<command> [flags]');
+  registerShow(report);
+  registerHtml(report);
+  registerDiff(report);
+  registerGate(report);
+}
+
+function registerShow(report: Command): void {
+  report
+    .command('show')
+    .summary('Print the verdict and its evidence')
+    .description(
+      'Prints a report: whether the next step may be taken, what clients would notice, which keys, and what to do.',
+    )
+    .argument('<file>', 'the report')
+    .addOption(
+      textFlag('samples', 'file', 'Also write the single differences there, one JSON object a line.'),
+    )
+    .addOption(boolFlag('json', 'Print the report as JSON, as it was understood.'))
+    .addHelpText('after', '\nExit codes: 0 shown; 2 usage, I/O, or not a report.')
+    .action(async (file: string, flags: ShowFlags) => {
+      const { showCommand } = await import('../../migration/report/command.ts');
+      process.exitCode = await showCommand(file, flags, reportHost);
+    });
+}
+
+function registerHtml(report: Command): void {
+  report
+    .command('html')
+    .summary('Write a report as one HTML page')
+    .description('Writes a report as one HTML file with its plots. It needs no network and no other file.')
+    .argument('<file>', 'the report')
+    .addOption(textFlag('out', 'file', 'Where the page goes. Default: FILE with .html.'))
+    .addHelpText('after', '\nExit codes: 0 written; 2 usage, I/O, or not a report.')
+    .action(async (file: string, flags: HtmlFlags) => {
+      const { htmlCommand } = await import('../../migration/report/command.ts');
+      process.exitCode = await htmlCommand(file, flags, reportHost);
+    });
+}
+
+function registerDiff(report: Command): void {
+  report
+    .command('diff')
+    .summary('Show what changed from one report to another')
+    .description(
+      'Compares two windows; where one report contains the other, the shorter one with the rest of the longer one.\n' +
+        'A new lasting difference is always worse. Every other metric is better, same, worse or unknown by its interval.',
+    )
+    .argument('<a>', 'the report before')
+    .argument('<b>', 'the report after')
+    .addOption(boolFlag('force', 'Compare what is not comparable; the result is stamped.'))
+    .addOption(textFlag('html', 'file', 'Write a page there, with the curves of both over each other.'))
+    .addOption(thresholdsFlag())
+    .addOption(textFlag('junit', 'file', 'Write the result there as JUnit XML.'))
+    .addOption(boolFlag('json', 'Print the result as JSON.'))
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ grapevine report diff monday.json tuesday.json
+  $ grapevine report diff -thresholds=limits.json -junit=diff.xml -html=diff.html base.json new.json
+
+Exit codes: 0 no regression; 1 regression; 2 usage or I/O; 3 not comparable; 4 too little data.`,
+    )
+    .action(async (a: string, b: string, flags: DiffFlags) => {
+      const { diffCommand } = await import('../../migration/report/command.ts');
+      process.exitCode = await diffCommand(a, b, flags, reportHost);
+    });
+}
+
+function registerGate(report: Command): void {
+  report
+    .command('gate')
+    .summary('Check whether a report allows a cutover')
+    .description(
+      'Checks a report against thresholds, as `migrate phase` does before a cutover. What is unknown does not pass.',
+    )
+    .argument('<file>', 'the report')
+    .addOption(thresholdsFlag())
+    .addOption(textFlag('junit', 'file', 'Write the gates there as JUnit XML.'))
+    .addOption(boolFlag('json', 'Print the gates as JSON.'))
+    .addHelpText('after', '\nExit codes: 0 all green; 1 red; 2 usage or I/O; 4 none red, some unknown.')
+    .action(async (file: string, flags: GateFlags) => {
+      const { gateCommand } = await import('../../migration/report/command.ts');
+      process.exitCode = await gateCommand(file, flags, reportHost);
+    });
+}
+
+function thresholdsFlag() {
+  return textFlag(
+    'thresholds',
+    'file',
+    'Limits as JSON (docs/report-schema/readconsistency-thresholds-1.schema.json). Default: those of docs/report.md.',
+  );
+}
+
+export const reportHost: ReportHost = {
+  print: (line) => console.log(terminalText(line)),
+  complain: (line) => console.error(terminalText(withFileProblemsInWords(line))),
+  wallMs: () => Date.now(),
+  stdin: () => text(process.stdin),
+};

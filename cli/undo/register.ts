@@ -1,0 +1,31 @@
+import type { Command } from 'commander';
+import { addConsulCommand } from '../consul/command.ts';
+import { registerKv } from '../consul/kv/register.ts';
+import { boolFlag, textFlag } from '../../compat/client/flags.ts';
+import type { UndoFlags } from './undo.ts';
+
+/** Consul's `kv` commands, and `kv undo`. */
+export function registerKvWithUndo(program: Command): void {
+  addConsulCommand<UndoFlags>(registerKv(program), 'undo', {
+    summary: 'Put the keys below a prefix back as an archive has them',
+    description:
+      'Compares the keys below PREFIX with an archive of Grapevine or a snapshot of Consul, shows the difference, asks, and ' +
+      'writes it by compare-and-set. Locks, and keys that are written meanwhile, are left alone and named. It is not ' +
+      'atomic: a second run continues the work.',
+    operands: 'PREFIX',
+    asks: 'datacenter',
+    flagsAnywhere: true,
+    flags: [
+      textFlag('from', 'file', 'The archive. It is unpacked into $TMPDIR.'),
+      boolFlag('delete', 'Also delete the keys that the archive lacks.'),
+      boolFlag('diff', 'Also show the values.'),
+      boolFlag('dry-run', 'Only show what would change.'),
+      boolFlag('yes', 'Do not ask.'),
+    ],
+    after: `Example:
+  $ grapevine kv undo app/ -from backup.tgz
+
+Exit codes: 0 done; 1 not confirmed, or a key could not be written.`,
+    run: async (call) => (await import('./undo.ts')).undo(call),
+  });
+}

@@ -1,0 +1,169 @@
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { Readable } from 'node:stream';
+import { parseJson, renderJson } from '../wire/go-json.ts';
+import { readConsulEnvironment } from './consul-environment.ts';
+import { CommandFailure } from './failure.ts';
+import type { ClientFlags } from './client-flags.ts';
+import { noteHint } from './hints.ts';
+import { hintOfAnswer, openClient, type GatewayClient } from './http-client.ts';
+
+export interface ApiFlags extends ClientFlags {
+  readonly datacenter?: string;
+  readonly namespace?: string;
+  readonly partition?: string;
+  readonly stale?: boolean;
+}
+
+export interface ApiAnswer {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+export interface ApiRequest {
+  /** A value of `''` is a parameter that says all by its name; a list gives a parameter several times. */
+  readonly query?: Readonly<Record<string, string | readonly string[] | undefined>>;
+  /** Buffers are sent as they are, everything else as JSON. */
+  readonly body?: unknown;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface StreamRequest extends Omit<ApiRequest, 'body'> {
+  readonly body?: Readable;
+}
+
+/** A gateway's HTTP API, as a command asks it. Everything that goes wrong is a CommandFailure. */
+export class Api {
+  readonly client: GatewayClient;
+  readonly #flags: ApiFlags;
+
+  constructor(flags: ApiFlags, env: Readonly<NodeJS.ProcessEnv> = process.env) {
+    const client = openClient(flags, env);
+    if (!client.ok) throw new CommandFailure(client.error);
+    this.client = client.value;
+    const set = readConsulEnvironment(env);
+    const [namespace, partition] = [flags.namespace || set.namespace, flags.partition || set.partition];
+    this.#flags = { ...flags, ...(namespace ? { namespace } : {}), ...(partition ? { partition } : {}) };
+  }
+
+  /** The same gateway, asked with another token. */
+  withToken(token: string): Api {
+    const { tokenFile: _, ...flags } = this.#flags;
+    return new Api({ ...flags, token }, { ...process.env, CONSUL_HTTP_TOKEN_FILE: '' });
+  }
+
+  /** Any answer, whatever its status. */
+  async ask(method: string, path: string, request: ApiRequest = {}): Promise<ApiAnswer> {
+    const body =
+      request.body === undefined || Buffer.isBuffer(request.body)
+        ? request.body
+        : Buffer.from(renderJson(request.body));
+    const answer = await this.client.request(
+      method,
+      this.#target(method, path, request),
+      body,
+      request.signal,
+    );
+    if (!answer.ok) throw new CommandFailure(answer.error);
+    return answer.value;
+  }
+
+  /** An answer with status 200 that is long, or does not end by itself. */
+  async stream(method: string, path: string, request: StreamRequest = {}): Promise<IncomingMessage> {
+    const target = this.#target(method, path, request);
+    const opened = await this.client.open(method, target, request.body, request.signal);
+    if (!opened.ok) throw new CommandFailure(opened.error);
+    if (opened.value.statusCode === 200) return opened.value;
+    const chunks: Buffer[] = [];
+    for await (const chunk of opened.value) chunks.push(chunk as Buffer);
+    const { statusCode: status = 0, headers } = opened.value;
+    const body = Buffer.concat(chunks);
+    noteHint(hintOfAnswer(this.client.target, { status, headers, body }));
+    throw unexpected(status, body);
+  }
+
+  /** The body of an answer with status 200; any other status is a failure. */
+  async done(method: string, path: string, request: ApiRequest = {}): Promise<Buffer> {
+    const { status, body } = await this.ask(method, path, request);
+    if (status === 200) return body;
+    throw unexpected(status, body);
+  }
+
+  /** The JSON of an answer with status 200. Integers above 2^53 are bigints. */
+  async json<T>(method: string, path: string, request: ApiRequest = {}): Promise<T> {
+    return jsonOf<T>(await this.done(method, path, request));
+  }
+
+  /** The JSON of one of Grapevine's own endpoints. They take no datacenter or namespace, and their refusals are sentences. */
+  async own<T>(method: string, path: string, body?: object): Promise<T> {
+    const bytes = await this.#own(method, path, body);
+    try {
+      return JSON.parse(bytes.toString()) as T;
+    } catch {
+      throw notJson(bytes);
+    }
+  }
+
+  /** The same indented, for `-json`. It stays text, so that no number is rounded. */
+  async ownText(path: string): Promise<string> {
+    return (await this.#own('GET', `${path}${path.includes('?') ? '&' : '?'}pretty`)).toString().trimEnd();
+  }
+
+  async #own(method: string, path: string, body?: object): Promise<Buffer> {
+    const answer = await this.client.request(method, path, body && JSON.stringify(body));
+    if (!answer.ok) throw new CommandFailure(answer.error);
+    const { status, body: bytes } = answer.value;
+    if (status === 200) return bytes;
+    const said = bytes.toString().trim();
+    if (status === 404 && (said === '' || /not a recognized HTTP API endpoint/.test(said))) {
+      throw new CommandFailure(
+        'the server is not a Grapevine gateway, or is an older one: it does not know this request',
+      );
+    }
+    throw new CommandFailure(said === '' ? `Unexpected response code: ${status}` : said);
+  }
+
+  #target(method: string, path: string, request: Pick<ApiRequest, 'query'>): string {
+    const { datacenter, namespace, partition, stale } = this.#flags;
+    const query = new URLSearchParams();
+    const parameters = {
+      dc: datacenter,
+      ns: namespace,
+      partition,
+      ...(method === 'GET' && stale === true ? { stale: '' } : {}),
+      ...request.query,
+    };
+    for (const [name, value] of Object.entries(parameters)) {
+      for (const each of typeof value === 'object' ? value : value === undefined ? [] : [value]) {
+        query.append(name, each);
+      }
+    }
+    return query.size === 0 ? path : `${path}?${query.toString()}`;
+  }
+}
+
+/** The failure of a request that got this answer. */
+export function unexpected(status: number, body: Buffer): CommandFailure {
+  return new CommandFailure(`Unexpected response code: ${status} (${body.toString().trim()})`);
+}
+
+/** The gateway that flags and environment name. */
+export function openApi(flags: ApiFlags): Api {
+  return new Api(flags);
+}
+
+// oxlint-disable-next-line no-unnecessary-type-parameters -- the server is trusted to answer in this form
+export function jsonOf<T>(body: Buffer): T {
+  const parsed = parseJson(body.toString());
+  if (parsed.ok) return parsed.value as T;
+  throw notJson(body);
+}
+
+function notJson(body: Buffer): CommandFailure {
+  return new CommandFailure(`the response is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
+}
+
+/** Of a key or a prefix. Slashes stay, since they are part of the path. */
+export function keyPath(key: string): string {
+  return `/v1/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
+}

@@ -1,0 +1,60 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  callerWith,
+  noAccessControl,
+  unrestricted,
+  type AccessControl,
+  type Resolution,
+} from '../acl/access-control.ts';
+import { authorizerOf } from '../acl/authorizer.ts';
+import { recoveryRules } from '../acl/identities.ts';
+import { TokenCache } from '../acl/token-cache.ts';
+import type { AgentConfig } from '../config/agent-config.ts';
+import { hostAuthorizer, type HostRights } from '../light/host-rights.ts';
+import { agentsPath } from '../light/protocol.ts';
+import { noServers, type GatewayProxy } from './gateway-proxy.ts';
+
+/**
+ * What tokens may do at the agent's own endpoints. As in Consul, a client enforces ACLs only with `acl.enabled`; its gateway
+ * checks whatever is forwarded or published. `config.acl` has the agent's tokens as they are at each time.
+ */
+export function gatewayAccess(config: AgentConfig, proxy: GatewayProxy): AccessControl {
+  const { acl, fleetAcl, nodeName, datacenter } = config;
+  const { defaultPolicy } = fleetAcl;
+  const ask = async (secret: string): Promise<Resolution | null> => {
+    const askedMs = Date.now();
+    const answer = await proxy.get(`${agentsPath}rights`, secret);
+    if (answer?.status === 403) return null;
+    if (answer?.status !== 200) throw new Error(answer?.body ?? noServers);
+    const told = JSON.parse(answer.body) as HostRights;
+    const rights = hostAuthorizer(told);
+    const expiresMs = told.expiresInMs === undefined ? undefined : askedMs + told.expiresInMs;
+    return { kind: 'caller', caller: rights ? callerWith(rights, told.accessorId, expiresMs) : unrestricted };
+  };
+  const unused = (): Promise<null> => Promise.resolve(null);
+  const cache = new TokenCache({
+    ...acl,
+    datacenter,
+    defaultPolicy,
+    // As at a client of Consul. The agent never hears that a token was deleted, so only this limit removes it.
+    tokensMax: 1024,
+    store: { token: ask, policy: unused, role: unused, keyListPolicy: () => Promise.resolve(false) },
+    monoMs: () => performance.now(),
+    wallMs: Date.now,
+    sleep: (ms, signal) => delay(ms, undefined, { signal }).catch(() => undefined),
+  });
+  const recovery = callerWith(authorizerOf([recoveryRules(nodeName)], 'deny'), `agent-recovery:${nodeName}`);
+  return {
+    defaultPolicy: fleetAcl.enabled ? defaultPolicy : 'allow',
+    get defaultToken() {
+      return acl.defaultToken;
+    },
+    resolve: (secret) => {
+      if (!fleetAcl.enabled) return noAccessControl.resolve(secret);
+      const isRecovery = secret !== '' && secret === acl.recoveryToken;
+      return isRecovery
+        ? { kind: 'caller', caller: { ...recovery, mayRecover: true } }
+        : cache.resolve(secret);
+    },
+  };
+}

@@ -1,0 +1,313 @@
+import http from 'node:http';
+import https from 'node:https';
+import { isIP, type Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
+import { checkServerIdentity, createSecureContext } from 'node:tls';
+import { Readable } from 'node:stream';
+import type { AgentConfig } from '../config/agent-config.ts';
+import { readTlsFiles } from '../config/tls-files.ts';
+import type { Ready, Trouble } from '../light/gateway-choice.ts';
+import type { GatewayCalls } from '../light/gateway-link.ts';
+import {
+  agentsPath,
+  answerMsMax,
+  type Answer,
+  type LeaveRequest,
+  type Readiness,
+} from '../light/protocol.ts';
+import {
+  bodyOf,
+  MultiplexClient,
+  type Call,
+  type Sent,
+  type WholeRequest,
+} from '../http/multiplex/client.ts';
+import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../http/multiplex/frames.ts';
+import { ReceivedVersions } from '../http/multiplex/versions.ts';
+import { passedHeaders } from '../proxy/replies.ts';
+import type { UpstreamRequest } from '../proxy/upstream-request.ts';
+import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
+
+/** 256 events and the blocked entries of a host are far less. */
+const answerBytesMax = 4 * 1024 * 1024;
+
+/** A connection that is silent for this long is probed by TCP. */
+const keepAliveMs = 15_000;
+
+/**
+ * Connections to gateways. The protocol has one of its own, so that clients' requests never delay a heartbeat. Those requests
+ * share two multiplexed connections. Long uploads, and all requests to a gateway of version 0.3, take ordinary connections.
+ */
+export class GatewayClient implements GatewayCalls {
+  #pools = newPools({});
+  readonly #versions = new ReceivedVersions();
+  /** The gateways that have said that they multiplex, with the connections to them. */
+  readonly #multiplexed = new Map<string, Partial<Record<Lane, MultiplexClient>>>();
+  /** What carries clients' requests now, with the gateway at its other end. */
+  readonly #carriers = new Map<Socket | http.ClientRequest, string>();
+
+  /** @throws StartupError if the certificates cannot be read */
+  constructor(tls: AgentConfig['gatewayTls'], names: readonly string[] = []) {
+    this.renewTls(tls, names);
+  }
+
+  /**
+   * Reads the certificates again, for new connections. Learned gateways have only an IP address, so without a configured server
+   * name their certificate may have one of `names` instead. @throws StartupError
+   */
+  renewTls(tls: AgentConfig['gatewayTls'], names: readonly string[]): void {
+    if (tls === undefined) return;
+    const files = readTlsFiles(tls, 'grapevine.gateways');
+    if (files.ca === undefined) trustMachineAuthorities();
+    const checkIdentity: typeof checkServerIdentity = (host, certificate) =>
+      isIP(host) !== 0 && names.some((name) => checkServerIdentity(name, certificate) === undefined)
+        ? undefined
+        : checkServerIdentity(host, certificate);
+    const identity =
+      tls.serverName === undefined ? { checkServerIdentity: checkIdentity } : { servername: tls.serverName };
+    const outdated = this.#agents;
+    // The machine's authorities may change at any time, so a context with them is not kept.
+    const context = files.ca === undefined ? files : { secureContext: createSecureContext(files) };
+    this.#pools = newPools({ ...context, ...identity });
+    for (const agent of outdated) {
+      agent.maxFreeSockets = 0;
+      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+    }
+  }
+
+  get #agents(): readonly http.Agent[] {
+    return Object.values(this.#pools).flatMap((pool) => Object.values(pool));
+  }
+
+  close(): void {
+    for (const carrier of this.#carriers.keys()) carrier.destroy();
+    for (const agent of this.#agents) agent.destroy();
+  }
+
+  /** Sends a request for a client. */
+  forward(gateway: string, request: UpstreamRequest): Call {
+    const connections = this.#multiplexed.get(gateway);
+    if (connections === undefined || !fitsFrame(request)) return this.#send(gateway, request, 'clients');
+    const lane = request.blocksMs === undefined ? 'short' : 'blocking';
+    const held = connections[lane];
+    return (held?.isUsable === true ? held : (connections[lane] = this.#connect(gateway, lane))).send(
+      request,
+    );
+  }
+
+  /** Closes the connections to a gateway when their requests have ended, or when it stays silent for `silentMs`. */
+  leaveConnections(gateway: string, silentMs: number): void {
+    for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.retire();
+    for (const [carrier, to] of this.#carriers)
+      if (to === gateway) carrier.setTimeout(silentMs, () => carrier.destroy());
+  }
+
+  #connect(gateway: string, lane: Lane): MultiplexClient {
+    const connection = new MultiplexClient(this.#versions);
+    const request = this.#request(gateway, 'once', { method: 'CONNECT', path: connectTarget(lane) });
+    const late = setTimeout(() => request.destroy(new Error('no response in time')), answerMsMax).unref();
+    request.on('error', (error: NodeJS.ErrnoException) =>
+      connection.failed(error.message || String(error.code)),
+    );
+    request.on('connect', ({ statusCode, headers }, socket, early) => {
+      clearTimeout(late);
+      if (statusCode === 200) {
+        this.#carry(socket.setNoDelay(true).setKeepAlive(true, keepAliveMs), gateway);
+        socket.unshift(early);
+        return connection.connected(socket, pingsHeader in headers);
+      }
+      // A proxy stands before the gateway. The requests are repeated on ordinary connections.
+      if (statusCode !== 429) this.#multiplexed.delete(gateway);
+      socket.destroy();
+      return connection.failed(`the connection was refused with status ${statusCode}`);
+    });
+    request.end();
+    return connection;
+  }
+
+  #carry(carrier: Socket | http.ClientRequest, gateway: string): void {
+    this.#carriers.set(carrier, gateway);
+    carrier.once('close', () => this.#carriers.delete(carrier));
+  }
+
+  #request(gateway: string, use: Use, options: http.RequestOptions): http.ClientRequest {
+    return isTls(gateway)
+      ? https.request(gateway, { ...options, agent: this.#pools[use].https })
+      : http.request(gateway, { ...options, agent: this.#pools[use].http });
+  }
+
+  /** Sends a request on an ordinary connection. */
+  #send(gateway: string, request: UpstreamRequest, use: Use): Call {
+    const { method, path, headers, body } = request;
+    const length = body instanceof Uint8Array ? { 'content-length': body.length } : {};
+    const outgoing = this.#request(gateway, use, { method, path, headers: { ...headers, ...length } });
+    if (use === 'clients') this.#carry(outgoing, gateway);
+    let [isConnected, isCancelled] = [false, false];
+    // No error is given: Node throws one that reaches a connection which is back in its pool.
+    const cancel = (): void => {
+      isCancelled = true;
+      outgoing.destroy();
+    };
+    const sent = new Promise<Sent>((resolve) => {
+      outgoing.once('socket', (socket) => {
+        if (outgoing.reusedSocket) isConnected = true;
+        else socket.once(isTls(gateway) ? 'secureConnect' : 'connect', () => (isConnected = true));
+      });
+      outgoing.once('response', (stream) => {
+        const reply = { status: stream.statusCode ?? 500, headers: passedHeaders(stream.rawHeaders) };
+        resolve({ kind: 'response', reply: { ...reply, body: stream } });
+      });
+      outgoing.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+        const why = isCancelled ? 'no response in time' : message || String(code);
+        resolve({ kind: 'failed', unsent: !isConnected, why });
+      });
+    });
+    if (body === undefined || body instanceof Uint8Array) outgoing.end(body);
+    else Readable.from(body).on('error', cancel).pipe(outgoing);
+    return { sent, cancel };
+  }
+
+  /** Undefined: the gateway takes agents. */
+  async ready(gateway: string): Promise<Trouble | undefined> {
+    const answer = await this.readiness(gateway);
+    return answer.kind === 'trouble' ? answer : undefined;
+  }
+
+  /** On a new connection: a gateway then keeps none for the hosts of other gateways. */
+  async readiness(gateway: string, msMax = answerMsMax): Promise<Ready | Trouble> {
+    const answer = await this.#call(gateway, 'ready', undefined, msMax);
+    if (answer.kind === 'trouble') return answer;
+    // A gateway of version 0.3 responds with `true`.
+    if (answer.value === true) this.#multiplexed.delete(gateway);
+    else if (!this.#multiplexed.has(gateway)) this.#multiplexed.set(gateway, {});
+    return { ...(answer.value as Readiness), kind: 'ready' };
+  }
+
+  readonly attach: GatewayCalls['attach'] = (gateway, request, msMax) =>
+    this.#ask(gateway, 'attach', request, msMax);
+
+  readonly heartbeat: GatewayCalls['heartbeat'] = (gateway, request, msMax) =>
+    this.#ask(gateway, 'heartbeat', request, msMax);
+
+  async leave(gateway: string, request: LeaveRequest): Promise<boolean> {
+    const answer = await this.#call(gateway, 'leave', request, answerMsMax);
+    return answer.kind === 'json' && answer.value === true;
+  }
+
+  async #ask(gateway: string, name: string, request: object, msMax: number): Promise<Answer | Trouble> {
+    const answer = await this.#call(gateway, name, request, msMax);
+    if (answer.kind === 'trouble') return answer;
+    return typeof (answer.value as Answer | null)?.kind === 'string' ? (answer.value as Answer) : notAGateway;
+  }
+
+  async #call(
+    gateway: string,
+    name: string,
+    request: object | undefined,
+    msMax: number,
+  ): Promise<{ readonly kind: 'json'; readonly value: unknown } | Trouble> {
+    const body = request && Buffer.from(JSON.stringify(request));
+    const upstream = {
+      method: body ? 'PUT' : 'GET',
+      path: agentsPath + name,
+      headers: {},
+      body,
+      blocksMs: undefined,
+    } as const;
+    const answer = await this.ask(gateway, upstream, msMax, body ? 'protocol' : 'once');
+    if (!answer.ok) return { kind: 'trouble', problem: answer.error, responds: false };
+    for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.heardElsewhere();
+    const { status, text } = answer.value;
+    if (status !== 200) {
+      const problem = status === 404 ? olderProblem : `${text.slice(0, 300)} (${status})`;
+      return { kind: 'trouble', problem, responds: true };
+    }
+    try {
+      return { kind: 'json', value: JSON.parse(text) };
+    } catch {
+      return notAGateway;
+    }
+  }
+
+  /** A request of the agent itself, with a short response. */
+  async ask(
+    gateway: string,
+    request: UpstreamRequest,
+    msMax: number,
+    use: 'protocol' | 'once',
+  ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
+    const call = this.#send(gateway, request, use);
+    // After a stall of this process, timers run before a response that has arrived is read.
+    let last: NodeJS.Immediate | undefined;
+    const timer = setTimeout(() => (last = setImmediate(call.cancel)), msMax);
+    try {
+      const sent = await call.sent;
+      if (sent.kind === 'failed') return err(sent.why);
+      return ok({ status: sent.reply.status, text: (await bodyOf(sent.reply, answerBytesMax)).toString() });
+    } catch {
+      return err('the response broke off');
+    } finally {
+      clearTimeout(timer);
+      clearImmediate(last);
+    }
+  }
+}
+
+/** The DNS names among the seeds. */
+export function seedNames(seeds: readonly string[]): readonly string[] {
+  return seeds
+    .map((seed) => new URL(seed).hostname)
+    .filter((name) => isIP(name) === 0 && !name.startsWith('['));
+}
+
+/** The resolver may be this agent itself, which may have no gateway yet. */
+const lookupMsMax = 1000;
+
+/** See `GatewayListOptions.resolve`. */
+export async function resolveSeed(seed: string): Promise<readonly string[]> {
+  const [name] = seedNames([seed]);
+  if (name === undefined) return [];
+  const found = addressesOf(name).catch(() => []);
+  const addresses = await Promise.race([found, delay(lookupMsMax, [], { ref: false })]);
+  return addresses.map((address) =>
+    seed.replace(`//${name}`, `//${isIP(address) === 6 ? `[${address}]` : address}`),
+  );
+}
+
+const isTls = (gateway: string): boolean => gateway.startsWith('https:');
+
+function fitsFrame(request: UpstreamRequest): request is WholeRequest {
+  const { path, headers, body } = request;
+  if (body !== undefined && !(body instanceof Uint8Array)) return false;
+  let bytes = path.length + (body?.length ?? 0);
+  for (const name in headers) bytes += (headers[name] as string).length;
+  return bytes <= requestBytesMax;
+}
+
+const olderProblem = 'it does not know light agents: upgrade it to this version of Grapevine';
+
+const notAGateway: Trouble = {
+  kind: 'trouble',
+  problem: 'the response is not that of a gateway',
+  responds: false,
+};
+
+type Use = 'clients' | 'protocol' | 'once';
+
+/** The settings of TLS belong to the pools, because Node reuses no connection of a request that has its own `checkServerIdentity`. */
+function newPools(tls: https.AgentOptions): Readonly<Record<Use, Record<'http' | 'https', http.Agent>>> {
+  const pool = (options: http.AgentOptions) => ({
+    http: new http.Agent({ ...options, lookup }),
+    // A resumed session would skip the check of the certificate.
+    https: new https.Agent({ ...options, ...tls, lookup, maxCachedSessions: 0 }),
+  });
+  // `keepAlive` also turns on TCP's probes. `timeout` closes free connections only: a blocking query may be silent for longer.
+  const kept = { keepAlive: true, noDelay: true, timeout: 30_000 };
+  return {
+    clients: pool({ ...kept, maxFreeSockets: 128 }),
+    protocol: pool({ ...kept, maxSockets: 1, keepAliveMsecs: keepAliveMs }),
+    once: pool({ noDelay: true }),
+  };
+}

@@ -1,0 +1,137 @@
+import { agentTokens } from '../../compat/acl/agent-tokens.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { plural, terminalText } from '../../compat/text/format.ts';
+import { cannotKeep } from '../../migration/swap/inspect-keeping.ts';
+import { Placeholder } from '../../migration/swap/placeholder.ts';
+import { notifyProblem } from '../../src/io/host/service-manager.ts';
+import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { runAgent } from '../gateway/run-agent.ts';
+import { note, stops, type Finding } from '../../migration/swap/findings.ts';
+import { Gateways } from '../../migration/swap/gateways.ts';
+import { inspect, nodeIdOf, type Sides } from '../../migration/swap/inspect.ts';
+import { RunningAgent, type TokenFlags } from '../../migration/swap/running-agent.ts';
+import { isSwapped, takeOver } from '../../migration/swap/take-over.ts';
+import { undo, undoFindings } from '../../migration/swap/undo.ts';
+import { missingFile, startProblem } from '../gateway/start-problem.ts';
+import { openLightAgent, startLightAgent } from '../light/light-agent.ts';
+import { missingNodeText, plainSwapText, reconnectText } from '../../migration/swap/swap-order.ts';
+
+export interface SwapOptions extends TokenFlags {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+  readonly undo?: boolean;
+  readonly keepNode?: boolean;
+  readonly timeoutMs: number;
+}
+
+/** Consul's agent keeps running, so a service manager need not try again. */
+const refusedCode = 3;
+
+const say = (line: string): void => console.log(terminalText(line));
+
+/** Returns the exit code, unless this process becomes the light agent. */
+export async function runSwap(config: AgentConfig, options: SwapOptions): Promise<number> {
+  try {
+    return await swap(config, options);
+  } catch (error) {
+    if (!(error instanceof StartupError)) throw error;
+    console.error(terminalText(`==> ${error.message}`));
+    return 1;
+  }
+}
+
+async function swap(config: AgentConfig, options: SwapOptions): Promise<number> {
+  const { dryRun = false, force: isForced = false, keepNode = false, timeoutMs } = options;
+  if (config.gateways.length === 0)
+    throw new StartupError('name the gateways with -gateway or grapevine.gateways');
+  const tokens = agentTokens(config);
+  const agent = new RunningAgent(config, options, tokens);
+  const sides: Sides = {
+    config,
+    tokens,
+    agent,
+    gateways: new Gateways(config),
+    startProblems: async () => [
+      sqliteProblem(),
+      await notifyProblem(process.env),
+      startProblem(config),
+      config.plaintextProblem,
+      await missingFile(config),
+    ],
+  };
+  const isListening = await agent.isListening();
+  const isLight = isListening && (await agent.isGrapevine());
+  const isConsulRunning = isListening && !isLight;
+
+  if (options.undo === true) {
+    if (isConsulRunning) return done("Consul's agent runs on this host: there is nothing to undo.");
+    if (!passes(await undoFindings(sides, isLight), isForced)) return 1;
+    return done(dryRun ? 'The swap can be undone.' : (await undo(sides, isLight, timeoutMs)).join('\n'));
+  }
+  if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
+  const placeholder = new Placeholder(config);
+  // Before anything else: without it, Consul ends the host's sessions within seconds.
+  if (!isConsulRunning && !dryRun) placeholder.hold();
+  if (!isConsulRunning && isSwapped(config)) {
+    return dryRun
+      ? done('This host is swapped already. Its light agent does not run.')
+      : runAgent(config, (started) => startLightAgent(started, placeholder));
+  }
+
+  const inspection = await inspect(sides, isConsulRunning ? await agent.identify() : undefined, {
+    keepsNode: isConsulRunning ? keepNode : placeholder.isKept,
+    isDryRun: dryRun,
+  });
+  const { consul, findings } = inspection;
+  const asksToKeep = keepNode && inspection.facts !== undefined && inspection.facts.phase !== 'final';
+  const refuse = (): number => {
+    if (asksToKeep && isConsulRunning) console.error(plainSwapText);
+    return isConsulRunning ? refusedCode : 1;
+  };
+  const replaced = note(
+    "this host was swapped before. The registrations of Consul's agent replace those of that light agent",
+  );
+  const notes = [
+    ...(isSwapped(config) ? [replaced] : []),
+    ...(isConsulRunning ? [note(asksToKeep ? reconnectText : missingNodeText)] : []),
+    ...(keepNode && !isConsulRunning && !placeholder.isKept
+      ? [note('-keep-node has no effect, because no Consul agent runs on this host')]
+      : []),
+  ];
+  if (!passes([...findings, ...notes], isForced)) return refuse();
+  const { services, checks } = inspection.host;
+  const moving = `${plural(services.length, 'service')} and ${plural(checks.length, 'check')}`;
+  if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
+  if (consul !== undefined) {
+    const problem = await placeholder.prepare(consul.program, nodeIdOf(config));
+    if (problem !== undefined && !passes([cannotKeep(problem)], isForced)) return refuse();
+  } else if (!placeholder.isKept || isConsulRunning) await placeholder.remove();
+  if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
+  // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
+  setInterval(() => undefined, 60_000);
+  return runAgent(config, (started) =>
+    takeOver(() => openLightAgent(started, placeholder), started.logging.log.child({ name: 'agent.swap' }), {
+      ...sides,
+      inspection,
+      placeholder,
+      isConsulRunning,
+      isForced,
+      timeoutMs,
+    }),
+  );
+}
+
+function done(text: string): number {
+  for (const line of text.split('\n')) say(line);
+  return 0;
+}
+
+/** Prints the findings, and returns whether the command may go on. */
+function passes(findings: readonly Finding[], isForced: boolean): boolean {
+  const labels = { blocks: 'Error', loses: isForced ? 'Forced' : 'Loss', note: 'Warning' };
+  for (const { level, text } of findings) console.error(terminalText(`${labels[level]}: ${text}`));
+  if (!stops(findings, isForced)) return true;
+  console.error(`Nothing was changed.${stops(findings, true) ? '' : ' To accept the losses, add -force.'}`);
+  return false;
+}

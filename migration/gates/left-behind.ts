@@ -1,0 +1,148 @@
+import { ok, type Result } from '../../src/kernel/result.ts';
+import type { SourceContext } from '../ports/parts.ts';
+import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
+import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
+import { judgeFederation, type Federation } from './federation.ts';
+import type { GateFinding } from './gate.ts';
+import { readServerServices } from './server-services.ts';
+import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
+import type { RowView } from '../../src/state/store.ts';
+
+// What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
+// What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
+
+/** What stays at Consul of its catalog. */
+export interface LeftBehind {
+  readonly agents: Result<Agents, string>;
+  readonly serverServices: Result<readonly string[], string>;
+  readonly mesh: Awaited<ReturnType<typeof readMesh>>;
+}
+
+const namesShown = 5;
+
+export async function readLeftBehind(context: SourceContext, view?: RowView): Promise<LeftBehind> {
+  const { consul } = context;
+  const [agents, mesh] = await Promise.all([readUnswapped(context, view), readMesh(consul)]);
+  return {
+    agents,
+    serverServices: agents.ok ? await readServerServices(consul, agents.value.servers) : agents,
+    mesh,
+  };
+}
+
+/** With the gateway's `view`, swapped hosts are left out: Consul counts a placeholder as an agent, and an old agent for some more seconds. */
+export async function readUnswapped(
+  { consul }: Pick<SourceContext, 'consul'>,
+  view?: RowView,
+): Promise<LeftBehind['agents']> {
+  const agents = await readAgents(consul);
+  if (!agents.ok || view === undefined) return agents;
+  const isSwapped = (node: string): boolean =>
+    isAttachedNode(view, node) && serfHealth(view, node)?.status === 'passing';
+  return ok({ ...agents.value, clients: agents.value.clients.filter((node) => !isSwapped(node)) });
+}
+
+export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
+  return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
+}
+
+/** The lines of the plan: all that a gate will stop at or warn of. */
+export async function leftBehindLines(
+  context: SourceContext,
+  federation: Federation | undefined,
+): Promise<readonly string[]> {
+  const left = await readLeftBehind(context, context.gateway.view);
+  const dns = judgeDnsToken(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
+  return [
+    judgeClientAgents(left),
+    judgeMesh(left),
+    judgeFederation(federation, 'cutover'),
+    dns,
+    judgeServers(left),
+  ]
+    .filter(({ state, warns }) => state !== 'green' || warns === true)
+    .map(({ detail }) => detail);
+}
+
+const clean = (detail: string): GateFinding => ({ state: 'green', detail });
+const warning = (detail: string): GateFinding => ({
+  state: 'green',
+  detail,
+  warns: true,
+  namesCatalog: true,
+});
+const red = (detail: string): GateFinding => ({ state: 'red', detail, namesCatalog: true });
+const notChecked = (what: string, why: string): GateFinding =>
+  warning(`${what} could not be checked: ${why}`);
+const noSource = notChecked('Consul', 'this gateway has no migration.source');
+
+function listed(names: readonly string[]): string {
+  const more = names.length > namesShown ? ` and ${names.length - namesShown} more` : '';
+  return (
+    names
+      .slice(0, namesShown)
+      .map((name) => JSON.stringify(name))
+      .join(', ') + more
+  );
+}
+
+/** Undefined: the gateway that would know does not tell. */
+export function judgeUncopiedKeys(uncopied: UncopiedKeys | undefined): GateFinding {
+  if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
+  if (uncopied.count === 0) return clean('every key can be copied');
+  const detail =
+    `${uncopiedText(uncopied)}. Clients of the gateways cannot read such a key. Split, rename or delete it at Consul; ` +
+    'if you skip this gate, it stays there';
+  return { state: 'red', detail, keys: uncopied.some.map(({ key }) => key) };
+}
+
+export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
+  if (left === undefined) return noSource;
+  if (!left.agents.ok) return notChecked('client agents', left.agents.error);
+  const { clients } = left.agents.value;
+  const services = left.serverServices.ok ? left.serverServices.value : [];
+  const frozen =
+    "After the catalog's cutover the gateways receive no updates from them, so a service that fails there stays passing";
+  const problems = [
+    clients.length > 0 &&
+      `Consul's client agents on ${listed(clients)} still report to Consul. ${frozen}. Replace each with "grapevine swap" first`,
+    services.length > 0 &&
+      `Services are registered at the agents of Consul's servers: ${listed(services)}. ${frozen}. Start a light agent beside ` +
+        'each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server',
+  ].filter((text) => text !== false);
+  if (problems.length > 0) return red(problems.join('. '));
+  return left.serverServices.ok
+    ? clean('no client agent reports to Consul')
+    : notChecked("services on Consul's servers", left.serverServices.error);
+}
+
+export function judgeServers(left: LeftBehind | undefined): GateFinding {
+  const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
+  return warning(
+    `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
+      '`grapevine migrate finish` does that',
+  );
+}
+
+export function judgeMesh(left: LeftBehind | undefined): GateFinding {
+  if (left === undefined) return noSource;
+  const { found, unread } = left.mesh;
+  if (found.length === 0)
+    return unread.length === 0
+      ? clean('Consul has no service mesh')
+      : notChecked('the service mesh', unread.join('; '));
+  return red(
+    `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
+      'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',
+  );
+}
+
+/** `tokenless`: gateways that have no token for DNS, while Consul denies by default. */
+export function judgeDnsToken(tokenless: readonly string[]): GateFinding {
+  if (tokenless.length === 0) return clean('DNS has a token, or needs none');
+  return warning(
+    `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +
+      'read is NXDOMAIN there. Set acl.tokens.dns, or run "grapevine acl set-agent-token dns TOKEN"',
+  );
+}

@@ -1,0 +1,38 @@
+import { immortalLocks, judgeLostLocks } from '../locks/lost-locks.ts';
+import type { ConsulContext } from '../ports/parts.ts';
+import { judgeAclReplication } from './federation.ts';
+import type { Gate } from './gates.ts';
+import { judgeDatacenter, readSourceFit } from './source-gates.ts';
+import type { AclOrigin } from '../acl/acl-origin.ts';
+import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
+import { judgeVerdicts } from '../acl/verdicts-gate.ts';
+
+/** What `grapevine migrate acl` asks before the fleet takes over Consul's ACLs. */
+export interface TakeOverCheck {
+  readonly gates: readonly Gate[];
+  /** Whether Consul's servers were seen to have `enable_key_list_policy`. */
+  readonly keyListPolicy: boolean;
+}
+
+export async function checkTakeOver(
+  context: ConsulContext,
+  origin: AclOrigin,
+  askVerdicts: AskVerdicts,
+): Promise<TakeOverCheck> {
+  const [fit, verdicts, replication] = await Promise.all([
+    readSourceFit(context),
+    askVerdicts(0),
+    judgeAclReplication(context),
+  ]);
+  return {
+    gates: [
+      { name: 'source-datacenter', passedBy: 'nothing', ...judgeDatacenter(fit) },
+      { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
+      { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
+      // Consul cannot check new tokens, so the sessions leave it with the import.
+      { name: 'no-held-locks', ...judgeLostLocks(immortalLocks(context), 'final') },
+    ],
+    // This is asked after the comparison, during which any token may have revealed the setting.
+    keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),
+  };
+}

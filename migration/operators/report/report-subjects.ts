@@ -1,0 +1,99 @@
+import { isIP } from 'node:net';
+import { z } from 'zod';
+import type { Caller } from '../../../compat/acl/access-control.ts';
+import { inTime } from '../../../src/kernel/clock.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { PartContext } from '../../ports/parts.ts';
+import type { EvidenceSnapshot } from '../../report/evidence/snapshot.ts';
+import type { Report } from '../../report/model.ts';
+import { localSocket, type Subject } from '../../report/subjects/subject-model.ts';
+import { mostlyFailing } from '../../report/subjects/subject-text.ts';
+import { isMissedService, sumSubjects, type SubjectFacts } from '../../report/subjects/sum-subjects.ts';
+import { tokenDescriptions } from './report-clients.ts';
+
+const waitMs = 3000;
+const servicesSchema = z.record(z.string(), z.unknown());
+
+/** Adds the subjects to a report, with the names that its reader may see. */
+export async function withSubjectsOf(
+  context: PartContext,
+  { caller, reveals }: { readonly caller: Caller; readonly reveals: boolean },
+  { parts }: EvidenceSnapshot,
+  report: Report,
+): Promise<Report> {
+  const isAnyMissed = parts.some((part) => part.subjects?.rows.some(isMissedService));
+  const subjects = sumSubjects(parts, {
+    isUnregistered: (isAnyMissed ? await unregistered(context) : undefined) ?? (() => false),
+    mayName: (type, name) =>
+      !isOfCatalog({ type, name }) ||
+      (reveals && caller.rights.allows(type === 'host' ? 'node' : 'service', name, 'read')),
+  });
+  if (subjects === undefined) return report;
+  // Only some descriptions are fetched: first those of the tokens that a text may name.
+  const tokens = subjects.rows.filter(({ type, name }) => type === 'token' && name !== 'anonymous');
+  const troubled = tokens.filter(({ counts }) => Object.keys(counts).some((key) => !key.endsWith(':ok')));
+  const wanted = [...mostlyFailing(tokens).map(({ subject }) => subject), ...troubled];
+  const descriptions = await tokenDescriptions(
+    context,
+    caller,
+    wanted.flatMap(({ name }) => name ?? []),
+  );
+  const rows = subjects.rows.map((row) => {
+    const description = row.type === 'token' ? descriptions.get(row.name ?? '') : undefined;
+    return description ? { ...row, description } : row;
+  });
+  const { run } = report;
+  return {
+    ...report,
+    run: rows.some(isOfCatalog) ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
+    subjects: { ...subjects, rows },
+  };
+}
+
+/** Whether a subject has the name of a service or a node. Addresses, accessor IDs and gateways are in clear in every report. */
+function isOfCatalog({ type, name }: Pick<Subject, 'type' | 'name'>): boolean {
+  if (name === undefined) return false;
+  return type === 'service' || (type === 'host' && isIP(name) === 0 && name !== localSocket);
+}
+
+/** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */
+async function unregistered(context: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
+  const { view } = context.gateway;
+  const phase = context.phases.catalog?.phase;
+  const isAbsent = (service: string): boolean => {
+    const [instance] = view.liveByIndex(Kind.service, service);
+    return instance === undefined;
+  };
+  if (phase === 'final') return isAbsent;
+  const isAbsentAtConsul = await unregisteredAtConsul(context);
+  if (phase !== 'cutover') return isAbsentAtConsul;
+  // A service that Consul has, and that nobody has deleted here, was lost by the migration.
+  return (service) =>
+    isAbsent(service) &&
+    (view.deletedIndex(Kind.service, service) > 0 || isAbsentAtConsul?.(service) === true);
+}
+
+async function unregisteredAtConsul({
+  gateway,
+  consul,
+}: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
+  const names = async (): Promise<ReadonlySet<string> | undefined> => {
+    const answer = await consul?.ask({
+      method: 'GET',
+      path: '/v1/catalog/services',
+      signal: AbortSignal.timeout(waitMs),
+    });
+    if (answer?.kind !== 'answer' || answer.status !== 200) return undefined;
+    if (answer.header('x-consul-results-filtered-by-acls') === 'true') return undefined;
+    return new Set(
+      Object.keys(servicesSchema.parse(JSON.parse(answer.body.toString()))).map((name) => name.toLowerCase()),
+    );
+  };
+  const registered = await inTime(
+    gateway.clock,
+    waitMs,
+    names().catch(() => undefined),
+  );
+  // Consul always lists itself, unless the migration token may not read services.
+  return registered?.has('consul') === true ? (service) => !registered.has(service) : undefined;
+}
