@@ -70,7 +70,7 @@ describe('reads on a busy gateway', () => {
     for (let at = 0; at < count; at += 1) {
       const url = `/v1/kv/${key}`;
       const rule = rig.phases.ofKey(key);
-      if (rule !== undefined && rig.shadow.wants?.(rig.request(url), [rule]) !== false) {
+      if (rule !== undefined && rig.shadow.wants(rig.request(url), [rule])) {
         rig.read(url);
         told += 1;
       }
