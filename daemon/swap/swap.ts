@@ -72,7 +72,7 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   const placeholder = new Placeholder(config);
   // Before anything else: without it, Consul ends the host's sessions within seconds.
-  if (!isConsulRunning && !dryRun) placeholder.hold();
+  if (!isConsulRunning && !dryRun) placeholder.holdWhileStarting();
   if (!isConsulRunning && isSwapped(config)) {
     return dryRun
       ? done('This host is swapped already. Its light agent does not run.')

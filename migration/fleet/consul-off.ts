@@ -22,7 +22,9 @@ export function watchConsulOff(
   let offSinceMs = Infinity;
   const looksOff = async (): Promise<boolean> => {
     const rules = phases.rules.filter((rule) => !isRehearsalRule(rule));
-    if (rules.length === 0 || rules.some(({ phase }) => phase !== 'final')) return false;
+    // What has no rule is still Consul's.
+    if (phases.catalog === undefined || phases.ofKey('') === undefined) return false;
+    if (rules.some(({ phase }) => phase !== 'final')) return false;
     if ([...view.live(Kind.session)].some((row) => sessionValue(row).paired === true)) return false;
     if (consul === undefined) return !someoneHasSource();
     const over = new AbortController();

@@ -38,6 +38,8 @@ const beatMs = 1000;
 const restarts = { firstMs: 200, ceilingMs: 10_000 };
 /** Consul takes 3 s to leave. */
 const leaveMsMax = 10_000;
+/** A file for each start of the light agent that has not got as far as its attachment. */
+const startMarks = [1, 2, 3, 4, 5].map((n) => `start-${n}`);
 const logBytesMax = 1024 * 1024;
 
 export class Placeholder {
@@ -95,10 +97,34 @@ export class Placeholder {
     this.#isKept = true;
   }
 
+  /**
+   * As `hold`, for a start that may still fail. Starts that keep failing hold nothing: nobody runs the host's checks then, and
+   * Consul must see it fail. @throws StartupError
+   */
+  holdWhileStarting(): void {
+    if (!this.#isKept) return;
+    this.#assertOwner();
+    const mark = startMarks.find((name) => !existsSync(this.#file(name)));
+    if (mark === undefined) return;
+    try {
+      closeSync(openSync(this.#file(mark), 'wx'));
+    } catch {
+      // A start that cannot be counted holds the placeholder once it attaches.
+      return;
+    }
+    this.#keepRunning();
+  }
+
   /** Keeps the placeholder of a kept host running. It adopts one that runs. @throws StartupError */
   hold(log?: Log): void {
     this.#log = log;
-    if (!this.#isKept || this.#timer !== undefined) return;
+    if (!this.#isKept) return;
+    this.#assertOwner();
+    this.#keepRunning();
+    for (const name of startMarks) rmSync(this.#file(name), { force: true });
+  }
+
+  #assertOwner(): void {
     const owner = [this.#directory, this.#program]
       .map((file) => lstatSync(file, { throwIfNoEntry: false })?.uid)
       .find((uid) => uid !== undefined && uid !== process.getuid?.());
@@ -107,6 +133,10 @@ export class Placeholder {
         `${this.#program} belongs to user ${owner}, and runs only as that user: start the agent with "sudo -u '#${owner}'"`,
       );
     }
+  }
+
+  #keepRunning(): void {
+    if (this.#timer !== undefined) return;
     this.#timer = setInterval(() => {
       void this.#beat();
       this.#ensure();

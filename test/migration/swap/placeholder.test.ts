@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { loadAgentConfig } from '../../../compat/config/load-config.ts';
 import { noOptions } from '../../../compat/config/load-options.ts';
@@ -22,6 +23,7 @@ import { GatewaySessions } from '../../../migration/locks/gateway-sessions.ts';
 import { SourceEntries } from '../../../migration/reverse/catalog/source-entries.ts';
 import { lightAgentNode } from '../../../migration/reverse/rules/wanted-nodes.ts';
 import { supervisionOf } from '../../../migration/swap/consul-process.ts';
+import { beatFile } from '../../../migration/swap/placeholder-config.ts';
 import { Placeholder } from '../../../migration/swap/placeholder.ts';
 import { textOf } from '../../../migration/swap/processes.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -262,14 +264,32 @@ describeRealConsul('a placeholder', () => {
     expect(await checksOf('host')).toEqual({ serfHealth: 'passing', 'grapevine-health': 'passing' });
   });
 
+  test('is not kept alive by starts that keep failing, and is again once one has succeeded', async () => {
+    const isBeatenBy = async (hold: () => void): Promise<boolean> => {
+      placeholder.release();
+      await delay(200);
+      const before = textOf(beatFile(file('')));
+      hold();
+      await delay(1500);
+      return textOf(beatFile(file(''))) !== before;
+    };
+    const start = (): void => placeholder.holdWhileStarting();
+    for (let failed = 0; failed < 5; failed += 1) start();
+    expect(await isBeatenBy(start)).toBe(false);
+    expect(await isBeatenBy(() => placeholder.hold())).toBe(true);
+    expect(await isBeatenBy(start)).toBe(true);
+  });
+
   test('may end only when all is final and Consul has been off for a minute, and then deletes its files', async () => {
-    const isOffAfter = async (seconds: number, phase: 'cutover' | 'final', url: string): Promise<boolean> => {
+    const isOffAfter = async (
+      seconds: number,
+      phase: 'cutover' | 'final',
+      url: string,
+      finished = [ruleOf('catalog', '', 'final')],
+      prefix = '',
+    ): Promise<boolean> => {
       const gateway = new LiveGateway();
-      const context = contextOf(
-        gateway,
-        new FakePhases(ruleOf('catalog', '', 'final'), ruleOf('kv', '', phase)),
-        url,
-      );
+      const context = contextOf(gateway, new FakePhases(...finished, ruleOf('kv', prefix, phase)), url);
       let [nowMs, asked] = [0, Promise.resolve<unknown>(undefined)];
       const clock = { ...gateway.clock, monoMs: () => nowMs };
       const { consul } = context;
@@ -296,9 +316,11 @@ describeRealConsul('a placeholder', () => {
         isOffAfter(80, 'final', server.url),
         isOffAfter(80, 'cutover', off),
         isOffAfter(40, 'final', off),
+        isOffAfter(80, 'final', off, []),
+        isOffAfter(80, 'final', off, undefined, 'app/'),
         isOffAfter(80, 'final', off),
       ]),
-    ).toEqual([false, false, false, true]);
+    ).toEqual([false, false, false, false, false, true]);
     placeholder.onConsulOff();
     await until(() => !existsSync(file('')));
     expect([placeholdersIn(dataDir), placeholder.isKept, existsSync(join(dataDir, 'serf'))]).toEqual([
