@@ -54,8 +54,8 @@ test('the status never says to start the removed servers of a group', async () =
 
 test('the status names reverse replication while it needs an old tombstone', async () => {
   let neededFrom = 0;
-  const nowMs = (): number => fixture.store.highestIndex() / 1000 + 3_600_000;
-  Object.assign(fixture.context, { nowMs, tombstonesNeededFrom: () => neededFrom });
+  const fleetMs = (): number => fixture.store.highestIndex() / 1000 + 3_600_000;
+  Object.assign(fixture.context, { fleetMs, tombstonesNeededFrom: () => neededFrom });
   for (const method of ['PUT', 'DELETE'] as const) await ask(fixture, method, '/v1/kv/a');
   expect((await status()).text).toContain('1 tombstone waits for reverse replication');
   neededFrom = fixture.store.highestIndex();
