@@ -12,7 +12,7 @@ const any = (below: number): number => Math.floor(Math.random() * below);
 /**
  * The clients of a busy datacenter, with a ledger of their writes. At scale 10 each second brings 2 changes of health, half a
  * deployment, 10 new and 10 deleted keys, 10 renewals and 30 reads, beside 303 watchers. Each minute a tenth of the largest
- * service is replaced, and six folders are deleted.
+ * service is replaced, and a folder is deleted.
  */
 export class BusyClients {
   readonly failures: string[] = [];
@@ -70,7 +70,8 @@ export class BusyClients {
       await someAtOnce(tenth, (n) => this.#deregister(data.instance(n, { release: old })));
     };
     this.#steadily(Math.min(0.1, rate / 2 / tenth.length), deploy, 1);
-    this.#steadily(0.01 * rate, () => this.#replaceFolder(), 1);
+    // Folders of over 50 keys within a minute are a mass deletion, which waits for an operator.
+    this.#steadily(1 / 65, () => this.#replaceFolder(), 1);
     this.#steadily(rate, async () => {
       const key = (any(2) === 0 ? data.flatKey : data.leaseKey)(this.#serial++);
       await this.#write(key, key.padEnd(400, '.'));
