@@ -188,8 +188,10 @@ export class LargeDay {
     clients.start(rate);
     await this.#run('local-reads');
     await this.#audit('the rollback', [consul]);
+    // That audit has read Consul's catalog, and `finish` refuses until a minute after the interval of such a read.
+    const quiet = delay(75_000);
     clients.start(rate);
-    await this.#run('cutover');
+    await Promise.all([this.#run('cutover'), quiet]);
     const finished = await this.#type('migrate', 'finish', '-yes', `-from=${consul.url}`);
     if (!finished.includes('Consul can be turned off')) throw new Error(finished);
     await consul.kill();
