@@ -155,17 +155,29 @@ export class CatalogCopier {
 
   /** Finds out what has become of the entries about which a list disagrees with this replica, and stores that. */
   async resolve(doubts: readonly EntryName[], reader: TailReader, signal: AbortSignal): Promise<void> {
-    const { view } = this.#deps.gateway;
-    const open: string[] = [];
-    for (const piece of batchesOf([...Map.groupBy(doubts, nodeOfName).values()], resolvedAtOnce)) {
-      const names = piece.flat();
-      const rows = names.flatMap((name) => rowNamed(view, name) ?? []).filter(({ value }) => value !== null);
+    const deleted = await this.deleteGone(doubts, reader, signal);
+    await this.settle(doubts.filter((name) => !deleted.has(name)).map(nodeOfName), reader, signal);
+  }
+
+  /** Deletes those of the entries that Consul no longer has, and what has gone with them. Returns the names of all these. */
+  async deleteGone(
+    names: readonly EntryName[],
+    reader: TailReader,
+    signal: AbortSignal,
+  ): Promise<ReadonlySet<EntryName>> {
+    const { gateway } = this.#deps;
+    const deleted = new Set<EntryName>();
+    for (const piece of batchesOf([...Map.groupBy(names, nodeOfName).values()], resolvedAtOnce)) {
+      const { hasNode } = copiedEntries(gateway);
+      const rows = piece
+        .flat()
+        .flatMap((name) => rowNamed(gateway.view, name) ?? [])
+        .filter((row) => row.value !== null && hasNode(nodeOfRow(row)));
       const gone = await goneEntries(rows, { ...this.#options, deps: this.#deps, reader, signal });
       await this.#storeFollowed(await this.#tombstonesOf(gone));
-      const deleted = new Set(gone.map(({ row }) => nameOfRow(row)));
-      open.push(...names.filter((name) => !deleted.has(name)).map(nodeOfName));
+      for (const { row } of gone) deleted.add(nameOfRow(row));
     }
-    await this.settle(open, reader, signal);
+    return deleted;
   }
 
   /** Reads whole nodes, and stores what differs, including deletions. */

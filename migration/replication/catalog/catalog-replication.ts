@@ -12,6 +12,7 @@
 //     names of services             which services exist
 //     each service                  its instances, with their checks
 //     all checks (the audit)        passing checks that are new, removed, or have another output
+//     instances without checks      those that are gone although their service's index stays (instance-audit.ts)
 //     prepared queries              prepared queries
 //
 // Invariant: an entry is deleted only if Consul says twice that it does not exist (gone-entries.ts), or if two readings of its
@@ -34,12 +35,14 @@ import type { TailDeps } from '../deps.ts';
 import { orAborted } from '../errors.ts';
 import type { PartFollower } from '../follow/part-follower.ts';
 import { PartSet } from '../follow/part-set.ts';
+import type { Part } from '../follow/part.ts';
 import { restAfter } from '../limits.ts';
 import type { CatalogItem } from '../reader/tail-reader.ts';
 import type { RuleTail } from '../rule-tail.ts';
 import { CatalogCopier, type ListResult } from './catalog-copier.ts';
 import { isExported, nodeOfName, nodeOfRow, rowNamed, serviceOfItem } from './catalog-entries.ts';
 import { copiedEntries, isCopiedService, oddNameText, uncopiedEntriesText } from './copied-entries.ts';
+import { InstanceAudit } from './instance-audit.ts';
 import { ListPart, type StoredList } from './list-part.ts';
 import { PreparedQueryCopy } from './prepared-query-copy.ts';
 import { checkValue } from '../../../src/state/catalog/catalog.ts';
@@ -81,6 +84,7 @@ export class CatalogReplication implements RuleTail {
   readonly #commits: Committer;
   readonly #copier: CatalogCopier;
   readonly #queryCopy: PreparedQueryCopy;
+  readonly #instanceAudit: InstanceAudit;
 
   readonly #lists: Readonly<
     Record<'critical' | 'warning' | 'nodes' | 'names' | 'queries' | 'audit', ListPart>
@@ -112,6 +116,7 @@ export class CatalogReplication implements RuleTail {
     const store = options.store ?? ((records) => this.#commits.store(records));
     this.#copier = new CatalogCopier(deps, { timeline, term, store });
     this.#queryCopy = new PreparedQueryCopy(deps, { timeline, term, store });
+    this.#instanceAudit = new InstanceAudit(deps, this.#copier);
 
     this.#lists = {
       critical: this.#healthList('critical'),
@@ -348,6 +353,7 @@ export class CatalogReplication implements RuleTail {
         const isRepeated = (item: CatalogItem): boolean =>
           serviceOfItem(item) === '' && !changed.has(item.node);
         const found = await this.#copier.storeList(items, { ...scope, isRepeated }, isThorough, signal);
+        this.#instanceAudit.note(name, items);
         const stored = await this.#settled(found, found.counts.service, signal);
         this.#unread.delete(name);
         this.#beginAudit();
@@ -390,11 +396,13 @@ export class CatalogReplication implements RuleTail {
   }
 
   #beginAudit(): void {
-    if (this.#unread.size === 0) this.#ensure(this.#lists.audit);
+    if (this.#unread.size > 0) return;
+    this.#ensure(this.#lists.audit);
+    this.#ensure(this.#instanceAudit);
   }
 
-  #ensure(list: ListPart): void {
-    if (this.parts.of(list) === undefined) this.parts.add(list);
+  #ensure(part: Part): void {
+    if (this.parts.of(part) === undefined) this.parts.add(part);
   }
 }
 

@@ -160,6 +160,22 @@ describeRealConsul(
       });
     });
 
+    test('an instance without checks is deleted if it moves to another service and is deregistered at once', async () => {
+      const Node = 'mover';
+      const instance = (ID: string, Service: string): object => ({
+        Service: { Verb: 'set', Node, Service: { ID, Service } },
+      });
+      await api.json('/v1/catalog/register', { Node, Address: '192.0.2.1' });
+      await api.json('/v1/txn', [instance('stays', 'old'), instance('moves', 'old')]);
+      await follow('https');
+      await api.json('/v1/txn', [
+        instance('moves', 'new'),
+        { Service: { Verb: 'delete', Node, Service: { ID: 'moves', Service: 'new' } } },
+      ]);
+      await untilEqual();
+      expect(here().filter((entry) => entry.startsWith('mover/'))).toEqual([expect.stringMatching(/stays/)]);
+    });
+
     test('a large service is not read again and again while the outputs of its checks change', async () => {
       const instance = (n: number, Output: string): object => ({
         Node: `wide-${n % 4}`,
