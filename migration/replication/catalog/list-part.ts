@@ -23,7 +23,7 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
   read(options: ReadOptions): Promise<CatalogList<Item>>;
   /** `isThorough`: nothing is known from an earlier reading. */
   store(list: CatalogList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
-  /** Left out: `restAfter`. */
+  /** Left out: `restAfter`, counted from the start of the reading. */
   readonly restMs?: (bytes: number) => number;
 }
 
@@ -86,7 +86,7 @@ export class ListPart<Item = unknown> implements Part {
   }
 
   async look(options: LookOptions): Promise<Look> {
-    const { limits, readSlots } = this.#deps;
+    const { gateway, limits, readSlots } = this.#deps;
     const { signal, waiting } = options;
     const spec = this.#spec;
     const isUnread = this.storedIndex === undefined && waiting === undefined;
@@ -95,6 +95,7 @@ export class ListPart<Item = unknown> implements Part {
     const seen = probed ?? own?.meta;
     const index = seen && provenIndex(seen, spec.name);
     if (probed !== undefined && index !== this.storedIndex) this.#watchEarly(index ?? 0, options);
+    const seenMs = gateway.clock.monoMs();
     let [bytes, isChanged] = [own?.bytes ?? 0, false];
     const refresh = async (): Promise<void> => {
       if (index !== undefined) this.#index = Math.max(1, index);
@@ -111,7 +112,9 @@ export class ListPart<Item = unknown> implements Part {
     );
     signal.throwIfAborted();
     const isCertain = !this.isFiltered && this.stored?.isCertain !== false;
-    return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? restAfter(bytes, limits) };
+    // A long reading has kept the pace by itself, and a whole rest after it would only add to the lag.
+    const leftMs = Math.max(limits.restMs, restAfter(bytes, limits) - (gateway.clock.monoMs() - seenMs));
+    return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? leftMs };
   }
 
   async #probe(options: LookOptions): Promise<ReadMeta | undefined> {

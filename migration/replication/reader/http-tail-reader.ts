@@ -10,6 +10,7 @@ import { defaultBounds, HttpConsulReader, txnOperationsMax } from '../../consul/
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { readTxnAnswer, type TxnError } from '../../consul/write/consul-txn.ts';
 import { encodeKeyPath } from '../../../compat/wire/key-path.ts';
+import { someAtOnce } from '../../ports/some-at-once.ts';
 import type {
   CatalogItem,
   CatalogList,
@@ -88,12 +89,12 @@ export class HttpTailReader implements TailReader {
     entries: readonly T[],
     options: ReadOptions,
   ): Promise<readonly T[]> => {
-    const missing: T[] = [];
-    for (const some of batchesOf(entries, txnOperationsMax)) {
-      const errors = (await this.#errorsOf(some.map(getOperation), options)) ?? [];
-      missing.push(...errors.flatMap(({ opIndex, what }) => (isMissing(what) ? (some[opIndex] ?? []) : [])));
-    }
-    return missing;
+    const missing = new Set<T | undefined>();
+    await someAtOnce([...batchesOf(entries, txnOperationsMax)], async (some) => {
+      for (const { opIndex, what } of (await this.#errorsOf(some.map(getOperation), options)) ?? [])
+        if (isMissing(what)) missing.add(some[opIndex]);
+    });
+    return entries.filter((entry) => missing.has(entry));
   };
 
   readonly indexOf: TailReader['indexOf'] = (what, options) => {
