@@ -4,7 +4,7 @@ import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../http/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
-import { nodeHeader } from '../light/protocol.ts';
+import { nodeHeader, ownReadHeader } from '../light/protocol.ts';
 import { failure, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
@@ -147,7 +147,7 @@ export class GatewayProxy {
   async get(path: string, token: string, options: OwnOptions = {}): Promise<OwnAnswer | undefined> {
     const { clientIp, signal = AbortSignal.timeout(ownMsMax) } = options;
     const headers = this.#withOwnHeaders(
-      clientIp === undefined ? {} : { 'x-forwarded-for': clientIp },
+      { [ownReadHeader]: '1', ...(clientIp !== undefined && { 'x-forwarded-for': clientIp }) },
       token,
     );
     const blocksMs = /[?&]index=[1-9]/.test(path) ? Infinity : undefined;

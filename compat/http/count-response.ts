@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { nodeHeader } from '../light/protocol.ts';
+import { nodeHeader, ownReadHeader } from '../light/protocol.ts';
 import {
   type Asker,
   outcomeOf,
@@ -36,7 +36,7 @@ type Found = Pick<Asker, 'service' | 'isEmpty'>;
 
 /** Counts the response to a request once it is sent, or its client has left. */
 export function countResponse(sink: ResponseSink | undefined, { req, res }: Exchange): void {
-  if (sink === undefined || req.headers['x-grapevine-ui'] !== undefined) return;
+  if (sink === undefined || 'x-grapevine-ui' in req.headers || ownReadHeader in req.headers) return;
   const { url = '', method } = req;
   const segment = clientPath.exec(url)?.[1];
   if (segment === undefined) return;

@@ -142,7 +142,11 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
       await untilEverywhere(isDbEmpty);
       await eventually(async () => !(await lookUp()), 30_000);
 
-      const lines = diffText(clean, await window()).split('\n');
+      const harmed = await window();
+      // The reads behind a host's DNS answers are no requests of a client, however many a long window has.
+      const counts = harmed.subjects?.rows.find(({ name }) => name === host.name)?.counts ?? {};
+      expect(Object.keys(counts).filter((key) => key.startsWith('catalog-read:'))).toEqual([]);
+      const lines = diffText(clean, harmed).split('\n');
       const about = (who: string): readonly string[] =>
         lines.filter((line) => line.startsWith('  WORSE') && line.includes(who));
       expect(about('(billing)')).toEqual([
