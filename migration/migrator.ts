@@ -72,6 +72,7 @@ import { openTermKeyRestore } from './steps/term-key-restore.ts';
 import { untilApplied } from './steps/until-applied.ts';
 import { openConsul } from './consul/consul.ts';
 import { ConsulIdentity } from './consul/cluster/consul-identity.ts';
+import { openNewHosts, type NewHost } from './operators/new-hosts.ts';
 import type { PartsStatus } from './status.ts';
 
 /** The migration of one gateway. */
@@ -87,6 +88,8 @@ export interface Migrator {
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
+  /** Whether a host that attaches for the first time gets its own name at Consul. Never rejects. */
+  claimName(host: NewHost): Promise<boolean>;
   /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;
   /** To be called once the gateway takes commands, and before it listens. */
@@ -271,6 +274,7 @@ export function openMigrator(
     },
     datacentersElsewhere: federated,
     isConsulOff: watchConsulOff(context, () => someoneHasSource(peers) !== false),
+    claimName: openNewHosts(context, peers),
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
         (index) => index !== undefined,

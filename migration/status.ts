@@ -85,6 +85,8 @@ export interface HostCounts {
   readonly swapped: number;
   /** Consul's client agents that are alive. Null: Consul does not tell. */
   readonly left: { readonly count: number; readonly names: readonly string[] } | null;
+  /** The light agents that Consul knows as `grapevine-NAME`. Gateways of release 0.5 do not tell. */
+  readonly prefixed?: { readonly count: number; readonly names: readonly string[] };
 }
 
 export interface GatewayAnswer {

@@ -141,13 +141,22 @@ const hostsShown = 10;
 /** Nothing where there are no hosts of either kind. */
 function hostLines(hosts: StatusBody['hosts']): readonly string[] {
   if (!hosts || hosts.swapped + (hosts.left?.count ?? 0) === 0) return [];
-  const { swapped, left } = hosts;
+  const { swapped, left, prefixed } = hosts;
   if (left === null) return [`Hosts: ${swapped} swapped; Consul does not tell how many are left`];
-  const names = left.names.slice(0, hostsShown).map(printable);
-  const more = left.count > names.length ? ` and ${left.count - names.length} more (see -json)` : '';
   return [
-    `Hosts: ${swapped} swapped, ${left.count} left${names.length === 0 ? '' : `: ${names.join(', ')}${more}`}`,
+    `Hosts: ${swapped} swapped, ${left.count} left${hostNames(left)}`,
+    ...(prefixed?.count
+      ? [
+          `  ${prefixed.count} named grapevine-NAME at Consul${hostNames(prefixed)}. Their gateways have logged why`,
+        ]
+      : []),
   ];
+}
+
+function hostNames(hosts: { readonly count: number; readonly names: readonly string[] }): string {
+  const names = hosts.names.slice(0, hostsShown).map(printable);
+  const more = hosts.count > names.length ? ` and ${hosts.count - names.length} more (see -json)` : '';
+  return names.length === 0 ? '' : `: ${names.join(', ')}${more}`;
 }
 
 function rehearsed(last: StatusBody['rehearsal'], nowMs: number): string {

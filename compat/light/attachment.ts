@@ -16,6 +16,7 @@ export interface Attachment {
   readonly violatesTls: boolean;
   readonly reconnect: CheckValue['reconnect'];
   readonly keepsNode: boolean;
+  readonly hasOwnName: boolean;
   /** What the agent has sent, blocked entries included. */
   state: HostState;
   /** What the catalog has to show. */
@@ -40,7 +41,10 @@ export function publishing(
   op: 'attach' | 'update',
   generation: number,
   entries: HostEntries,
-  standing: Pick<Attachment, 'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect' | 'keepsNode'>,
+  standing: Pick<
+    Attachment,
+    'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect' | 'keepsNode' | 'hasOwnName'
+  >,
 ) {
   const health = {
     ...aliveHealth(entries.node.node),
@@ -48,6 +52,7 @@ export function publishing(
     ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
     ...(standing.reconnect !== undefined && { reconnect: standing.reconnect }),
     ...(standing.keepsNode && { keepsNode: true as const }),
+    ...(standing.hasOwnName && { hasOwnName: true as const }),
   };
   const onlyExisting = standing.isBySecret || standing.tokenProblem !== undefined;
   return { kind: 'attached-node', op, generation, entries, health, retagged: [], onlyExisting } as const;

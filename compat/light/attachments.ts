@@ -4,6 +4,7 @@ import type { Logger } from '../../src/kernel/logger.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import {
   attachedHealth,
+  attachProblem,
   highestGeneration,
   rowsOfNode,
   type AttachedNodeCommand,
@@ -13,6 +14,7 @@ import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
 import type { CommandOutcome, Propose } from '../../src/state/command.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
+import type { NodeValue } from '../../src/state/values.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import {
@@ -62,6 +64,8 @@ export interface AttachmentsOptions {
   readonly eventsAtSource: () => boolean;
   /** See `Answer`. Left out: it never is. */
   readonly isConsulOff?: () => boolean;
+  /** During a migration: whether a host that attaches for the first time gets its own name at Consul. Left out: none does. */
+  readonly claimName?: (node: NodeValue) => Promise<boolean>;
   readonly peers: () => Peers;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
@@ -189,6 +193,7 @@ export class Attachments {
     const standing = {
       reconnect,
       keepsNode: request.keepsNode === true,
+      hasOwnName: request.keepsNode !== true && (await this.#hasOwnName(entries.node)),
       digest: secret && secretDigest(secret),
       tokenProblem: isPending ? undefined : why,
       isBySecret: kept !== undefined,
@@ -229,6 +234,14 @@ export class Attachments {
     this.#compare(attachment);
     if (sameId !== undefined && sameId.key !== key) void this.#removeOldName(nodeValue(sameId).node, request);
     return { ...this.#answer(attachment, admitted), secret, takesChanges: true };
+  }
+
+  /** Decided once, since another name at Consul would end the host's sessions there. */
+  async #hasOwnName(node: NodeValue): Promise<boolean> {
+    const { view, claimName } = this.#options;
+    const health = attachedHealth(view, node.node);
+    if (health !== undefined) return checkValue(health).hasOwnName === true;
+    return attachProblem(view, node) === undefined && (await claimName?.(node)) === true;
   }
 
   /** Removes the critical node of a host that was renamed. Its id is no proof, so it needs that node's secret or `node:write`. */

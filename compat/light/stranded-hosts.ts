@@ -236,12 +236,13 @@ export class StrandedHosts {
 
 /** The critical form of a host's serfHealth. The host keeps its secret. */
 export function failedHealth(health: Row): CheckValue {
-  const { node, secretDigest, reconnect, keepsNode } = checkValue(health);
+  const { node, secretDigest, reconnect, keepsNode, hasOwnName } = checkValue(health);
   return {
     ...deadHealth(node),
     ...(secretDigest !== undefined && { secretDigest }),
     ...(reconnect && { reconnect }),
     ...(keepsNode && { keepsNode }),
+    ...(hasOwnName && { hasOwnName }),
   };
 }
 

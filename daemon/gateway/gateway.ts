@@ -319,6 +319,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     interceptor: migration.interceptor,
     source: () => migration.catalogElsewhere(config.datacenter),
     isConsulOff: () => migration.isConsulOff(),
+    claimName: migration.claimName,
     log,
   });
   const preparedQueries = openPreparedQueries({

@@ -17,6 +17,7 @@ import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
 import type { ReadView } from '../../src/state/store.ts';
+import type { NodeValue } from '../../src/state/values.ts';
 import { fleetProbes, knownGateways, regionPeers } from '../../compat/light/gateway-facts.ts';
 
 export interface LightAgentParts {
@@ -31,6 +32,7 @@ export interface LightAgentParts {
   /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
   readonly isConsulOff: () => boolean;
+  readonly claimName: (node: NodeValue) => Promise<boolean>;
   readonly log: Logger;
 }
 
@@ -68,6 +70,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
     eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
     isConsulOff: parts.isConsulOff,
+    claimName: parts.claimName,
     responses: () => interceptor.responses(),
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),

@@ -33,6 +33,7 @@ export interface Migration {
   datacentersElsewhere(): DatacentersElsewhere | undefined;
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
+  readonly claimName: RunningMigration['claimName'];
   /** The index from which Consul needs tombstones; undefined: it needs none. */
   tombstonesNeededFrom(): number | undefined;
   /** Answers what the migrations of other gateways ask. */
@@ -101,6 +102,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
     isConsulOff: () => running?.isConsulOff() === true,
+    claimName: async (host) => (await loading)?.claimName(host) ?? false,
     tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
     serve: async (body, from) => (await load()).serve(body, from),
     start: async () => {

@@ -351,6 +351,13 @@ export const calls = {
     reply: z.object({ count: z.number(), names: z.array(z.string()) }).nullable(),
     limitMs: () => 1000,
   }),
+  /** Creates the node of a new host at Consul. Null: it has its own name there. Otherwise the reason why not. */
+  claimHostName: call({
+    topic: 'claim-host-name',
+    request: z.object({ node: z.string(), id: z.string(), address: z.string() }),
+    reply: z.string().nullable(),
+    limitMs: () => 2000,
+  }),
 
   // Reports
 

@@ -11,7 +11,7 @@ import { sessionIdProblem } from '../../src/state/sessions/id.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { gatewayHealthCheck, nameAtConsul, ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, isPrefixed, nameAtConsul, ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import { SourceEntries } from '../reverse/catalog/source-entries.ts';
 import { otherOwner } from '../reverse/rules/kept-node.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
@@ -35,7 +35,7 @@ interface GatewaySession {
  *
  * Consul knows the node NAME as `grapevine-NAME`. A token that is scoped to its host has permissions on NAME only. So each
  * request goes out with the client's token first. If Consul denies it, and the token has the permission on NAME, it goes out
- * again with the migration token. A kept node has its own name at Consul, and needs none of that.
+ * again with the migration token. A host that has its own name at Consul needs none of that.
  */
 export class GatewaySessions {
   readonly #context: ConsulContext;
@@ -66,8 +66,8 @@ export class GatewaySessions {
     const session = this.#onGatewayNode(request);
     if (session === undefined) return this.#proxy.pass(upstream, signal);
     const renamed = { ...upstream, body: session.body };
-    if (isKeptNode(this.#context.gateway.view, session.nodeName))
-      return this.#createOnKept(session.nodeName, renamed, signal);
+    if (!isPrefixed(this.#context.gateway.view, session.nodeName))
+      return this.#createOnOwnName(session.nodeName, renamed, signal);
     const attempt = async (): Promise<ProxiedReply> => {
       const reply = await this.#proxy.pass(renamed, signal);
       const isScoped = reply.status === 403 && allows(request, session.nodeName, 'write');
@@ -80,7 +80,7 @@ export class GatewaySessions {
   }
 
   /** The session must end with this host, so it never goes to a server's node, or to that of another host with this name. */
-  async #createOnKept(
+  async #createOnOwnName(
     nodeName: string,
     upstream: UpstreamRequest,
     signal: AbortSignal,

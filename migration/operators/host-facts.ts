@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { attachProblem, isKeptNode } from '../../src/state/catalog/attached-nodes.ts';
+import { attachProblem, hasOwnName } from '../../src/state/catalog/attached-nodes.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
@@ -9,6 +9,7 @@ import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
+import { nameAtConsul } from '../consul/rules/gateway-nodes.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 
 // What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.
@@ -53,9 +54,9 @@ export async function readHostFacts(
 ): Promise<HostFacts> {
   const [agent, shown, sessions, lightSessions, missingRights, missingToKeep] = await Promise.all([
     readSourceNode(consul, node),
-    readSourceNode(consul, gatewayNodePrefix + node),
+    readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
     readSessionNames(consul, node),
-    readSessionNames(consul, isKeptNode(gateway.view, node) ? node : gatewayNodePrefix + node),
+    readSessionNames(consul, nameAtConsul(gateway.view, node)),
     missingHostRights(consul, gatewayNodePrefix + node, services),
     missingHostRights(consul, node, services),
   ]);

@@ -4,6 +4,7 @@ import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { HostCounts } from '../status.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import { isPrefixed } from '../consul/rules/gateway-nodes.ts';
 import { readUnswapped } from '../gates/left-behind.ts';
 
 const namesMax = 1000;
@@ -14,7 +15,7 @@ const answerMsMax = 1000;
 
 /** Serves the copier's count to other gateways. Returns how to read the counts. */
 export function openHostCounts(context: PartContext): () => Promise<HostCounts> {
-  const { gateway, copier, consul } = context;
+  const { gateway, copier, consul, phases } = context;
 
   const readLeft = async (): Promise<ReplyOf<typeof calls.hostsLeft>> => {
     const agents = consul && (await readUnswapped({ consul }, gateway.view));
@@ -33,11 +34,14 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
   return async () => {
     if (kept !== undefined && gateway.clock.monoMs() < kept.untilMs) return kept.counts;
     asking ??= (consul === undefined ? askCopier() : readLeft()).finally(() => (asking = undefined));
-    const [left = null, { length: swapped }] = await Promise.all([
+    const [left = null, hosts] = await Promise.all([
       inTime(gateway.clock, answerMsMax, asking),
       lightAgentNames(gateway.view),
     ]);
-    const counts = { swapped, left };
+    const swapped = hosts.length;
+    const names =
+      phases.catalog?.phase === 'final' ? [] : hosts.filter((name) => isPrefixed(gateway.view, name));
+    const counts = { swapped, left, prefixed: { count: names.length, names: names.slice(0, namesMax) } };
     kept = { counts, untilMs: gateway.clock.monoMs() + keptMsPerHost * (swapped + (left?.count ?? 0)) };
     return counts;
   };

@@ -164,6 +164,8 @@ export interface CheckValue {
   readonly reconnect?: { readonly ms: number; readonly region: string };
   /** Also there: the host has kept its node at Consul, where a placeholder holds its membership. */
   readonly keepsNode?: true;
+  /** Also there: the host never had Consul's agent, and the gateways register it at Consul under its own name. */
+  readonly hasOwnName?: true;
   /** The port at which a proxy exposes the check, as a client registered it. */
   readonly exposedPort?: number;
   /** See `SourceDigest`. */

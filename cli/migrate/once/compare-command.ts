@@ -42,8 +42,8 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
     const copy = await ownCopyOf(sides.target, settings.value);
     if (copy.warning !== undefined) host.complain(copy.warning);
     const consul = new HttpConsulReader(sides.source);
-    const isMigrating = copy.gateways.length > 0 && settings.value.catalog;
-    const own = { nodes: fleetNodes(copy, isMigrating ? (await consul.nodes()).names : []) };
+    const nodes = settings.value.catalog ? await fleetNodes(copy, sides.source) : new Set(copy.gateways);
+    const own = { nodes };
     const source = withoutGatewaysOwn(consul, own);
     const target = withoutGatewaysOwn(new HttpConsulReader(copy.requester), own);
     const [sourceSelf, targetSelf] = await Promise.all([source.self(), target.self()]);

@@ -58,6 +58,14 @@ export async function readAgents(consul: Consul): Promise<Result<Agents, string>
   return ok({ servers: named('consul'), clients: named('node') });
 }
 
+/** The names of all members in lower case, also of those that have failed or left. */
+export async function readMemberNames(consul: Consul): Promise<Result<ReadonlySet<string>, string>> {
+  const members = await readList(consul, '/v1/agent/members');
+  if (!members.ok) return members;
+  if (members.value.length === 0) return err('the migration token may not read nodes');
+  return ok(new Set(members.value.map((member) => stringOf(member, 'Name').toLowerCase())));
+}
+
 /** `unread`: why some sorts are missing. */
 export async function readMesh(
   consul: Consul,

@@ -1,10 +1,10 @@
-import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { hasOwnName, isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
 import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
-// under a node named `grapevine-<name>`. A host that was swapped with -keep-node has its own node there.
+// under a node named `grapevine-<name>`. A host that was swapped with -keep-node, and a new host, have their own name there.
 
 /** The check that stands for `serfHealth` on such a node at Consul. A kept node has both. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
@@ -42,14 +42,19 @@ export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefin
   );
 }
 
+/** Whether Consul knows a gateway or light agent as `grapevine-NAME`. */
+export function isPrefixed(view: RowView, nodeName: string): boolean {
+  return !isKeptNode(view, nodeName) && !hasOwnName(view, nodeName);
+}
+
 /** The name at Consul of a gateway or light agent. */
 export function nameAtConsul(view: RowView, nodeName: string): string {
-  return isKeptNode(view, nodeName) ? nodeName : gatewayNodePrefix + nodeName;
+  return isPrefixed(view, nodeName) ? gatewayNodePrefix + nodeName : nodeName;
 }
 
 /** The name of the gateway or light agent that Consul knows as `node`. */
 export function ownerAtConsul(node: string, fleet: OwnNodeFacts): string | undefined {
-  return node.startsWith(gatewayNodePrefix) || isKeptNode(fleet.view, node)
+  return node.startsWith(gatewayNodePrefix) || !isPrefixed(fleet.view, node)
     ? ownNodeName(node, fleet)
     : undefined;
 }

@@ -47,6 +47,7 @@ export function movedSession(
   }
   if (sourceNode.startsWith(gatewayNodePrefix) && hasLeft(view, sourceNode.slice(gatewayNodePrefix.length)))
     return 'ended';
+  if (atSource.nodeChecks.includes(gatewayHealthCheck) && hasLeft(view, sourceNode)) return 'ended';
   // Consul's servers will be turned off, and a session must not end with them.
   const node = getNode(view, sourceNode);
   const isOnServer = node !== undefined && servers.includes(nodeValue(node).id);

@@ -1,5 +1,9 @@
 import { z } from 'zod';
 import { ConnectionError, type Requester } from '../../consul/http/connection.ts';
+import { bodyText, ConsulRequests } from '../../consul/read/consul-requests.ts';
+import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
+import { defaultBounds } from '../../consul/read/http-consul-reader.ts';
+import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 
 // During a migration a gateway forwards some reads to Consul. `migrate compare` must not send those, or it would compare Consul
@@ -70,11 +74,16 @@ export async function ownCopyOf(
   return { requester: { address: gateway.address, request }, gateways };
 }
 
-/** The fleet's nodes under both their names: NAME at the gateways, and `grapevine-NAME` among `consulNodes`. */
-export function fleetNodes({ gateways }: OwnCopy, consulNodes: readonly string[]): ReadonlySet<string> {
+/** The fleet's nodes under both their names. At Consul they have the check `grapevine-health`, with or without the prefix. */
+export async function fleetNodes({ gateways }: OwnCopy, consul: Requester): Promise<ReadonlySet<string>> {
   if (gateways.length === 0) return new Set();
-  const shown = consulNodes
-    .map((name) => name.toLowerCase())
-    .filter((name) => name.startsWith(gatewayNodePrefix));
-  return new Set([...gateways, ...shown, ...shown.map((name) => name.slice(gatewayNodePrefix.length))]);
+  const requests = new ConsulRequests(consul);
+  const path = `/v1/health/state/any?consistent&filter=CheckID==%22${gatewayHealthCheck}%22`;
+  const answer = await requests.getWhole(path, defaultBounds.other);
+  const checks = requests.decode(decodeObjects(bodyText(answer)), path);
+  const shown = checks.map((check) => stringOf(check, 'Node').toLowerCase());
+  const bare = shown.map((name) =>
+    name.startsWith(gatewayNodePrefix) ? name.slice(gatewayNodePrefix.length) : name,
+  );
+  return new Set([...gateways, ...shown, ...bare]);
 }

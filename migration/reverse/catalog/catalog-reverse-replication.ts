@@ -9,10 +9,10 @@
 //
 // Invariant: `toldThrough` passes a deregistration only once Consul has received it. Its tombstone is kept until then.
 
-import { isJsonObject } from '../../../compat/wire/go-json.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
-import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
-import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { nameAtConsul } from '../../consul/rules/gateway-nodes.ts';
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
@@ -21,7 +21,8 @@ import { topic } from '../../../src/state/topics.ts';
 import type { Row } from '../../../src/state/store.ts';
 import type { MigrationPart, ConsulContext } from '../../ports/parts.ts';
 import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
-import { decodeObjects } from '../../consul/read/decode.ts';
+import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
+import { isFleetNode } from '../rules/own-name.ts';
 import { gatewayNode } from '../rules/wanted-nodes.ts';
 import { NodeExport } from './node-export.ts';
 import { QueryExport } from './query-export.ts';
@@ -328,10 +329,10 @@ class CatalogExport implements CatalogReverseReplication {
     });
     const wantedNames = new Set(own.map(({ name }) => name.toLowerCase()));
     const isWanted = (name: string): boolean => {
-      const host = name.slice(gatewayNodePrefix.length);
+      const host = hostOf(name);
       return (
         wantedNames.has(name.toLowerCase()) ||
-        (isAttachedNode(gateway.view, host) && !isKeptNode(gateway.view, host))
+        (isAttachedNode(gateway.view, host) && nameAtConsul(gateway.view, host) === name)
       );
     };
     await this.#removeGone(named.filter((name) => !isWanted(name)));
@@ -347,11 +348,12 @@ class CatalogExport implements CatalogReverseReplication {
     const nowMs = gateway.clock.monoMs();
     this.#missedSinceMs = new Map(names.map((name) => [name, this.#missedSinceMs.get(name) ?? nowMs]));
     for (const [name, sinceMs] of this.#missedSinceMs) {
-      const host = name.slice(gatewayNodePrefix.length);
+      const host = hostOf(name);
       const row = gateway.view.get(Kind.node, catalogKey(host));
       const isGone =
         row === undefined ? nowMs - sinceMs >= unknownNodeMs : row.value === null || !isGatewayVersion(row);
-      if (isGone || isKeptNode(gateway.view, host)) await this.#entries.removeNode(name);
+      // A host that is attached has its other name at Consul.
+      if (isGone || isAttachedNode(gateway.view, host)) await this.#entries.removeNode(name);
     }
   }
 
@@ -364,10 +366,11 @@ class CatalogExport implements CatalogReverseReplication {
     if (answer.kind !== 'answer' || answer.status !== 200) throw new Error(describeAnswer(answer));
     const nodes = await decodeInSlices(answer.body, decodeObjects);
     if (!nodes.ok) throw new Error(`Consul's list of nodes cannot be read: ${nodes.error}`);
-    return nodes.value.flatMap(({ Node, Meta = null }) =>
-      typeof Node === 'string' && isJsonObject(Meta) && typeof Meta[gatewayNodeMeta] === 'string'
-        ? [Node]
-        : [],
-    );
+    return nodes.value.filter(isFleetNode).map((node) => stringOf(node, 'Node'));
   }
+}
+
+/** The gateway or light agent for which a node was registered at Consul. No new host gets a name that begins with the prefix. */
+function hostOf(name: string): string {
+  return name.startsWith(gatewayNodePrefix) ? name.slice(gatewayNodePrefix.length) : name;
 }

@@ -1,6 +1,6 @@
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
-import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { nameAtConsul } from '../../consul/rules/gateway-nodes.ts';
 import { lightAgentNames } from '../../ports/names-here.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import { changedNode, changedNodeNames, lightAgentNode } from '../rules/wanted-nodes.ts';
@@ -68,7 +68,7 @@ export class NodeExport {
   /** Compares the hosts that Consul lacks, and the next few of all nodes. `atSource`: the nodes that Consul shows for the fleet. */
   compareSome(atSource: ReadonlySet<string>): void {
     for (const [at, [name, kind]] of [...this.#known].entries()) {
-      if (at < 2 * comparedPerRound || (kind === 'host' && !atSource.has(gatewayNodePrefix + name)))
+      if (at < 2 * comparedPerRound || (kind === 'host' && !atSource.has(nameAtConsul(this.#view, name))))
         this.#backlog.add(name);
     }
   }

@@ -3,6 +3,7 @@ import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { keptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
+import { nodeCreation } from '../rules/own-name.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 import { Refusals } from './refusals.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
@@ -12,6 +13,7 @@ import { entryKey, type WantedNode } from '../rules/wanted-nodes.ts';
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
+import { stringOf } from '../../consul/read/decode.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 
 /** In place of a version: Consul lacks the entry. */
@@ -78,8 +80,7 @@ export class SourceEntries {
 
   /** Reads a node at Consul, so that exactly what differs is sent next. */
   async compare(wanted: WantedNode): Promise<void> {
-    // A kept node is read at every write.
-    if (wanted.kept !== undefined) return;
+    if (isReadAtEveryWrite(wanted)) return;
     const found = await this.#readIfShown(wanted.name);
     if (found === undefined) this.forgetNode(wanted.name);
     else this.#note(wanted, found);
@@ -111,7 +112,7 @@ export class SourceEntries {
 
   /** Sends the entries of a node that have changed. Returns whether Consul has taken all of them. */
   registerNode(wanted: WantedNode): Promise<boolean> {
-    return wanted.kept === undefined ? this.#send(wanted) : this.#writeKept(wanted, false);
+    return isReadAtEveryWrite(wanted) ? this.#readAndWrite(wanted, false) : this.#send(wanted);
   }
 
   async #send(wanted: WantedNode): Promise<boolean> {
@@ -139,7 +140,7 @@ export class SourceEntries {
 
   /** Makes a node at Consul equal to the wanted one. Returns whether it is. */
   async replaceNode(wanted: WantedNode): Promise<boolean> {
-    if (wanted.kept !== undefined) return this.#writeKept(wanted, true);
+    if (isReadAtEveryWrite(wanted)) return this.#readAndWrite(wanted, true);
     const { name } = wanted;
     const known = this.#knownOf(name);
     if (known.get(allIds) !== idsOf(wanted)) known.delete(allIds);
@@ -161,13 +162,18 @@ export class SourceEntries {
     return isDone;
   }
 
-  async #writeKept(host: WantedNode, removesExtras: boolean): Promise<boolean> {
+  async #readAndWrite(host: WantedNode, removesExtras: boolean): Promise<boolean> {
     const name = `${host.name.toLowerCase()} kept`;
     const text = registrationsOf(host)
       .map(({ version }) => version)
       .join();
     this.#visited.add(name);
-    const found = await this.#readIfShown(host.name);
+    let found = await this.#readIfShown(host.name);
+    if (host.hasOwnName && found?.node === null) {
+      const body = nodeCreation(host.name, stringOf(host.node, 'Address'));
+      await this.tell({ ...entryOf(host.name, 'node', ''), text: body }, () => this.#consul.txn(body));
+      found = await this.#readIfShown(host.name);
+    }
     if (found === undefined) throw new Error(`node ${host.name} cannot be read at Consul`);
     const { wanted, problem: why } = keptWrite(host, found, this.#openGateways?.names() ?? []);
     const what = `node ${host.name}`;
@@ -176,7 +182,7 @@ export class SourceEntries {
       !this.refusals.holdsBack(name, text) &&
       this.refusals.add(name, { what, text, why, isRemoval: false })
     )
-      this.#gateway.log.warn({ what, why }, 'Consul does not show a host that has kept its node');
+      this.#gateway.log.warn({ what, why }, 'Consul does not show a host under its own name');
     if (wanted === undefined) return why === undefined;
     this.#note(wanted, found);
     const isSent = await this.#send(wanted);
@@ -250,6 +256,11 @@ export class SourceEntries {
     }
     return false;
   }
+}
+
+/** Another host can take a name that has no prefix. */
+function isReadAtEveryWrite({ kept, hasOwnName }: WantedNode): boolean {
+  return kept !== undefined || hasOwnName === true;
 }
 
 /** An entry of Consul's catalog. */

@@ -2,6 +2,7 @@ import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
+import { isFleetNode, nameTakenText } from './own-name.ts';
 import type { WantedNode } from './wanted-nodes.ts';
 
 // The node of a host that was swapped with -keep-node is a member of Consul, and others can have its name or take it over. So it is
@@ -13,7 +14,8 @@ import type { WantedNode } from './wanted-nodes.ts';
 const deadOutput = 'The light agent is not live or unreachable';
 
 /** Why the node at Consul, which exists, is not this host's. */
-export function otherOwner({ node }: WantedNode, found: NodeReading): string | undefined {
+export function otherOwner({ node, hasOwnName }: WantedNode, found: NodeReading): string | undefined {
+  if (hasOwnName) return isFleetNode(found.node?.raw ?? {}) ? undefined : nameTakenText;
   const id = stringOf(found.node?.raw ?? {}, 'ID');
   if (id === '' || id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
     return `Consul's node of this name has the ID ${JSON.stringify(id)}, and is another host's: rename one of them, or remove the one that is gone with force-leave`;
@@ -27,11 +29,12 @@ export interface KeptWrite {
   readonly problem?: string | undefined;
 }
 
-/** What to write to a kept node that Consul shows as `found`. `open`: the gateways that enforce no ACLs. */
+/** What to write to a node without the prefix that Consul shows as `found`. `open`: the gateways that enforce no ACLs. */
 export function keptWrite(wanted: WantedNode, found: NodeReading, open: readonly string[]): KeptWrite {
   const isAlive = wanted.kept?.isAlive === true;
   const problem = found.node === null ? undefined : otherOwner(wanted, found);
   if (problem !== undefined) return { problem };
+  if (wanted.hasOwnName) return found.node === null ? { problem: 'its node cannot be created' } : { wanted };
   const member = found.checks.get('serfHealth')?.raw;
   const unjoined = "its placeholder is no live member of Consul: see the light agent's log";
   if (found.node === null || member === undefined) return isAlive ? { problem: unjoined } : {};

@@ -3,7 +3,7 @@ import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
-import { isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { hasOwnName, isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { keySeparator } from '../../../src/state/catalog/key.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -39,6 +39,8 @@ export interface WantedNode {
   readonly checkIndexes?: ReadonlyMap<string, number>;
   /** Set for a host that has kept its node at Consul: see kept-node.ts. */
   readonly kept?: { readonly isAlive: boolean };
+  /** Set for a new host that has its own name at Consul: see own-name.ts. */
+  readonly hasOwnName?: true;
   /** The entries that are still Consul's own, as `entryKey` names them. They are sent only if Consul has lost them. */
   readonly copies?: ReadonlySet<string>;
   /** The services and checks that were deregistered at the gateways, services first. */
@@ -58,19 +60,20 @@ export function gatewayNode(
   view: ReadView,
   { nodeName, alive }: { readonly nodeName: string; readonly alive: boolean },
 ): WantedNode | undefined {
-  return exportedNode(view, nodeName, alive, false);
+  return exportedNode(view, nodeName, alive, 'prefixed');
 }
 
 function exportedNode(
   view: ReadView,
   nodeName: string,
   alive: boolean,
-  isKept: boolean,
+  mode: 'prefixed' | 'kept' | 'new',
 ): WantedNode | undefined {
+  const isKept = mode === 'kept';
   const row = getNode(view, nodeName);
   if (row === undefined) return undefined;
   const value = nodeValue(row);
-  const name = isKept ? nodeName : gatewayNodePrefix + nodeName;
+  const name = mode === 'prefixed' ? gatewayNodePrefix + nodeName : nodeName;
   // As for external services: no agent reports the health of this node, so it is registered as a check.
   const Meta = { ...value.meta, 'external-node': 'true', [gatewayNodeMeta]: nodeName };
   const checkRows = [...checksOfNode(view, nodeName)].filter((each) => each.value !== null);
@@ -101,7 +104,15 @@ function exportedNode(
     ...(isKept ? { ID: value.id, NodeMeta: value.meta } : { NodeMeta: Meta }),
     ...localityOf(value),
   };
-  return { name, node, services, checks, checkIndexes, ...(isKept && { kept: { isAlive: alive } }) };
+  return {
+    name,
+    node,
+    services,
+    checks,
+    checkIndexes,
+    ...(isKept && { kept: { isAlive: alive } }),
+    ...(mode === 'new' && { hasOwnName: true as const }),
+  };
 }
 
 /** The same for a light agent. Undefined: the node is none. */
@@ -111,7 +122,8 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
   const isKept = isKeptNode(view, nodeName);
   // The node's row arrives last. Until then some of its checks may be missing, and removing one at Consul would end sessions.
   if (row === undefined || (isKept && !isGatewayVersion(row))) return undefined;
-  return exportedNode(view, nodeValue(row).node, alive, isKept);
+  const mode = isKept ? 'kept' : hasOwnName(view, nodeName) ? 'new' : 'prefixed';
+  return exportedNode(view, nodeValue(row).node, alive, mode);
 }
 
 /** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written there. */

@@ -99,6 +99,12 @@ export function isKeptNode(view: RowView, node: string): boolean {
   return health !== undefined && checkValue(health).keepsNode === true;
 }
 
+/** Whether the node is that of a new host, which the gateways register at Consul under its own name. */
+export function hasOwnName(view: RowView, node: string): boolean {
+  const health = attachedHealth(view, node);
+  return health !== undefined && checkValue(health).hasOwnName === true;
+}
+
 /** Why a host could not attach with this node. */
 export function attachProblem(view: RowView, node: NodeIdentity): string | undefined {
   return gatewayProblem(view, node) ?? nameProblem(view, node);

@@ -75,6 +75,7 @@ describeRealConsul('what stays at Consul', () => {
         isBySecret: false,
         reconnect: undefined,
         keepsNode: false,
+        hasOwnName: false,
       };
       return gateway.propose(publishing('attach', 1, { node, services: [], checks: [] }, standing));
     };

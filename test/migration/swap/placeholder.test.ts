@@ -66,6 +66,7 @@ function attach(
     isBySecret: false,
     reconnect: undefined,
     keepsNode: true,
+    hasOwnName: false,
     ...more,
   };
   return gateway.propose(publishing('attach', generation, { node, services: [], checks: [] }, standing));

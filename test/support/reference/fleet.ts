@@ -166,6 +166,14 @@ export class ReferenceFleet {
     return server;
   }
 
+  /** Starts a further host, with a token for its name. */
+  async addHost(name: string, region: Region): Promise<Machine> {
+    const host = await this.#add(name, region, false);
+    await this.#createHostToken(name);
+    await this.#boot(host);
+    return host;
+  }
+
   /** Takes a server out of `servers` and the balancer. Its process is left as it is. */
   forget(server: Machine): void {
     this.servers.splice(this.servers.indexOf(server), 1);
@@ -218,8 +226,7 @@ export class ReferenceFleet {
         await this.#createToken(name, fleetFile(`policies/${name}.hcl`), this.tokens[name]);
       if (isFederated && this.#system === grapevine) await this.#followAcls();
     }
-    for (const [name, token] of this.hostTokens)
-      await this.#createToken(name, fleetFile('policies/host.hcl').replaceAll('HOST', name), token);
+    for (const { name } of this.hosts) await this.#createHostToken(name);
     await this.untilWhole();
     await allOf(this.hosts.map((host) => this.#boot(host)));
     await Promise.all(this.hosts.map((host) => eventually(() => showsItselfPassing(host))));
@@ -267,6 +274,11 @@ export class ReferenceFleet {
       machine.write('y-lone.json', JSON.stringify({ bootstrap_expect: this.servers.length === 1 ? 1 : 0 }));
     prepare?.(machine);
     return machine.start([...(program?.() ?? this.#system.program()), 'agent', '-config-dir=.']);
+  }
+
+  #createHostToken(name: string): Promise<void> {
+    const rules = fleetFile('policies/host.hcl').replaceAll('HOST', name);
+    return this.#createToken(name, rules, must(this.hostTokens.get(name)));
   }
 
   async #createToken(name: string, rules: string, secret: string): Promise<void> {

@@ -40,9 +40,10 @@ test('a token that may not read the phases gets a warning', async () => {
 
 test("the fleet's nodes are known under both their names", async () => {
   const copy = await ownCopyOf(gatewayIn({ '': 'cutover' }), below(''));
-  expect([...fleetNodes(copy, ['db1', 'grapevine-web1'])].toSorted()).toEqual([
-    'g1',
-    'grapevine-web1',
-    'web1',
-  ]);
+  const body = Buffer.from(JSON.stringify([{ Node: 'Kept1' }, { Node: 'grapevine-web1' }]));
+  const consul: Requester = {
+    address: 'consul',
+    request: () => Promise.resolve({ kind: 'answer', status: 200, header: () => undefined, body }),
+  };
+  expect([...(await fleetNodes(copy, consul))].toSorted()).toEqual(['g1', 'grapevine-web1', 'kept1', 'web1']);
 });

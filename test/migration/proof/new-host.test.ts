@@ -1,0 +1,114 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
+import type { FleetClient } from '../../support/fleet-client.ts';
+import { describeRealConsul } from '../../support/real-consul.ts';
+import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
+import type { Machine } from '../../support/reference/machine.ts';
+
+// These tests share their processes, and each goes on from the one before.
+describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", () => {
+  let consul: ReferenceFleet;
+  let fleet: ReferenceFleet;
+  let atConsul: FleetClient;
+  let host: Machine;
+  let session: string;
+
+  beforeAll(async () => {
+    const options = { layout: 'one region', serversMax: 1 } as const;
+    consul = await ReferenceFleet.start({ ...options, system: 'consul', hosts: ['eu'] });
+    fleet = await ReferenceFleet.start({ ...options, source: consul });
+    atConsul = must(consul.servers[0]).api;
+    await fleet.run(['migrate', 'run', '-to=dual']);
+  }, 400_000);
+  afterAll(async () => {
+    await fleet?.close();
+    await consul?.close();
+  });
+
+  const untilPassing = (node: string): Promise<void> =>
+    eventually(async () => {
+      const all = await atConsul.json<{ Node: { Node: string }; Checks: { CheckID: string }[] }[]>(
+        '/v1/health/service/web?passing',
+      );
+      const { Checks = [] } = all.find(({ Node }) => Node.Node === node) ?? {};
+      return Checks.some(({ CheckID }) => CheckID === 'grapevine-health');
+    });
+  const shown = (node: string): Promise<unknown> => atConsul.json(`/v1/catalog/node/${node}`);
+  const untilStatus = (text: RegExp): Promise<void> =>
+    eventually(async () => text.test((await fleet.command(['migrate', 'status'])).stdout));
+
+  test('has its own name at Consul, and its own token creates sessions there', async () => {
+    host = await fleet.addHost('new-1', 'eu');
+    await untilPassing('new-1');
+    const own = host.client(fleet.hostTokens.get('new-1'));
+    ({ ID: session } = await own.json<{ ID: string }>('/v1/session/create', { Name: 'own' }));
+    expect(await atConsul.json(`/v1/session/info/${session}`)).toMatchObject([{ Node: 'new-1' }]);
+    expect(await shown('grapevine-new-1')).toBeNull();
+    expect(await fleet.run(['migrate', 'status'])).not.toContain('grapevine-NAME');
+  });
+
+  test('keeps the name and the session through a restart, and both catalogs are equal', async () => {
+    host.signal('SIGALRM');
+    await host.process.exited();
+    await host.restart();
+    await untilPassing('new-1');
+    expect(await atConsul.json(`/v1/session/info/${session}`)).toHaveLength(1);
+    await fleet.run(['migrate', 'verify', '-kind=catalog']);
+  });
+
+  test('loses the session when it dies, and has the same name when it returns', async () => {
+    await host.kill();
+    await eventually(
+      async () => (await atConsul.json<unknown[]>(`/v1/session/info/${session}`)).length === 0,
+    );
+    await host.restart();
+    await untilPassing('new-1');
+    expect(await shown('grapevine-new-1')).toBeNull();
+  });
+
+  test('gets the prefix if another node has its name, leaves that node alone, and `status` says so', async () => {
+    await atConsul.json('/v1/catalog/register', {
+      Node: 'taken',
+      Address: '192.0.2.1',
+      Service: { Service: 'db' },
+    });
+    const before = await shown('taken');
+    const taken = await fleet.addHost('taken', 'eu');
+    await untilPassing('grapevine-taken');
+    await untilStatus(/1 named grapevine-NAME at Consul: taken\./);
+    expect(fleet.machine('eu-1').output()).toContain('another node has its name');
+    await taken.terminate();
+    await eventually(async () => (await shown('grapevine-taken')) === null);
+    expect(await shown('taken')).toEqual(before);
+  });
+
+  test('gets the prefix while Consul lists a member of its name that has left, whose node Consul would remove', async () => {
+    const gone = consul.machine('web-1');
+    await gone.terminate();
+    await eventually(async () => (await shown('web-1')) === null);
+    const { ID } = await atConsul.json<{ ID: string }>('/v1/acl/policy/name/web-1');
+    await atConsul.ask('DELETE', `/v1/acl/policy/${ID}`);
+    const again = await fleet.addHost('web-1', 'eu');
+    await untilPassing('grapevine-web-1');
+    await again.terminate();
+  });
+
+  test("no longer writes to its node once one of Consul's agents has taken it, and does not remove it", async () => {
+    const other = { Node: 'new-1', ID: '11111111-2222-3333-4444-555555555555', Address: '192.0.2.2' };
+    await atConsul.json('/v1/catalog/register', other);
+    expect((await host.api.put('/v1/agent/service/register', '{"Name":"later"}')).status).toBe(200);
+    await untilStatus(/node new-1.*another host's/);
+    expect(await host.api.put('/v1/session/create', '{}')).toMatchObject({
+      status: 500,
+      text: expect.stringContaining("another host's"),
+    });
+    await host.terminate();
+    // A host that leaves after it is removed in a later round.
+    const last = await fleet.addHost('new-2', 'eu');
+    await untilPassing('new-2');
+    await last.terminate();
+    await eventually(async () => (await shown('new-2')) === null);
+    expect(await shown('new-1')).toMatchObject({ Node: other });
+    expect(await atConsul.json('/v1/catalog/service/later')).toEqual([]);
+  });
+});
