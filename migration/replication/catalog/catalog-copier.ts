@@ -22,6 +22,7 @@ import {
 } from './catalog-entries.ts';
 import { copiedEntries } from './copied-entries.ts';
 import { goneEntries } from './gone-entries.ts';
+import type { AskedList } from './list-part.ts';
 import { readNodes, type Deletion } from './read-nodes.ts';
 
 export interface CatalogCopierOptions {
@@ -84,14 +85,14 @@ export class CatalogCopier {
 
   /** `isThorough`: contents are compared even where the indexes are equal. */
   async storeList(
-    items: readonly CatalogItem[],
+    list: AskedList<CatalogItem>,
     scope: ListScope,
     isThorough: boolean,
     signal: AbortSignal,
   ): Promise<ListResult> {
     const { records, unfollowed, ...result } = await scheduler.run(
       task,
-      this.#compare(items, scope, isThorough),
+      this.#compare(list, scope, isThorough),
       signal,
     );
     try {
@@ -103,7 +104,7 @@ export class CatalogCopier {
   }
 
   *#compare(
-    items: readonly CatalogItem[],
+    { items, meta, localIndex }: AskedList<CatalogItem>,
     scope: ListScope,
     isThorough: boolean,
   ): Steps<ListResult & { records: MirrorRecord[]; unfollowed: string[] }> {
@@ -119,6 +120,11 @@ export class CatalogCopier {
     const order = (item: CatalogItem, row: Row): number =>
       compareVersions({ term, timeline, stamp: item.modifyIndex }, storedVersion(row, term));
     const isOfClient = (row: Row): boolean => storedVersion(row, term).term > term;
+    // A deployment changes hundreds of entries while a long list is read. Doubting them would cost a reading of each node. A row
+    // from before the request is doubted even with a higher index, because that is how a restored Consul shows itself.
+    const isAfterList = (row: Row): boolean =>
+      row.modifyIndex > localIndex &&
+      compareVersions(storedVersion(row, term), { term, timeline, stamp: meta.index ?? Infinity }) > 0;
     const isEqual = (item: CatalogItem, row: Row): boolean =>
       row.value !== null &&
       ((order(item, row) === 0 && !isThorough) || storedOf(row, term).digest === listedOf(item).digest);
@@ -128,7 +134,7 @@ export class CatalogCopier {
       const name = nameOfRow(row);
       const item = listed.get(name);
       if (item !== undefined && order(item, row) === 0 && isEqual(item, row)) equal.add(name);
-      if (item !== undefined || row.value === null || isOfClient(row)) return;
+      if (item !== undefined || row.value === null || isOfClient(row) || isAfterList(row)) return;
       if (copied.hasNode(nodeOfRow(row))) doubts.push(name);
     });
     yield* forEach(listed, ([name, item]) => {
@@ -137,7 +143,7 @@ export class CatalogCopier {
       if (equal.has(name) || scope.isRepeated?.(item) === true) return;
       const row = rowNamed(view, name);
       if (row !== undefined && order(item, row) <= 0) {
-        if (!isOfClient(row) && !isEqual(item, row)) doubts.push(name);
+        if (!isOfClient(row) && !isAfterList(row) && !isEqual(item, row)) doubts.push(name);
         return;
       }
       const record = recordOf(item);

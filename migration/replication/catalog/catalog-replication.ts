@@ -236,7 +236,7 @@ export class CatalogReplication implements RuleTail {
       role: 'health',
       table: 'checks',
       read: (options) => this.#deps.reader.checks(status, options),
-      store: async ({ items }, isThorough, signal) => {
+      store: async (list, isThorough, signal) => {
         const compare = async (): Promise<ListResult> => {
           const rows = await scheduler.run(
             'replicating the catalog',
@@ -245,7 +245,7 @@ export class CatalogReplication implements RuleTail {
               (row) => checkValue(row).status === status,
             ),
           );
-          return this.#copier.storeList(items, { rows: () => rows, follows: () => true }, isThorough, signal);
+          return this.#copier.storeList(list, { rows: () => rows, follows: () => true }, isThorough, signal);
         };
         const first = await compare();
         if (first.doubts.length <= recoveredMax) return this.#settled(first, 0, signal);
@@ -267,9 +267,9 @@ export class CatalogReplication implements RuleTail {
       table: 'instances',
       probe: (options) => reader.indexOf('nodes', options),
       read: (options) => reader.nodes(options),
-      store: async ({ items }, isThorough, signal) => {
-        const found = await this.#copier.storeList(items, scope, isThorough, signal);
-        const odd = items
+      store: async (list, isThorough, signal) => {
+        const found = await this.#copier.storeList(list, scope, isThorough, signal);
+        const odd = list.items
           .filter((item) => !isNodeNameMirrored(item.node) && !isExported(item))
           .map(
             ({ node }) =>
@@ -347,12 +347,13 @@ export class CatalogReplication implements RuleTail {
       table: 'instances',
       probe: (options) => reader.serviceIndex(spelled, options),
       read: (options) => reader.service(spelled, options),
-      store: async ({ items }, isThorough, signal) => {
+      store: async (list, isThorough, signal) => {
+        const { items } = list;
         const since = part.storedIndex ?? -1;
         const changed = new Set(items.filter((item) => item.modifyIndex > since).map(({ node }) => node));
         const isRepeated = (item: CatalogItem): boolean =>
           serviceOfItem(item) === '' && !changed.has(item.node);
-        const found = await this.#copier.storeList(items, { ...scope, isRepeated }, isThorough, signal);
+        const found = await this.#copier.storeList(list, { ...scope, isRepeated }, isThorough, signal);
         this.#instanceAudit.note(name, items);
         const stored = await this.#settled(found, found.counts.service, signal);
         this.#unread.delete(name);
@@ -388,8 +389,8 @@ export class CatalogReplication implements RuleTail {
         const ms = (1000 * bytes) / limits.auditBytesPerSecond;
         return Math.max(limits.restMs, ms, Math.min(shortAuditRestMsMax, shortAuditCost * ms));
       },
-      store: async ({ items }, isThorough, signal) => {
-        const found = await this.#copier.storeList(items, scope, isThorough, signal);
+      store: async (list, isThorough, signal) => {
+        const found = await this.#copier.storeList(list, scope, isThorough, signal);
         return this.#settled(found, found.counts.check, signal);
       },
     });

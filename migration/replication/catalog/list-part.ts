@@ -15,6 +15,9 @@ export interface StoredList {
   readonly isCertain: boolean;
 }
 
+/** A list, and the highest index of this replica before Consul was asked for it. */
+export type AskedList<Item> = CatalogList<Item> & { readonly localIndex: number };
+
 export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutsideTable'> {
   /** For messages. */
   readonly name: string;
@@ -22,7 +25,7 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
   readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
   read(options: ReadOptions): Promise<CatalogList<Item>>;
   /** `isThorough`: nothing is known from an earlier reading. */
-  store(list: CatalogList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
+  store(list: AskedList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
   /** Left out: `restAfter`, counted from the start of the reading. */
   readonly restMs?: (bytes: number) => number;
 }
@@ -91,7 +94,7 @@ export class ListPart<Item = unknown> implements Part {
     const spec = this.#spec;
     const isUnread = this.storedIndex === undefined && waiting === undefined;
     const probed = isUnread ? undefined : await this.#probe(options);
-    const own = spec.probe === undefined ? await spec.read(options) : undefined;
+    const own = spec.probe === undefined ? await this.#read(options) : undefined;
     const seen = probed ?? own?.meta;
     const index = seen && provenIndex(seen, spec.name);
     if (probed !== undefined && index !== this.storedIndex) this.#watchEarly(index ?? 0, options);
@@ -102,7 +105,7 @@ export class ListPart<Item = unknown> implements Part {
       // The size of a list changes without its index when the token loses a permission.
       if (index !== undefined && index === this.storedIndex && (own?.bytes ?? this.bytes) === this.bytes)
         return;
-      const list = own ?? (await spec.read({ signal }));
+      const list = own ?? (await this.#read({ signal }));
       [bytes, isChanged] = [list.bytes, true];
       await this.#store(list, index ?? provenIndex(list.meta, spec.name), signal);
     };
@@ -115,6 +118,11 @@ export class ListPart<Item = unknown> implements Part {
     // A long reading has kept the pace by itself, and a whole rest after it would only add to the lag.
     const leftMs = Math.max(limits.restMs, restAfter(bytes, limits) - (gateway.clock.monoMs() - seenMs));
     return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? leftMs };
+  }
+
+  async #read(options: ReadOptions): Promise<AskedList<Item>> {
+    const localIndex = this.#deps.gateway.view.highestIndex();
+    return { ...(await this.#spec.read(options)), localIndex };
   }
 
   async #probe(options: LookOptions): Promise<ReadMeta | undefined> {
@@ -142,7 +150,7 @@ export class ListPart<Item = unknown> implements Part {
     this.#early = { sent, ended };
   }
 
-  async #store(list: CatalogList<Item>, index: number, signal: AbortSignal): Promise<void> {
+  async #store(list: AskedList<Item>, index: number, signal: AbortSignal): Promise<void> {
     const forgotten = this.#forgotten;
     const stored = await this.#spec.store(list, this.storedIndex === undefined, signal);
     for (const entry of stored.uncopied.filter((each) => this.stored?.uncopied.includes(each) !== true))

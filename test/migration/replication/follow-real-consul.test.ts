@@ -190,7 +190,7 @@ describeRealConsul(
       const storeList = Reflect.get(CatalogCopier.prototype, 'storeList');
       const spy = jest.spyOn(CatalogCopier.prototype, 'storeList');
       spy.mockImplementation(async function (this: CatalogCopier, ...asked) {
-        if (asked[0].some(({ kind, id }) => kind === 'service' && id === 'wide-0')) {
+        if (asked[0].items.some(({ kind, id }) => kind === 'service' && id === 'wide-0')) {
           await delay(500);
           await api.json('/v1/catalog/register', instance(0, String(++readings)));
         }

@@ -1,5 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { CatalogCopier } from '../../../../migration/replication/catalog/catalog-copier.ts';
+import { recordOf } from '../../../../migration/replication/catalog/catalog-entries.ts';
+import { must } from '../../../../src/kernel/assert.ts';
 import type { TailLimits } from '../../../../migration/replication/limits.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
@@ -194,6 +197,32 @@ describe('the tail of the catalog', () => {
     await until(() => names(Kind.service).length === 10);
     await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
     expect(node).not.toHaveBeenCalled();
+  });
+
+  test('asks nothing about instances that are relayed while the list of their service is read', async () => {
+    const fake = source.current;
+    for (let at = 0; at < 20; at += 1) register(`web-${String(at)}`, 'web', 80);
+    await mirrored();
+    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    const read = fake.service;
+    jest.spyOn(fake, 'service').mockImplementationOnce(async (...asked) => {
+      const list = await read(...asked);
+      for (let at = 0; at < 10; at += 1) register(`late-${String(at)}`, 'web', 80);
+      const { items } = await read(...asked);
+      const records = items
+        .filter(({ node }) => node.startsWith('late-'))
+        .flatMap((item) => [recordOf(item)].flatMap((record) => (record.ok ? [record.value] : [])));
+      const { id, timeline } = must(fixture.phases.source);
+      fixture.run({ kind: 'mirror-apply', source: id, timeline, records, cursors: {} });
+      return list;
+    });
+    const resolve = jest.spyOn(CatalogCopier.prototype, 'resolve');
+    register('web-0', 'web', 81);
+    await until(() => names(Kind.service).length === 30);
+    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    const doubts = resolve.mock.calls.flatMap(([each]) => each);
+    expect(doubts.filter((name) => name.startsWith('service '))).toEqual([]);
+    resolve.mockRestore();
   });
 
   test('deletes most of the catalog without an operator', async () => {
