@@ -44,13 +44,17 @@ export function locksFromConsul(context: PartContext, prefix: string): readonly 
   const { gateway } = context;
   return locksOfRule(context, prefix).filter(({ session }) => {
     const twin = getSession(gateway.view, session);
-    return !isGatewayNode(context, (twin && sessionValue(twin).sourceNode) ?? '');
+    const value = twin && sessionValue(twin);
+    return !isGatewayNode(context, value?.sourceNode ?? '', value?.atSource?.nodeChecks ?? []);
   });
 }
 
-function isGatewayNode({ gateway }: PartContext, node: string): boolean {
+function isGatewayNode({ gateway }: PartContext, node: string, checks: readonly string[]): boolean {
   // Where the light agent of a kept node has failed, Consul's agent may be back.
-  return ownerAtConsul(node, gateway) !== undefined && serfHealth(gateway.view, node)?.status !== 'critical';
+  return (
+    ownerAtConsul(node, checks, gateway) !== undefined &&
+    serfHealth(gateway.view, node)?.status !== 'critical'
+  );
 }
 
 /** `readHosts`: the names of the hosts where Consul's agent still runs. */
@@ -79,7 +83,11 @@ export async function readUnmovedHolders(
   const byId = new Map(list.sessions.map((session) => [session.id, session]));
   const held = locks.flatMap(({ key, session: id }) => {
     const session = byId.get(id);
-    if (session === undefined || session.name === keeperName || isGatewayNode(context, session.node))
+    if (
+      session === undefined ||
+      session.name === keeperName ||
+      isGatewayNode(context, session.node, session.nodeChecks)
+    )
       return [];
     return [{ key, id, node: session.node, ttlMs: ttlMsOf(session) }];
   });

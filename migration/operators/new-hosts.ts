@@ -10,7 +10,7 @@ import { isNodeNameMirrored } from '../consul/rules/key-rules.ts';
 import type { Peers } from '../fleet/peers.ts';
 import { hasConsul, writesToConsul, type ConsulContext, type PartContext } from '../ports/parts.ts';
 import { describeAnswer } from '../reverse/catalog/source-entries.ts';
-import { isFleetNode, nodeCreation } from '../reverse/rules/own-name.ts';
+import { isFleetReading, nodeCreation } from '../reverse/rules/own-name.ts';
 
 export type NewHost = Pick<NodeValue, 'node' | 'id' | 'address'>;
 
@@ -76,11 +76,11 @@ function nameClaims(
     ]);
     if (cluster.kind === 'other') return cluster.why;
     if (prefixed.node !== null) return 'Consul already knows it by that name';
-    // For a name that it lacks, Consul returns the node whose id begins with that name.
-    const held = stringOf(own.node?.raw ?? {}, 'Node').toLowerCase() === name ? own.node?.raw : undefined;
-    if (held !== undefined && isFleetNode(held)) return null;
-    if (held !== undefined)
-      return stringOf(held, 'ID') === id ? 'it is swapped without -keep-node' : 'another node has its name';
+    if (isFleetReading(own)) return null;
+    if (own.node !== null)
+      return stringOf(own.node.raw, 'ID') === id
+        ? 'it is swapped without -keep-node'
+        : 'another node has its name';
     const names = await memberNames();
     if (!names.ok) return names.error;
     // Consul's leader removes the node of a member that has left, every minute until it forgets that member.

@@ -212,7 +212,11 @@ export class HttpConsulReader implements ConsulReader {
     ]);
     const entry = (object: JsonObject, what: string, path: string): CatalogEntry =>
       this.#requests.decode(decodeCatalogEntry(object, what), path);
-    const body = this.#requests.decode(decodeObject(bodyText(nodeAnswer)), nodePath);
+    const shown = this.#requests.decode(decodeObject(bodyText(nodeAnswer)), nodePath);
+    // For a name that it lacks, Consul returns the node whose id begins with that name.
+    const isNamed =
+      isJsonObject(shown?.['Node']) && stringOf(shown['Node'], 'Node').toLowerCase() === name.toLowerCase();
+    const body = isNamed ? shown : null;
     const services = new Map<string, CatalogEntry>();
     const serviceObjects = body?.['Services'];
     for (const [id, object] of Object.entries(isJsonObject(serviceObjects) ? serviceObjects : {})) {

@@ -52,9 +52,15 @@ export function nameAtConsul(view: RowView, nodeName: string): string {
   return isPrefixed(view, nodeName) ? gatewayNodePrefix + nodeName : nodeName;
 }
 
-/** The name of the gateway or light agent that Consul knows as `node`. */
-export function ownerAtConsul(node: string, fleet: OwnNodeFacts): string | undefined {
-  return node.startsWith(gatewayNodePrefix) || !isPrefixed(fleet.view, node)
+/** The gateway or light agent that has created a session on Consul's `node`, with these checks of the node. */
+export function ownerAtConsul(
+  node: string,
+  checks: readonly string[],
+  fleet: OwnNodeFacts,
+): string | undefined {
+  // A new host's node has `serfHealth` only if a Consul agent has taken its name.
+  const isNew = hasOwnName(fleet.view, node) && !checks.includes('serfHealth');
+  return node.startsWith(gatewayNodePrefix) || isKeptNode(fleet.view, node) || isNew
     ? ownNodeName(node, fleet)
     : undefined;
 }

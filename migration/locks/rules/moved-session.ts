@@ -39,7 +39,7 @@ export function movedSession(
     nodeChecks,
     serviceChecks: serviceChecks.length === 0 ? null : serviceChecks.map((id) => ({ id, namespace: '' })),
   });
-  const own = ownerAtConsul(sourceNode, { view, gateways: () => gateways });
+  const own = ownerAtConsul(sourceNode, atSource.nodeChecks, { view, gateways: () => gateways });
   if (own !== undefined) {
     const nodeChecks = atSource.nodeChecks.map((id) => (id === gatewayHealthCheck ? 'serfHealth' : id));
     const isGateway = gateways.some(({ nodeName }) => nodeName === own);

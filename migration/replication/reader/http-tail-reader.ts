@@ -139,9 +139,8 @@ export class HttpTailReader implements TailReader {
       knownLeader: servicesMeta.knownLeader && checksMeta.knownLeader,
       filtered: servicesMeta.filtered || checksMeta.filtered,
     };
-    const node = found === null ? '' : stringOf(found.raw, 'Node');
-    // For a name that it lacks, Consul returns the node whose id begins with that name.
-    if (found === null || node.toLowerCase() !== name.toLowerCase()) return { meta, items: [], bytes: 0 };
+    if (found === null) return { meta, items: [], bytes: 0 };
+    const node = stringOf(found.raw, 'Node');
     const items: CatalogItem[] = [{ ...found, kind: 'node', node, id: '' }];
     for (const [id, entry] of services) items.push({ ...entry, kind: 'service', node, id });
     for (const [id, entry] of checks) items.push({ ...entry, kind: 'check', node, id });

@@ -352,8 +352,11 @@ class CatalogExport implements CatalogReverseReplication {
       const row = gateway.view.get(Kind.node, catalogKey(host));
       const isGone =
         row === undefined ? nowMs - sinceMs >= unknownNodeMs : row.value === null || !isGatewayVersion(row);
-      // A host that is attached has its other name at Consul.
-      if (isGone || isAttachedNode(gateway.view, host)) await this.#entries.removeNode(name);
+      const isRenamed =
+        isAttachedNode(gateway.view, host) ||
+        (name === host && gateway.gateways().some(({ nodeName, alive }) => alive && nodeName === host));
+      if (!isGone && !isRenamed) continue;
+      await (name === host ? this.#entries.removeOwnName(name) : this.#entries.removeNode(name));
     }
   }
 

@@ -3,7 +3,7 @@ import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { keptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
-import { nodeCreation } from '../rules/own-name.ts';
+import { isFleetReading, nodeCreation, nodeRemoval } from '../rules/own-name.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 import { Refusals } from './refusals.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
@@ -14,6 +14,7 @@ import type { CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
+import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 
 /** In place of a version: Consul lacks the entry. */
@@ -110,6 +111,15 @@ export class SourceEntries {
     return this.#deregister(node, 'node', '');
   }
 
+  /** Removes the node of a new host, unless Consul's agent has taken the name. */
+  async removeOwnName(node: string): Promise<void> {
+    this.forgetNode(node);
+    const found = await this.#readIfShown(node);
+    if (!found?.node || !isFleetReading(found)) return;
+    const text = nodeRemoval(node, found.node.modifyIndex);
+    await this.tell({ ...entryOf(node, 'node', ''), text, isRemoval: true }, () => this.#consul.txn(text));
+  }
+
   /** Sends the entries of a node that have changed. Returns whether Consul has taken all of them. */
   registerNode(wanted: WantedNode): Promise<boolean> {
     return isReadAtEveryWrite(wanted) ? this.#readAndWrite(wanted, false) : this.#send(wanted);
@@ -183,6 +193,9 @@ export class SourceEntries {
       this.refusals.add(name, { what, text, why, isRemoval: false })
     )
       this.#gateway.log.warn({ what, why }, 'Consul does not show a host under its own name');
+    // The agent that has taken the name may lack the permission to remove this check, on which the new host's sessions depend.
+    if (host.hasOwnName && wanted === undefined && found.checks.has(gatewayHealthCheck))
+      await this.#deregister(host.name, 'check', gatewayHealthCheck);
     if (wanted === undefined) return why === undefined;
     this.#note(wanted, found);
     const isSent = await this.#send(wanted);

@@ -2,7 +2,7 @@ import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
-import { isFleetNode, nameTakenText } from './own-name.ts';
+import { isFleetReading, nameTakenText } from './own-name.ts';
 import type { WantedNode } from './wanted-nodes.ts';
 
 // The node of a host that was swapped with -keep-node is a member of Consul, and others can have its name or take it over. So it is
@@ -15,7 +15,7 @@ const deadOutput = 'The light agent is not live or unreachable';
 
 /** Why the node at Consul, which exists, is not this host's. */
 export function otherOwner({ node, hasOwnName }: WantedNode, found: NodeReading): string | undefined {
-  if (hasOwnName) return isFleetNode(found.node?.raw ?? {}) ? undefined : nameTakenText;
+  if (hasOwnName) return isFleetReading(found) ? undefined : nameTakenText;
   const id = stringOf(found.node?.raw ?? {}, 'ID');
   if (id === '' || id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
     return `Consul's node of this name has the ID ${JSON.stringify(id)}, and is another host's: rename one of them, or remove the one that is gone with force-leave`;

@@ -1,4 +1,6 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
+import type { NodeReading } from '../../consul/read/consul-reader.ts';
+import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
 
@@ -11,6 +13,13 @@ export function isFleetNode(node: JsonObject): boolean {
   return isJsonObject(meta) && typeof meta[gatewayNodeMeta] === 'string' && stringOf(node, 'ID') === '';
 }
 
+/** The same for a node with its checks. A client's registration replaces the metadata, and then `grapevine-health` tells. */
+export function isFleetReading({ node, checks }: NodeReading): boolean {
+  return (
+    node !== null && !checks.has('serfHealth') && (isFleetNode(node.raw) || checks.has(gatewayHealthCheck))
+  );
+}
+
 export const nameTakenText =
   "Consul's node of this name is another host's: rename one of them, or remove the one that is gone";
 
@@ -20,4 +29,9 @@ export function nodeCreation(name: string, address: string): string {
   return JSON.stringify([
     { Node: { Verb: 'cas', Node: { Node: name, Address: address, Meta, ModifyIndex: 0 } } },
   ]);
+}
+
+/** The transaction that removes a node, unless it has changed since this index. */
+export function nodeRemoval(name: string, modifyIndex: number): string {
+  return JSON.stringify([{ Node: { Verb: 'delete-cas', Node: { Node: name, ModifyIndex: modifyIndex } } }]);
 }

@@ -56,7 +56,8 @@ describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", ()
     await fleet.run(['migrate', 'verify', '-kind=catalog']);
   });
 
-  test('loses the session when it dies, and has the same name when it returns', async () => {
+  test("loses the session when it dies, also after a client has replaced its node's metadata, and returns with its name", async () => {
+    await atConsul.json('/v1/catalog/register', { Node: 'new-1', Address: host.address });
     await host.kill();
     await eventually(
       async () => (await atConsul.json<unknown[]>(`/v1/session/info/${session}`)).length === 0,
@@ -86,18 +87,22 @@ describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", ()
     const gone = consul.machine('web-1');
     await gone.terminate();
     await eventually(async () => (await shown('web-1')) === null);
-    const { ID } = await atConsul.json<{ ID: string }>('/v1/acl/policy/name/web-1');
-    await atConsul.ask('DELETE', `/v1/acl/policy/${ID}`);
     const again = await fleet.addHost('web-1', 'eu');
     await untilPassing('grapevine-web-1');
+    expect(await shown('web-1')).toBeNull();
     await again.terminate();
   });
 
   test("no longer writes to its node once one of Consul's agents has taken it, and does not remove it", async () => {
-    const other = { Node: 'new-1', ID: '11111111-2222-3333-4444-555555555555', Address: '192.0.2.2' };
-    await atConsul.json('/v1/catalog/register', other);
+    const agent = await consul.addHost('new-1', 'eu');
+    const isAgents = async (): Promise<boolean> => {
+      const { text } = await atConsul.get('/v1/health/node/new-1');
+      return text.includes('serfHealth') && !text.includes('grapevine-health');
+    };
+    await eventually(async () => (await atConsul.get('/v1/health/node/new-1')).text.includes('serfHealth'));
     expect((await host.api.put('/v1/agent/service/register', '{"Name":"later"}')).status).toBe(200);
     await untilStatus(/node new-1.*another host's/);
+    await eventually(isAgents);
     expect(await host.api.put('/v1/session/create', '{}')).toMatchObject({
       status: 500,
       text: expect.stringContaining("another host's"),
@@ -108,7 +113,7 @@ describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", ()
     await untilPassing('new-2');
     await last.terminate();
     await eventually(async () => (await shown('new-2')) === null);
-    expect(await shown('new-1')).toMatchObject({ Node: other });
-    expect(await atConsul.json('/v1/catalog/service/later')).toEqual([]);
+    expect(await shown('new-1')).toMatchObject({ Node: { Address: agent.address } });
+    expect([await isAgents(), await atConsul.json('/v1/catalog/service/later')]).toEqual([true, []]);
   });
 });

@@ -169,7 +169,8 @@ export class ReferenceFleet {
   /** Starts a further host, with a token for its name. */
   async addHost(name: string, region: Region): Promise<Machine> {
     const host = await this.#add(name, region, false);
-    await this.#createHostToken(name);
+    // A host of Consul and one of the gateways may have one name.
+    await this.#createHostToken(name, `${name}-${randomUUID()}`);
     await this.#boot(host);
     return host;
   }
@@ -276,9 +277,9 @@ export class ReferenceFleet {
     return machine.start([...(program?.() ?? this.#system.program()), 'agent', '-config-dir=.']);
   }
 
-  #createHostToken(name: string): Promise<void> {
+  #createHostToken(name: string, policy = name): Promise<void> {
     const rules = fleetFile('policies/host.hcl').replaceAll('HOST', name);
-    return this.#createToken(name, rules, must(this.hostTokens.get(name)));
+    return this.#createToken(policy, rules, must(this.hostTokens.get(name)));
   }
 
   async #createToken(name: string, rules: string, secret: string): Promise<void> {
