@@ -22,8 +22,6 @@ export interface NodeAgent {
   readonly name: string;
   readonly url: string;
   readonly token?: string;
-  /** Vault registers no service, because its agent will change. */
-  readonly isBalancer?: boolean;
 }
 
 export interface Program {
@@ -100,11 +98,11 @@ let unsealKey: string | undefined;
 
 export const vault: Program = {
   lockKey: 'vault/core/lock',
-  async start({ url, token, isBalancer = false }) {
+  async start({ url, token }) {
     const node = await launch(
       ['vault', 'server', '-config'],
       (address) => ({
-        storage: { consul: { address: new URL(url).host, token, disable_registration: String(isBalancer) } },
+        storage: { consul: { address: new URL(url).host, token } },
         listener: { tcp: { address: address(0), cluster_address: address(1), tls_disable: true } },
         api_addr: `http://${address(0)}`,
         disable_mlock: true,

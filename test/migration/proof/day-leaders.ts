@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   leads,
@@ -13,6 +12,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import type { ReferenceFleet } from '../../support/reference/fleet.ts';
 import { until } from '../../support/until.ts';
+import { isInstalled } from './day-tasks.ts';
 
 /** Longer than twice Patroni's session TTL, so a session that nobody can renew ends within it. */
 const sessionsMsMax = 35_000;
@@ -26,7 +26,7 @@ interface Pair {
 }
 
 /**
- * Real Patroni and Vault, whose sessions begin at Consul. Each has a leader and a standby behind the balancer, and a contender that
+ * Real Patroni and Vault, whose sessions begin at Consul. Each has its leader and its standby on a host, where they use the agent, and a contender that
  * keeps trying at Consul.
  */
 export class DayLeaders {
@@ -35,12 +35,9 @@ export class DayLeaders {
   readonly #watching: Promise<void>[] = [];
   #isOver = false;
 
-  /** A program that is not installed is named, and left out. */
   async start(consul: ReferenceFleet): Promise<void> {
     for (const [name, program] of Object.entries({ patroni, vault })) {
-      if (spawnSync('sh', ['-c', `command -v ${name}`]).status === 0)
-        await this.#startPair(consul, name, program);
-      else process.stderr.write(`skipped ${name}: it is not on the PATH\n`);
+      if (isInstalled(name)) await this.#startPair(consul, name, program);
     }
   }
 
@@ -76,12 +73,12 @@ export class DayLeaders {
   }
 
   async #startPair(
-    { balancer, tokens, servers }: ReferenceFleet,
+    { hosts, tokens, servers }: ReferenceFleet,
     name: string,
     program: Program,
   ): Promise<void> {
     const node = (n: number): Promise<Contender> =>
-      program.start({ name: `${name}-${n}`, url: balancer.url, token: tokens.app, isBalancer: true });
+      program.start({ name: `${name}-${n}`, url: must(hosts[n - 1]).url, token: tokens.app });
     const leader = await node(1);
     await until(() => leads(leader), 180_000).catch((cause: unknown) => {
       throw new Error(`${name} elected no leader; it printed:\n${leader.output()}`, { cause });

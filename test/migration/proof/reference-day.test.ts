@@ -8,6 +8,7 @@ import type { Report } from '../../../migration/report/model.ts';
 import { valuesOf } from '../../../migration/report/responses.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
+import { placeholdersIn } from '../../support/placeholder.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
@@ -15,8 +16,11 @@ import { until } from '../../support/until.ts';
 import { ConsulLock, DayClients } from './day-clients.ts';
 import { isPatient } from '../../support/patience.ts';
 import { DayLeaders } from './day-leaders.ts';
+import { DayTasks } from './day-tasks.ts';
 
-// As a drill (`npm run chaos -- migration-day`) the day has default limits, skips no gate, and includes Patroni and Vault.
+// As a drill (`npm run chaos -- migration-day`) the day has default limits, skips no gate, and includes Patroni, Vault, Nomad and
+// consul-template on the hosts, which are swapped with -keep-node. That must be over before Consul misses the agent, which a busy
+// machine cannot promise. So in CI the day has plain swaps and a switchover, and keep-node.test.ts has a patient Consul.
 
 const lockKey = 'app/leader/.lock';
 
@@ -25,12 +29,13 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
   let fleet: ReferenceFleet;
   let clients: DayClients;
   const programs = new DayLeaders();
+  const tasks = new DayTasks();
   const locks: ConsulLock[] = [];
   /** What the operator has typed, without the swaps on the hosts. */
   const commands: string[] = [];
   afterAll(async () => {
     for (const { child } of locks) child.kill('SIGKILL');
-    await programs.close();
+    await Promise.all([programs.close(), tasks.close()]);
     await clients?.close();
     await fleet?.close();
     await consul?.close();
@@ -55,14 +60,14 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     return runCommand(must(program), [...args, '-dry-run'], { cwd: host.directory, env });
   }
 
-  test('needs no -force and one switchover, and no client loses a request, a write or its lock', async () => {
+  test('needs no -force, and no client loses a request, a write or its lock', async () => {
     consul = await ReferenceFleet.start({
       system: 'consul',
       layout: 'one region',
       hosts: ['eu', 'eu'],
     });
     fleet = await ReferenceFleet.start({ source: consul });
-    if (!isPatient) await programs.start(consul);
+    if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
     const from = `-from=${must(consul.servers[0]).url}`;
     const eu1 = fleet.machine('eu-1');
@@ -82,7 +87,7 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     const after = async (part: string, refusedMax = 0): Promise<void> => {
       const { harm, refused: byCounter } = await clients.noticed();
       expect([part, harm, byCounter.filter(({ length }) => length > refusedMax)]).toEqual([part, [], []]);
-      expect([part, await programs.noticed(balanced)]).toEqual([part, []]);
+      expect([part, await programs.noticed(balanced), tasks.noticed()]).toEqual([part, [], []]);
       const { session, lockIndex } = must(await balanced.key(lockKey, 'consistent'));
       expect([part, session, lockIndex, holder.output]).toEqual([part, held.session, 1, 'leading\n']);
       expect([part, await resolver.resolve4('eu-1.node.consul')]).toEqual([part, [eu1.address]]);
@@ -93,7 +98,7 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     };
 
     await type('acl', 'set-agent-token', 'dns', consul.tokens.dns);
-    expect(await type('migrate', 'plan')).toMatch(/standbys first.*eu\/locks\/web-1 +web-1 +web-1/s);
+    expect(await type('migrate', 'plan')).toMatch(/-keep-node.*eu\/locks\/web-1 +web-1 +web-1/s);
     await refused('Not cut over yet', 'finish', '-yes');
     await after('passthrough');
     expect(await type('migrate', 'run', '-to=local-reads')).toContain(
@@ -107,13 +112,18 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       code: 3,
       stderr: expect.stringMatching(/Loss: session "web-1".*"eu\/locks\/web-1"/),
     });
+    // Patroni's standby holds a key of its own, so in the drill a plain swap is refused there too.
     expect(await dryRun(standby)).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining('Warning: session "web-2"'),
+      ...(isPatient && { code: 0 }),
+      stderr: expect.stringContaining('session "web-2"'),
     });
-    await clients.during(standby, () => fleet.swap(standby));
-    await hostLock.switchOver();
-    await clients.during(leader, () => fleet.swap(leader));
+    if (isPatient) {
+      await clients.during(standby, () => fleet.swap(standby));
+      await hostLock.switchOver();
+      await clients.during(leader, () => fleet.swap(leader));
+    } else {
+      for (const host of [leader, standby]) await clients.during(host, () => fleet.swap(host, '-keep-node'));
+    }
     await after('the swaps');
 
     commands.push('snapshot save');
@@ -126,7 +136,9 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     );
     expect(coverage.hosts).toEqual({ swapped: 2, direct: 0 });
     const unconfirmed = await fleet.command(['migrate', 'run', '-to=cutover', '-evidence=2s']);
-    expect(unconfirmed.stdout).toMatch(/authoritative for .*, although only .* compared .*Type "yes"/);
+    expect(unconfirmed.stdout + unconfirmed.stderr).toMatch(
+      /authoritative for .*, although only .* compared .*Type "yes"/,
+    );
     const cutOver = (): Promise<string> => type('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes');
     await cutOver();
     expect(await fleet.machine('eu-1').api.get('/v1/snapshot')).toMatchObject({
@@ -146,6 +158,15 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       delay(2000).then(() => usLeader.restart()),
     ]);
     await after('the rollback', 1);
+    // As an upgrade does. It must be over within seconds, so only the drill tries it.
+    for (const host of isPatient ? [] : consul.hosts) {
+      await clients.during(host, async () => {
+        host.signal('SIGALRM');
+        await host.process.exited();
+        await host.restart();
+      });
+      await after(`the restart of ${host.name}`);
+    }
 
     await cutOver();
     await after('the second cutover');
@@ -163,6 +184,10 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     expect(await fleet.run(['zone', 'list'])).not.toContain('_gw/rehearsal');
     await programs.outlastSessions();
     await after('Consul is off');
+    if (!isPatient) {
+      await until(() => consul.hosts.every(({ dataDir }) => placeholdersIn(dataDir).length === 0), 120_000);
+      await after('the end of the placeholders');
+    }
     await programs.switchOver();
     expect(await clients.audit(fleet.servers)).toEqual([]);
     expect(commands.length).toBeLessThanOrEqual(12);
@@ -194,5 +219,5 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     await fleet.untilWhole();
     expect((await server.client().get(`/v1/kv/${lockKey}`)).status).toBe(403);
     expect((await server.api.put('/v1/acl/token', '{}')).text).toContain('SecretID');
-  }, 900_000);
+  }, 1_200_000);
 });
