@@ -289,6 +289,19 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     ]);
   });
 
+  test("ends a session on its node's page", async () => {
+    const id = await lock({ Name: 'of-node' }, 'shop/of-node');
+    const [{ Node }] = (await (await api(`session/info/${id}`)).json()) as [{ Node: string }];
+    await open(`nodes/${Node}`);
+    await page.getByRole('link', { name: 'shop/of-node' }).waitFor();
+    await expectAccessible('node');
+    await press(button('End session of-node'));
+    await dialog().getByText('This releases 1 lock, and deletes no key').waitFor();
+    await press(button('End the session'));
+    await button('End session of-node').waitFor({ state: 'detached' });
+    expect(await (await api(`session/info/${id}`)).json()).toEqual([]);
+  });
+
   test('frees a stuck lock on the page of its key', async () => {
     await lock({ Name: 'stuck' }, 'shop/leader');
     await open('keys/shop/leader');

@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { reportGateNames } from '../../migration/report/gate-names.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { runCommand } from '../support/agent-process.ts';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
@@ -264,7 +265,11 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
           await page.emulateMedia({ colorScheme });
           expect([path, await page.evaluate(violations)]).toEqual([path, []]);
           const name = `${stage} ${path} ${colorScheme}`.replaceAll(/\W/g, '-');
-          if (screenshots !== undefined) await page.screenshot({ path: `${screenshots}/${name}.png` });
+          if (screenshots === undefined) continue;
+          const size = must(page.viewportSize() ?? undefined);
+          if (colorScheme === 'dark') await page.setViewportSize({ ...size, width: 360 });
+          await page.screenshot({ path: `${screenshots}/${name}.png`, fullPage: true });
+          await page.setViewportSize(size);
         }
       }
     });

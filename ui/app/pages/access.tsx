@@ -53,7 +53,7 @@ function Entries({ kind }: { readonly kind: AclKind }) {
       {(all) => (
         <>
           {write && (
-            <p>
+            <p class="item">
               <button type="button" class="main" onClick={() => go({ page: 'access', name: `${kind}/new` })}>
                 New {singular[kind]}
               </button>

@@ -35,6 +35,21 @@ export function LocksPage() {
   );
 }
 
+export function NodeSessions({ node }: { readonly node: string }) {
+  const { sessions } = useSessions();
+  const [ending, setEnding] = useState<string>();
+  const isOnNode = ({ Node }: HeldSession): boolean => Node.toLowerCase() === node.toLowerCase();
+  return (
+    <>
+      <h3>Sessions</h3>
+      <Loaded of={sessions}>
+        {(all) => <Sessions all={all.filter(isOnNode)} search="" onEnd={setEnding} />}
+      </Loaded>
+      {ending !== undefined && <EndSession id={ending} onClose={() => setEnding(undefined)} />}
+    </>
+  );
+}
+
 function Sessions(props: {
   readonly all: readonly HeldSession[];
   readonly search: string;

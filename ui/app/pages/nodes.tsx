@@ -14,7 +14,8 @@ import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
-import { useParameter } from '../place.ts';
+import { shownDatacenter, useParameter } from '../place.ts';
+import { NodeSessions } from './locks.tsx';
 
 export function NodesPage() {
   const [search, setSearch] = useParameter('filter');
@@ -93,6 +94,7 @@ export function NodePage({ name }: { readonly name: string }) {
                 { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
               ]}
             />
+            {shownDatacenter() === '' && <NodeSessions node={name} />}
           </>
         )}
       </Loaded>
