@@ -151,7 +151,7 @@ function locks({ locks: { count: held, some } }: Assessment): Section {
         node || '(not seen)',
         sessionName || '-',
         ttl || '-',
-        endsInSwap ? 'needs a switchover' : '-',
+        endsInSwap ? 'needs -keep-node' : '-',
       ]),
       omitted: held - some.length,
     },

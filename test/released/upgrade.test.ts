@@ -254,6 +254,15 @@ function mixedMigration(commit: string): void {
         }
       }
       expect((await source.key('lock'))?.session).toBe(session);
+      // The old gateway would register a host that has its own name a second time.
+      const today = fleet.gateway(leader === 'old' ? 'g2' : 'g1');
+      expect(await today.json(`${base}/host`, { node: 'host' })).toMatchObject({
+        consul: { keeping: { problems: [expect.stringMatching(/not all gateways confirm.*upgrade g[12]/)] } },
+      });
+      const host = await startLightAgent([today.agent.url], { config: { services: [{ name: 'light' }] } });
+      await source
+        .untilAnswer('/v1/catalog/service/light', ({ text }) => text.includes('"grapevine-host'))
+        .finally(() => host.stop());
       for (const reader of [source, ...fleet.gateways])
         expect((await reader.keys('step-')).size).toBe(2 * phases.length);
     },

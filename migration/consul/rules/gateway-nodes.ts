@@ -58,8 +58,8 @@ export function ownerAtConsul(
   checks: readonly string[],
   fleet: OwnNodeFacts,
 ): string | undefined {
-  // A new host's node has `serfHealth` only if a Consul agent has taken its name.
-  const isNew = hasOwnName(fleet.view, node) && !checks.includes('serfHealth');
+  // A Consul agent may have taken a new host's name, so only the gateways' check tells whose session it is.
+  const isNew = hasOwnName(fleet.view, node) && checks.includes(gatewayHealthCheck);
   return node.startsWith(gatewayNodePrefix) || isKeptNode(fleet.view, node) || isNew
     ? ownNodeName(node, fleet)
     : undefined;

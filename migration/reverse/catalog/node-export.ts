@@ -3,7 +3,7 @@ import type { ReadView, Row } from '../../../src/state/store.ts';
 import { nameAtConsul } from '../../consul/rules/gateway-nodes.ts';
 import { lightAgentNames } from '../../ports/names-here.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
-import { changedNode, changedNodeNames, lightAgentNode } from '../rules/wanted-nodes.ts';
+import { changedNode, changedNodeNames, lightAgentNode, type WantedNode } from '../rules/wanted-nodes.ts';
 import type { SourceEntries } from './source-entries.ts';
 
 /** Nodes that one round compares with Consul, so that a change does not wait behind thousands. */
@@ -23,7 +23,7 @@ export class NodeExport {
   readonly #changed = new Set<string>();
   readonly #backlog = new Set<string>();
   /** The exported nodes, beginning with the one that was compared longest ago. */
-  readonly #known = new Map<string, 'host' | 'kept' | 'external'>();
+  readonly #known = new Map<string, 'host' | 'new' | 'kept' | 'external'>();
   /** The nodes of which Consul refuses an entry. */
   readonly #refused = new Set<string>();
 
@@ -68,7 +68,10 @@ export class NodeExport {
   /** Compares the hosts that Consul lacks, and the next few of all nodes. `atSource`: the nodes that Consul shows for the fleet. */
   compareSome(atSource: ReadonlySet<string>): void {
     for (const [at, [name, kind]] of [...this.#known].entries()) {
-      if (at < 2 * comparedPerRound || (kind === 'host' && !atSource.has(nameAtConsul(this.#view, name))))
+      if (
+        at < 2 * comparedPerRound ||
+        ((kind === 'host' || kind === 'new') && !atSource.has(nameAtConsul(this.#view, name)))
+      )
         this.#backlog.add(name);
     }
   }
@@ -101,14 +104,21 @@ export class NodeExport {
   async #export(name: string, isChanged: IsChanged, isCompared: boolean): Promise<boolean> {
     const host = lightAgentNode(this.#view, name);
     const wanted = host ?? (isChanged && changedNode(this.#view, name, isChanged));
+    // The list of the fleet's nodes at Consul lacks one whose metadata a client has just replaced.
+    if (host === undefined && this.#known.get(name) === 'new') await this.#entries.removeOwnName(name);
     if (isCompared || wanted === undefined) this.#known.delete(name);
     if (wanted === undefined) {
       this.#entries.forgetNode(name);
       return true;
     }
-    this.#known.set(name, host === undefined ? 'external' : host.kept ? 'kept' : 'host');
+    this.#known.set(name, host === undefined ? 'external' : kindOf(host));
     if (wanted === 'removed') return this.#entries.removeNode(name, isCompared);
     if (isCompared) await this.#entries.compare(wanted);
     return host === undefined ? this.#entries.registerNode(wanted) : this.#entries.replaceNode(wanted);
   }
+}
+
+function kindOf({ kept, hasOwnName }: WantedNode): 'host' | 'new' | 'kept' {
+  if (kept !== undefined) return 'kept';
+  return hasOwnName ? 'new' : 'host';
 }

@@ -193,13 +193,25 @@ export class SourceEntries {
       this.refusals.add(name, { what, text, why, isRemoval: false })
     )
       this.#gateway.log.warn({ what, why }, 'Consul does not show a host under its own name');
-    // The agent that has taken the name may lack the permission to remove this check, on which the new host's sessions depend.
-    if (host.hasOwnName && wanted === undefined && found.checks.has(gatewayHealthCheck))
-      await this.#deregister(host.name, 'check', gatewayHealthCheck);
+    if (host.hasOwnName && wanted === undefined) await this.#withdraw(host, found);
     if (wanted === undefined) return why === undefined;
     this.#note(wanted, found);
     const isSent = await this.#send(wanted);
     return (!removesExtras || (await this.#removeExtras(wanted, found))) && isSent && why === undefined;
+  }
+
+  /**
+   * Takes a new host's entries off a node that has become another's, where they would stay passing. A Consul agent removes foreign
+   * services itself, and may have one of the same id. It may lack the permission to remove the check on which sessions depend.
+   */
+  async #withdraw({ name, services }: WantedNode, found: NodeReading): Promise<void> {
+    if (!found.checks.has(gatewayHealthCheck)) return;
+    for (const [id, service] of found.checks.has('serfHealth') ? [] : services) {
+      const held = found.services.get(id);
+      if (held && mirrorDigest.catalog('service', held.raw) === mirrorDigest.catalog('service', service))
+        await this.#deregister(name, 'service', id);
+    }
+    await this.#deregister(name, 'check', gatewayHealthCheck);
   }
 
   #knownOf(node: string): Map<string, string> {

@@ -15,9 +15,8 @@ export function isFleetNode(node: JsonObject): boolean {
 
 /** The same for a node with its checks. A client's registration replaces the metadata, and then `grapevine-health` tells. */
 export function isFleetReading({ node, checks }: NodeReading): boolean {
-  return (
-    node !== null && !checks.has('serfHealth') && (isFleetNode(node.raw) || checks.has(gatewayHealthCheck))
-  );
+  if (node === null || stringOf(node.raw, 'ID') !== '' || checks.has('serfHealth')) return false;
+  return isFleetNode(node.raw) || checks.has(gatewayHealthCheck);
 }
 
 export const nameTakenText =

@@ -41,9 +41,9 @@ export class DayTasks {
   /** How the programs have been harmed so far. */
   noticed(): readonly string[] {
     return this.#running.flatMap(({ name, child, runs, output }) =>
-      child.exitCode === null && textOf(runs) === 'run\n'
+      (child.exitCode ?? child.signalCode) === null && textOf(runs) === 'run\n'
         ? []
-        : `${name} has exit code ${child.exitCode} and the runs ${JSON.stringify(textOf(runs))}. It printed:\n${output.slice(-3000)}`,
+        : `${name} has exit code ${child.exitCode ?? child.signalCode} and the runs ${JSON.stringify(textOf(runs))}. It printed:\n${output.slice(-3000)}`,
     );
   }
 

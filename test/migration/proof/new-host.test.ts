@@ -93,6 +93,47 @@ describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", ()
     await again.terminate();
   });
 
+  test('is removed when it leaves just after a client has replaced its metadata', async () => {
+    const brief = await fleet.addHost('brief', 'eu');
+    await untilPassing('brief');
+    await atConsul.json('/v1/catalog/register', { Node: 'brief', Address: brief.address });
+    await brief.terminate();
+    await eventually(async () => (await shown('brief')) === null);
+    expect((await atConsul.get('/v1/catalog/service/web')).text).not.toContain('brief');
+  });
+
+  test('takes only its own entries off a node that a client has given another ID', async () => {
+    const ousted = await fleet.addHost('ousted', 'eu');
+    await untilPassing('ousted');
+    const other = { Node: 'ousted', ID: '11111111-2222-3333-4444-555555555555', Address: '192.0.2.2' };
+    await atConsul.json('/v1/catalog/register', { ...other, Service: { Service: 'db' } });
+    await ousted.kill();
+    await eventually(async () => (await atConsul.json<unknown[]>('/v1/health/node/ousted')).length === 0);
+    expect(await shown('ousted')).toEqual({
+      Node: expect.objectContaining(other),
+      Services: { db: expect.anything() },
+    });
+  });
+
+  test('gets the prefix if the migration token may not write its name', async () => {
+    const { ID, Rules } = await atConsul.json<{ ID: string; Rules: string }>('/v1/acl/policy/name/migration');
+    await atConsul.json(`/v1/acl/policy/${ID}`, {
+      Name: 'migration',
+      Rules: `${Rules}\nnode "denied" { policy = "read" }`,
+    });
+    const denied = await fleet.addHost('denied', 'eu');
+    await untilPassing('grapevine-denied');
+    expect(await shown('denied')).toBeNull();
+    expect(
+      await fleet.machine('eu-1').api.json('/v1/grapevine/migration/host', { node: 'denied' }),
+    ).toMatchObject({
+      consul: {
+        keeping: { problems: expect.arrayContaining([expect.stringContaining('the migration token lacks')]) },
+      },
+    });
+    await denied.terminate();
+  });
+
   test("no longer writes to its node once one of Consul's agents has taken it, and does not remove it", async () => {
     const agent = await consul.addHost('new-1', 'eu');
     const isAgents = async (): Promise<boolean> => {

@@ -38,7 +38,9 @@ export function LocksPage() {
 export function NodeSessions({ node }: { readonly node: string }) {
   const { sessions } = useSessions();
   const [ending, setEnding] = useState<string>();
-  const isOnNode = ({ Node }: HeldSession): boolean => Node.toLowerCase() === node.toLowerCase();
+  // During a migration, Consul knows gateways and some hosts by the second name.
+  const names = new Set([node, `grapevine-${node}`].map((name) => name.toLowerCase()));
+  const isOnNode = ({ Node }: HeldSession): boolean => names.has(Node.toLowerCase());
   return (
     <>
       <h3>Sessions</h3>
