@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { compareReports } from '../../../migration/report/diff.ts';
+import { quantile } from '../../../migration/report/evidence/histogram.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { comparisonText } from '../../../migration/report/report-text.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
@@ -117,7 +118,14 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
     let reads = 0;
     reading = setInterval(() => void app.get(`/v1/kv/app/${reads++ % 20}`).catch(() => undefined), 40);
     await restart();
-    await eventually(async () => (clean = await report()).totals.compared >= 100);
+    // A window that has met a stall of the machine is not clean, and a slow link is no worse than it. So it goes on for longer.
+    await eventually(async () => {
+      clean = await report();
+      const times = must(clean.histograms).latency.source;
+      const buckets = times.buckets.map(([bucket, many]): [number, number] => [bucket, many]);
+      const medianMs = quantile({ ...times, buckets }, 0.5) ?? Infinity;
+      return Math.min(clean.totals.compared, times.count) >= 100 && medianMs < 50;
+    });
   }, 300_000);
   afterAll(async () => {
     clearInterval(reading);
