@@ -274,6 +274,11 @@ describe('the cutover of a large catalog', () => {
   test('keeps what clients register after the step, also unchanged, though it was deregistered directly before', async () => {
     const script = async (scene: Scene): Promise<void> => {
       const { fleet, owner, other, pass } = scene;
+      // The pause must miss these deregistrations. Without a check, the audit of instances would find them.
+      for (const n of [95, 96, 97]) {
+        const Check = { ...check(n, ''), CheckID: 'of-service', ServiceID: `s${n}` };
+        direct(scene, 'register', { ...node(n), Service: { Service: `s${n}` }, Check });
+      }
       await fill(scene);
       watchPauses(() => {
         for (const n of [95, 96, 97]) direct(scene, 'deregister', { ...node(n), ServiceID: `s${n}` });
