@@ -3,7 +3,7 @@ import { callerWith, type Caller, type Resolution } from './access-control.ts';
 import { authorizerOf, type Access } from './authorizer.ts';
 import type { NamedResource, PlainResource } from './rules.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
-import type { RouteContext } from '../routes/context.ts';
+import type { AgentRouteContext } from '../routes/context.ts';
 
 /** The caller of a request, given what its token came to. */
 export function callerOf(resolution: Resolution): Caller {
@@ -52,7 +52,7 @@ export function refusalOf({ refusal }: Caller): Reply | undefined {
 }
 
 /** Looks whether a caller may use an endpoint at all; the reply is the refusal. */
-export type Guard = (request: ApiRequest, context: RouteContext) => Reply | undefined;
+export type Guard<Context = AgentRouteContext> = (request: ApiRequest, context: Context) => Reply | undefined;
 
 /** The refusal of a caller who lacks a right on something that has a name; undefined: it has the right. */
 export function lacks(

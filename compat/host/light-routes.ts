@@ -10,7 +10,7 @@ import { agentTokenRoutes } from '../routes/agent/tokens.ts';
 import type { Interceptor, ProxiedRequest } from '../http/interceptor.ts';
 import type { GatewayLink } from '../light/gateway-link.ts';
 import { agentsPath } from '../light/protocol.ts';
-import type { Route } from '../routes/route.ts';
+import type { AgentRoute } from '../routes/route.ts';
 import { failure, json, type ApiRequest } from '../wire/http.ts';
 import type { GatewayProxy } from './gateway-proxy.ts';
 
@@ -24,8 +24,8 @@ const forwarded: ReadonlySet<string> = new Set([
 ]);
 
 /** The endpoints that a light agent serves itself. It forwards all others. */
-export function lightRoutes(link: GatewayLink): readonly Route[] {
-  const ready: Route = {
+export function lightRoutes(link: GatewayLink): readonly AgentRoute[] {
+  const ready: AgentRoute = {
     path: '/v1/grapevine/ready',
     methods: {
       GET: () =>

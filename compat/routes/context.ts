@@ -93,3 +93,21 @@ export interface RouteContext {
   /** Undefined: ACLs are off. */
   readonly acl?: AclPort;
 }
+
+/** What the routes of an agent may use. A light agent serves these routes too, and has no more than this. */
+export interface AgentRouteContext extends Pick<
+  RouteContext,
+  | 'view'
+  | 'gateway'
+  | 'limits'
+  | 'fleetMs'
+  | 'monoMs'
+  | 'newId'
+  | 'freshness'
+  | 'scheduler'
+  | 'events'
+  | 'lightAgents'
+> {
+  readonly agent: Omit<AgentPort, 'fleet'>;
+  readonly acl?: Pick<AclPort, 'isOn' | 'agentTokens'>;
+}

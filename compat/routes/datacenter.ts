@@ -8,7 +8,10 @@ import type { Route } from './route.ts';
 export const noPathToDatacenter = failure(500, 'No path to datacenter');
 
 /** Whether `?dc=` names another datacenter. Names are lower case and compared exactly. */
-export function isOtherDatacenter({ query }: ApiRequest, { gateway }: RouteContext): boolean {
+export function isOtherDatacenter(
+  { query }: ApiRequest,
+  { gateway }: Pick<RouteContext, 'gateway'>,
+): boolean {
   if (query.raw === '') return false;
   const dc = query.get('dc');
   return dc !== '' && dc !== gateway.datacenter;

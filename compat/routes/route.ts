@@ -1,13 +1,17 @@
 import type { ApiRequest, Method, RouteResult } from '../wire/http.ts';
 import type { Query } from '../wire/query.ts';
 import type { EnterpriseParameters } from '../wire/read-options.ts';
-import type { RouteContext } from './context.ts';
+import type { AgentRouteContext, RouteContext } from './context.ts';
 import type { Guard } from '../acl/rights.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 
 /** `fresh`: the result of the check of `Route.reads`. */
-export type Handler = (request: ApiRequest, context: RouteContext, fresh?: Fresh) => RouteResult;
+export type Handler<Context = RouteContext> = (
+  request: ApiRequest,
+  context: Context,
+  fresh?: Fresh,
+) => RouteResult;
 
 /**
  * What an endpoint is about. A migration routes each family in its own way:
@@ -41,10 +45,10 @@ export type Family =
  */
 export type RouteState = 'same' | 'differs' | 'refused' | 'later';
 
-export interface Route {
+export interface Route<Context = RouteContext> {
   /** Exact (`/v1/txn`), or a prefix when it ends in a slash (`/v1/kv/`). */
   readonly path: string;
-  readonly methods: Readonly<Partial<Record<Method, Handler>>>;
+  readonly methods: Readonly<Partial<Record<Method, Handler<Context>>>>;
   /** Left out: that of its section in table.ts. */
   readonly family?: Family;
   /**
@@ -66,7 +70,7 @@ export interface Route {
   /** Whether Consul answers `?cached` from its agent's cache here. The answer then has the header X-Cache. */
   readonly cached?: boolean;
   /** The right without which the endpoint is refused. Left out: its handler looks at rights, or there are none to have. */
-  readonly guard?: Guard;
+  readonly guard?: Guard<Context>;
   /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while the source is silent. */
   readonly takesRecoveryToken?: boolean;
   /** Answers everybody, also with a token that does not exist. */
@@ -74,7 +78,7 @@ export interface Route {
   /** The request's token is not even looked up, so trouble with ACLs cannot delay the answer. The caller has no permissions. */
   readonly resolvesNoToken?: boolean;
   /** Largest allowed body in bytes. Default: that of the dispatcher. */
-  readonly bodyBytesMax?: (context: RouteContext) => number;
+  readonly bodyBytesMax?: (context: Context) => number;
   /** The most values that the JSON of a body may have. Default: `jsonValuesMax`. `Infinity`: the body is not JSON. */
   readonly bodyValuesMax?: number;
   /** The key of Consul's configuration that sets this limit, for the message about larger bodies. */
@@ -93,3 +97,6 @@ export interface Route {
   readonly state: RouteState;
   readonly note?: string;
 }
+
+export type AgentRoute = Route<AgentRouteContext>;
+export type AgentHandler = Handler<AgentRouteContext>;

@@ -11,7 +11,7 @@ import { HttpServer } from '../../compat/http/server.ts';
 import { shownUrl } from '../../compat/http/shown-url.ts';
 import { writeAccess } from '../../compat/http/write-access.ts';
 import type { GatewayLink } from '../../compat/light/gateway-link.ts';
-import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
+import type { AgentRouteContext, GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import type { Logging } from '../../src/io/host/logging.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
@@ -44,7 +44,8 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
   const routes = lightRoutes(link);
   const dispatcher = new Dispatcher({
     routes,
-    context: contextOf(parts),
+    // The type of `routes` allows them no more than `contextOf` returns. The dispatcher itself uses only what is there, or optional.
+    context: contextOf(parts) as RouteContext,
     live,
     interceptor: forwarding(proxy, link),
     propose: (_command, done) =>
@@ -75,9 +76,16 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
   });
 }
 
-/** What `lightRoutes` use. The other parts of a context belong to endpoints that are forwarded. */
-function contextOf({ config, gateway, view, agent, events, tokens, link }: LightHttpParts): RouteContext {
-  const used = {
+function contextOf({
+  config,
+  gateway,
+  view,
+  agent,
+  events,
+  tokens,
+  link,
+}: LightHttpParts): AgentRouteContext {
+  return {
     view,
     gateway,
     limits: {
@@ -98,5 +106,4 @@ function contextOf({ config, gateway, view, agent, events, tokens, link }: Light
     agent,
     acl: { isOn: config.fleetAcl.enabled, agentTokens: tokens },
   };
-  return used as Partial<Record<keyof RouteContext, unknown>> as RouteContext;
 }

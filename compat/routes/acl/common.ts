@@ -34,11 +34,12 @@ export const aclDisabled = failure(401, 'ACL support disabled');
 export const needsAclOn: Guard = (_, { acl }) => (acl?.isOn === true ? undefined : aclDisabled);
 
 /** `acl`: read for GET, write for all else. */
-export const needsAcl: Guard = (request, context) =>
+export const needsAcl: Guard<RouteContext> = (request, context) =>
   refusalWithout(request.method === 'GET' ? 'read' : 'write', request, context);
 
 /** For a POST that writes nothing. */
-export const needsAclRead: Guard = (request, context) => refusalWithout('read', request, context);
+export const needsAclRead: Guard<RouteContext> = (request, context) =>
+  refusalWithout('read', request, context);
 
 function refusalWithout(
   access: 'read' | 'write',

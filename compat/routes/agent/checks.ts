@@ -8,12 +8,12 @@ import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { agentCheckRow, jsonReply, mapJson } from './json.ts';
 import { laterOutcome, ofThisAgent } from './common.ts';
 import { lacksForCheck, lacksForHeldCheck, ownTokenOf } from './rights.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { Visible } from '../../acl/rights.ts';
-import type { Handler, Route } from '../route.ts';
+import type { AgentHandler, AgentRoute } from '../route.ts';
 
 /** GET /v1/agent/checks */
-function listChecks(request: ApiRequest, { agent }: RouteContext): RouteResult {
+function listChecks(request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   const { query } = request;
   const compiled = compileFilter(query.get('filter'), healthCheckShape);
   if (!compiled.ok) return failure(compiled.error.status, compiled.error.agentChecksText);
@@ -29,7 +29,7 @@ function listChecks(request: ApiRequest, { agent }: RouteContext): RouteResult {
 }
 
 /** PUT /v1/agent/check/register */
-function registerCheck(request: ApiRequest, context: RouteContext): RouteResult {
+function registerCheck(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { local } = context.agent;
   const body = decodeJsonBody(request.body);
   if (!body.ok) return failure(400, `Request decode failed: ${body.error}`);
@@ -41,13 +41,13 @@ function registerCheck(request: ApiRequest, context: RouteContext): RouteResult 
 }
 
 /** PUT /v1/agent/check/deregister/:id */
-function deregisterCheck(request: ApiRequest, context: RouteContext): RouteResult {
+function deregisterCheck(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { rest: id } = request;
   return lacksForHeldCheck(request, context, id) ?? laterOutcome(context.agent.local.deregisterCheck(id));
 }
 
 /** PUT /v1/agent/check/{pass,warn,fail}/:id?note=… */
-function beat(status: CheckStatus): Handler {
+function beat(status: CheckStatus): AgentHandler {
   return ofThisAgent((request, context) => {
     const { rest: id, query } = request;
     const refusal = lacksForHeldCheck(request, context, id);
@@ -56,7 +56,7 @@ function beat(status: CheckStatus): Handler {
 }
 
 /** PUT /v1/agent/check/update/:id with `{"Status":…,"Output":…}` */
-function updateCheck(request: ApiRequest, context: RouteContext): RouteResult {
+function updateCheck(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const body = decodeJsonBody(request.body);
   if (!body.ok) return failure(400, `Request decode failed: ${body.error}`);
   const fields = new GoFields(body.value, 'agent.checkUpdate');
@@ -71,7 +71,7 @@ function updateCheck(request: ApiRequest, context: RouteContext): RouteResult {
 const beatNote =
   'Answers once a change of status is on disk. A beat that changes the output only is published late (check_update_interval).';
 
-export const agentCheckRoutes: readonly Route[] = [
+export const agentCheckRoutes: readonly AgentRoute[] = [
   { path: '/v1/agent/checks', methods: { GET: ofThisAgent(listChecks) }, common: 'none', state: 'same' },
   {
     path: '/v1/agent/check/register',

@@ -2,9 +2,9 @@ import type { MemberInfo } from '../../agent/agent-port.ts';
 import { memberShape } from '../../filter/endpoint-shapes.ts';
 import { empty, failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { filterOf, isReply, laterOutcome } from './common.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { needsAgent, needsOperator, Visible } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /** A member as Consul shows it. The protocol numbers are those that Consul's servers have had since 0.8. */
 export function memberRow({ name, address, port, tags, status }: MemberInfo) {
@@ -26,7 +26,10 @@ export function memberRow({ name, address, port, tags, status }: MemberInfo) {
 const allSegments = '_all';
 
 /** GET /v1/agent/members?wan=1&segment=…&filter=… */
-function listMembers(request: ApiRequest, { agent: { cluster }, lightAgents }: RouteContext): RouteResult {
+function listMembers(
+  request: ApiRequest,
+  { agent: { cluster }, lightAgents }: AgentRouteContext,
+): RouteResult {
   const { query } = request;
   const wan = query.get('wan') !== '';
   const segment = query.get('segment');
@@ -43,28 +46,31 @@ function listMembers(request: ApiRequest, { agent: { cluster }, lightAgents }: R
 }
 
 /** PUT /v1/agent/join/:address?wan=1 */
-function join({ rest: address, query }: ApiRequest, { agent }: RouteContext): RouteResult {
+function join({ rest: address, query }: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   return laterOutcome(agent.cluster.join(address, query.get('wan') !== ''));
 }
 
 /** PUT /v1/agent/leave — answers when the others know, and before the gateway stops. */
-function leave(_request: ApiRequest, { agent }: RouteContext): RouteResult {
+function leave(_request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   return { kind: 'deferred', reply: agent.control.leave().then(() => empty) };
 }
 
 /** PUT /v1/agent/force-leave/:node?prune */
-function forceLeave({ rest: node, query }: ApiRequest, { agent, lightAgents }: RouteContext): RouteResult {
+function forceLeave(
+  { rest: node, query }: ApiRequest,
+  { agent, lightAgents }: AgentRouteContext,
+): RouteResult {
   const removed = lightAgents?.forceLeave(node);
   if (removed !== undefined) return { kind: 'deferred', reply: removed.then(() => empty) };
   return laterOutcome(agent.cluster.forceLeave(node, query.has('prune')));
 }
 
 /** PUT /v1/agent/reload — the same as SIGHUP. */
-function reload(_request: ApiRequest, { agent }: RouteContext): RouteResult {
+function reload(_request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   return laterOutcome(agent.control.reload());
 }
 
-export const agentClusterRoutes: readonly Route[] = [
+export const agentClusterRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/members',
     methods: { GET: listMembers },

@@ -10,13 +10,13 @@ import {
 } from '../../wire/http.ts';
 import { parseGoBool } from '../../wire/go-numbers.ts';
 import { enterpriseRefusal } from '../../wire/read-options.ts';
-import type { Handler } from '../route.ts';
+import type { AgentHandler } from '../route.ts';
 
 /**
  * A handler for the agent's endpoints, which concern this gateway only. Of Consul's common parameters the Enterprise
  * ones are refused, and `dc` and `index` are ignored.
  */
-export function ofThisAgent(handler: Handler): Handler {
+export function ofThisAgent(handler: AgentHandler): AgentHandler {
   return (request, context) => enterpriseRefusal(request) ?? handler(request, context);
 }
 

@@ -5,13 +5,13 @@ import { renderJson } from '../../wire/go-json.ts';
 import { failure, jsonType, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { base64 } from '../../wire/kv-json.ts';
 import { deferredReply } from '../deferred-reply.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { lacks, Visible } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /** PUT /v1/event/fire/:name — the body is the payload. */
-function fireRoute(request: ApiRequest, context: RouteContext): RouteResult {
+function fireRoute(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { rest: name, query, body } = request;
   if (name === '') return failure(400, 'Missing name');
   const refusal = lacks(request.caller, 'event', 'write', name);
@@ -37,7 +37,7 @@ function fireRoute(request: ApiRequest, context: RouteContext): RouteResult {
 }
 
 /** GET /v1/event/list — blocks until the newest event is not the one that `index` stands for. */
-function listRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
+function listRoute({ query, caller }: ApiRequest, context: AgentRouteContext): RouteResult {
   const name = query.get('name');
   const pretty = query.has('pretty');
   return {
@@ -75,7 +75,7 @@ function renderEvent(event: UserEvent): string {
   });
 }
 
-export const eventRoutes: readonly Route[] = [
+export const eventRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/event/fire/',
     methods: { PUT: fireRoute },

@@ -4,9 +4,9 @@ import { renderJson } from '../../wire/go-json.ts';
 import { failure, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { agentServiceJson, clientCheckRow, jsonReply } from './json.ts';
 import { ofThisAgent } from './common.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { lacks } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 type Aggregated = 'passing' | 'warning' | 'critical' | 'maintenance';
 
@@ -57,7 +57,7 @@ function textReply(status: number, text: string): Reply {
 }
 
 /** GET /v1/agent/health/service/id/:id — 200, 429 or 503, by the health of one instance of this agent. */
-function healthById(request: ApiRequest, { agent, gateway }: RouteContext): RouteResult {
+function healthById(request: ApiRequest, { agent, gateway }: AgentRouteContext): RouteResult {
   const { rest: id, query } = request;
   // All versions of Consul answer 500 here, though they mean 400.
   if (id === '') return failure(500, 'Missing serviceID');
@@ -78,7 +78,7 @@ function healthById(request: ApiRequest, { agent, gateway }: RouteContext): Rout
 }
 
 /** GET /v1/agent/health/service/name/:name — the worst health among this agent's instances of a service. */
-function healthByName(request: ApiRequest, { agent, gateway }: RouteContext): RouteResult {
+function healthByName(request: ApiRequest, { agent, gateway }: AgentRouteContext): RouteResult {
   const { rest: name, query } = request;
   if (name === '') return failure(500, 'Missing service Name');
   const refusal = lacks(request.caller, 'service', 'read', name);
@@ -101,7 +101,7 @@ function healthByName(request: ApiRequest, { agent, gateway }: RouteContext): Ro
   return withReason(jsonReply(`[${rows.join(',')}]`, query.has('pretty'), code), reason);
 }
 
-export const agentHealthRoutes: readonly Route[] = [
+export const agentHealthRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/health/service/id/',
     methods: { GET: ofThisAgent(healthById) },

@@ -1,14 +1,14 @@
 import { failure, json, type RouteResult } from '../../wire/http.ts';
-import type { Handler, Route } from '../route.ts';
+import type { AgentHandler, AgentRoute } from '../route.ts';
 
-const connectDisabled: Handler = (): RouteResult =>
+const connectDisabled: AgentHandler = (): RouteResult =>
   failure(500, 'Connect must be enabled in order to use this endpoint');
 
 /**
  * Consul's test server for Go (`sdk/testutil`) turns the mesh on, and tests of keys and services wait until a root is listed.
  * Only its configuration gets one, and that has no certificate. Elsewhere a proxy must get the error, and keep its roots.
  */
-const roots: Handler = (request, context) => {
+const roots: AgentHandler = (request, context) => {
   const id = context.agent.self.testClusterId;
   if (id === undefined) return connectDisabled(request, context);
   const root = { ID: 'none', Name: 'Grapevine has no service mesh', RootCert: '', Active: true };
@@ -19,7 +19,7 @@ const roots: Handler = (request, context) => {
 };
 
 /** Endpoints that answer as a Consul without service mesh. */
-export const agentRefusedRoutes: readonly Route[] = [
+export const agentRefusedRoutes: readonly AgentRoute[] = [
   connectRoute('/v1/agent/connect/authorize', 'POST'),
   {
     ...connectRoute('/v1/agent/connect/ca/roots', 'GET'),
@@ -31,7 +31,7 @@ export const agentRefusedRoutes: readonly Route[] = [
   connectRoute('/v1/agent/connect/ca/leaf/', 'GET'),
 ];
 
-function connectRoute(path: string, method: 'GET' | 'POST'): Route {
+function connectRoute(path: string, method: 'GET' | 'POST'): AgentRoute {
   return {
     path,
     methods: { [method]: connectDisabled },

@@ -1,19 +1,19 @@
 import type { ServiceRegistration } from '../../agent/registration.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { lacks, lacksWrite, servicesOf } from '../../acl/rights.ts';
 
-type Agent = Pick<RouteContext, 'agent' | 'gateway'>;
+type Agent = Pick<AgentRouteContext, 'agent' | 'gateway'>;
 
 /** The secret that came with a request; '' where it has the gateway's default token, or none. */
-export function ownTokenOf({ token }: ApiRequest, acl: RouteContext['acl']): string {
+export function ownTokenOf({ token }: ApiRequest, acl: AgentRouteContext['acl']): string {
   return token === acl?.agentTokens.get('default') ? '' : token;
 }
 
 /** What a caller lacks to change the service that has this id now; ids compare without case, as where they are changed. */
 export function lacksForService(
   { caller }: ApiRequest,
-  { agent }: Pick<RouteContext, 'agent'>,
+  { agent }: Pick<AgentRouteContext, 'agent'>,
   id: string,
 ): Reply | undefined {
   if (caller.shares === '') return undefined;

@@ -5,12 +5,12 @@ import { decodeValue, type CoordinateValue } from '../../../src/state/values.ts'
 import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { memberRow } from './cluster.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { needsAgent, needsOperator } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /** GET /v1/agent/self — without `xDS`, as there is no service mesh. */
-function self({ query }: ApiRequest, { agent, gateway, view }: RouteContext): RouteResult {
+function self({ query }: ApiRequest, { agent, gateway, view }: AgentRouteContext): RouteResult {
   return json(
     {
       Config: {
@@ -44,7 +44,7 @@ function coordinate(view: ReadView, node: string) {
 }
 
 /** GET /v1/agent/version (Consul since 1.13) */
-function version({ query }: ApiRequest, { gateway }: RouteContext): RouteResult {
+function version({ query }: ApiRequest, { gateway }: AgentRouteContext): RouteResult {
   return json(
     { SHA: `grapevine-${gateway.version}`, BuildDate: '', HumanVersion: consulVersion, FIPS: '' },
     query.has('pretty'),
@@ -52,12 +52,12 @@ function version({ query }: ApiRequest, { gateway }: RouteContext): RouteResult 
 }
 
 /** GET /v1/agent/host */
-function host({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
+function host({ query }: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   const pretty = query.has('pretty');
   return { kind: 'deferred', reply: agent.host.describe().then((facts) => json(facts, pretty)) };
 }
 
-export const agentSelfRoutes: readonly Route[] = [
+export const agentSelfRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/self',
     guard: needsAgent,

@@ -7,15 +7,18 @@ import { contentHashOf } from './content-hash.ts';
 import { agentServiceJson, agentServiceRow, jsonReply, mapJson } from './json.ts';
 import { filterOf, isReply, laterOutcome, maintenanceSwitch, ofThisAgent } from './common.ts';
 import { lacksForRegistration, lacksForService, ownTokenOf } from './rights.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { lacks, Visible } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /**
  * GET /v1/agent/services — those of this agent only. Some clients deregister all services in this list that they do
  * not know.
  */
-function listServices(request: ApiRequest, { agent, gateway: { datacenter } }: RouteContext): RouteResult {
+function listServices(
+  request: ApiRequest,
+  { agent, gateway: { datacenter } }: AgentRouteContext,
+): RouteResult {
   const { query } = request;
   const keep = filterOf(request, nodeServiceShape);
   if (isReply(keep)) return keep;
@@ -28,7 +31,7 @@ function listServices(request: ApiRequest, { agent, gateway: { datacenter } }: R
 }
 
 /** GET /v1/agent/service/:id — with `?hash=` it blocks until the hash of the answer is another one. */
-function readService(request: ApiRequest, context: RouteContext): RouteResult {
+function readService(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { monoMs, limits } = context;
   const options = parseReadOptions(request, limits.waits);
   if (!options.ok) return options.error;
@@ -46,7 +49,7 @@ function readService(request: ApiRequest, context: RouteContext): RouteResult {
 
 async function waitForService(
   request: ApiRequest,
-  context: RouteContext,
+  context: AgentRouteContext,
   until: { readonly hash: string; readonly endMs: number; readonly gone: AbortSignal },
 ): Promise<Reply> {
   const { agent, monoMs } = context;
@@ -59,7 +62,7 @@ async function waitForService(
 
 function serviceAnswer(
   { rest: id, query, caller }: ApiRequest,
-  { agent: { local }, gateway }: RouteContext,
+  { agent: { local }, gateway }: AgentRouteContext,
 ): { readonly hash: string; readonly reply: Reply } {
   const service = local.services().get(id);
   if (service === undefined) return { hash: '', reply: failure(404, `unknown service ID: ${id}`) };
@@ -71,7 +74,7 @@ function serviceAnswer(
 }
 
 /** PUT /v1/agent/service/register */
-function registerService(request: ApiRequest, context: RouteContext): RouteResult {
+function registerService(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { local } = context.agent;
   const body = decodeJsonBody(request.body);
   if (!body.ok) return failure(400, `Request decode failed: ${body.error}`);
@@ -87,13 +90,13 @@ function registerService(request: ApiRequest, context: RouteContext): RouteResul
 }
 
 /** PUT /v1/agent/service/deregister/:id */
-function deregisterService(request: ApiRequest, { agent }: RouteContext): RouteResult {
+function deregisterService(request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   const { rest: id } = request;
   return lacksForService(request, { agent }, id) ?? laterOutcome(agent.local.deregisterService(id));
 }
 
 /** PUT /v1/agent/service/maintenance/:id?enable=…&reason=… */
-function serviceMaintenance(request: ApiRequest, { agent }: RouteContext): RouteResult {
+function serviceMaintenance(request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   const { local } = agent;
   const { rest: id, query } = request;
   if (id === '') return failure(400, 'Missing service ID');
@@ -105,7 +108,7 @@ function serviceMaintenance(request: ApiRequest, { agent }: RouteContext): Route
 }
 
 /** PUT /v1/agent/maintenance?enable=…&reason=… */
-function nodeMaintenance(request: ApiRequest, { agent: { local }, gateway }: RouteContext): RouteResult {
+function nodeMaintenance(request: ApiRequest, { agent: { local }, gateway }: AgentRouteContext): RouteResult {
   const enable = maintenanceSwitch(request);
   if (isReply(enable)) return enable;
   const refusal = lacks(request.caller, 'node', 'write', gateway.nodeName);
@@ -115,7 +118,7 @@ function nodeMaintenance(request: ApiRequest, { agent: { local }, gateway }: Rou
   );
 }
 
-export const agentServiceRoutes: readonly Route[] = [
+export const agentServiceRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/services',
     methods: { GET: ofThisAgent(listServices) },

@@ -1,11 +1,11 @@
 import { renderLogJson, renderLogText, type LogLevel } from '../../../src/kernel/log-line.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { needsAgent } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /** GET /v1/agent/metrics?format=prometheus */
-function metrics({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
+function metrics({ query }: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   if (query.get('format') !== 'prometheus') return json(agent.metrics.snapshot(), query.has('pretty'));
   const rendered = agent.metrics.prometheus();
   if (rendered === undefined) {
@@ -27,7 +27,7 @@ const levels: Readonly<Record<string, LogLevel>> = {
 };
 
 /** GET /v1/agent/monitor?loglevel=…&logjson — streams new log lines until the client disconnects. */
-function monitor({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
+function monitor({ query }: ApiRequest, { agent }: AgentRouteContext): RouteResult {
   const asked = query.get('loglevel');
   const level = asked === '' ? 'info' : levels[asked.toUpperCase()];
   if (level === undefined) return failure(400, `Unknown log level: ${asked}`);
@@ -43,7 +43,7 @@ function metricsStream(): RouteResult {
   return failure(501, 'The stream of metrics is not built yet; read /v1/agent/metrics every ten seconds');
 }
 
-export const agentObserveRoutes: readonly Route[] = [
+export const agentObserveRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/metrics',
     guard: needsAgent,

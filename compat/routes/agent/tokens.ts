@@ -2,12 +2,12 @@ import { agentTokenName } from '../../acl/agent-tokens.ts';
 import { empty, failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { needsAclOn } from '../acl/common.ts';
 import { decodeAclBody } from '../acl/decode.ts';
-import type { RouteContext } from '../context.ts';
+import type { AgentRouteContext } from '../context.ts';
 import { needsAgent } from '../../acl/rights.ts';
-import type { Route } from '../route.ts';
+import type { AgentRoute } from '../route.ts';
 
 /** PUT /v1/agent/token/:name — sets a token that this gateway itself holds. */
-function setRoute({ rest, body }: ApiRequest, { acl }: RouteContext): RouteResult {
+function setRoute({ rest, body }: ApiRequest, { acl }: AgentRouteContext): RouteResult {
   const decoded = decodeAclBody(body, 'Request decode failed', ['Token']);
   if (!decoded.ok) return decoded.error;
   const secret = decoded.value.string('Token');
@@ -19,7 +19,7 @@ function setRoute({ rest, body }: ApiRequest, { acl }: RouteContext): RouteResul
   return empty;
 }
 
-export const agentTokenRoutes: readonly Route[] = [
+export const agentTokenRoutes: readonly AgentRoute[] = [
   {
     path: '/v1/agent/token/',
     methods: { PUT: setRoute },
