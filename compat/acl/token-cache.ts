@@ -34,8 +34,8 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
   readonly tokensMax?: number;
   /** Monotonic milliseconds, for ages. */
   readonly monoMs: () => number;
-  /** For the expiry of tokens. */
-  readonly wallMs: () => number;
+  /** For the expiry of tokens: the fleet's time at a gateway, and the wall clock at a light agent. */
+  readonly expiryClockMs: () => number;
   /** Resolves after so many milliseconds, or when the signal aborts. */
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
 }
@@ -83,11 +83,11 @@ export class TokenCache {
   }
 
   resolve(secret: string): Resolution | Promise<Resolution> {
-    const { monoMs, wallMs, downPolicy } = this.#options;
+    const { monoMs, expiryClockMs, downPolicy } = this.#options;
     const held = this.#tokens.get(keyOf(secret));
     if (held === undefined) return this.#ask(secret);
     // Expiry counts at once, whether the store answers or not.
-    if (held.expiresMs !== undefined && held.expiresMs <= wallMs()) return notFound;
+    if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
     if (monoMs() < held.untilMs) return held.resolution;
     const asked = this.#ask(secret, downPolicy === 'extend-cache' ? held.resolution : undefined);
     const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);

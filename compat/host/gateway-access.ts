@@ -40,7 +40,7 @@ export function gatewayAccess(config: AgentConfig, proxy: GatewayProxy): AccessC
     tokensMax: 1024,
     store: { token: ask, policy: unused, role: unused, keyListPolicy: () => Promise.resolve(false) },
     monoMs: () => performance.now(),
-    wallMs: Date.now,
+    expiryClockMs: Date.now,
     sleep: (ms, signal) => delay(ms, undefined, { signal }).catch(() => undefined),
   });
   const recovery = callerWith(authorizerOf([recoveryRules(nodeName)], 'deny'), `agent-recovery:${nodeName}`);

@@ -9,7 +9,7 @@ export interface HomeRightsOptions {
   readonly view: ReadView;
   /** `HomeFacts.acls` of this datacenter. */
   readonly acls: () => string;
-  readonly wallMs: () => number;
+  readonly fleetMs: () => number;
 }
 
 /** What a token may do in another datacenter, worked out here: by that datacenter's name and default policy. */
@@ -42,7 +42,7 @@ export class HomeRights {
   /** Undefined: only the home can tell, because it has other ACLs or the token is not known here. */
   callerAt({ home, facts }: Follow, secret: string): Caller | undefined {
     if (facts?.acls === 'off') return unrestricted;
-    const { view, acls, wallMs } = this.#options;
+    const { view, acls, fleetMs } = this.#options;
     if (facts === null || facts.acls === 'consul' || facts.acls !== acls()) return undefined;
     const { defaultPolicy, keyListPolicy } = facts;
     const name = `${home} ${defaultPolicy} ${keyListPolicy}`;
@@ -50,7 +50,7 @@ export class HomeRights {
     if (access === undefined) {
       access = new FleetAccess({
         view,
-        fleetMs: wallMs,
+        fleetMs,
         datacenter: home,
         defaultPolicy,
         keyListPolicy,

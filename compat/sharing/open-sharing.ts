@@ -125,7 +125,7 @@ export function openSharing(parts: SharingParts): Sharing {
     return result.ok ? confirm([root]) : result.error;
   };
   const states = new CopyStates({ view, fleet, wallMs, seenOf: (origin) => replica.writer(origin)?.seen });
-  const rights = new HomeRights({ view, acls, wallMs });
+  const rights = new HomeRights({ view, acls, fleetMs: fleet.clock.fleetMs });
   const { translateWanAddrs, discoveryStaleMsMax } = parts;
   const reaches = (datacenter: string): boolean =>
     gatewaysIn(fleet, datacenter).some((each) => !calls.isDown(each));

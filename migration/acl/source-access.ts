@@ -200,7 +200,7 @@ export class SourceAccess implements AccessControl {
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
       defaultPolicy: acl,
       monoMs: gateway.clock.monoMs,
-      wallMs: () => gateway.clock.fleetMs(),
+      expiryClockMs: () => gateway.clock.fleetMs(),
       sleep: (ms, signal) => gateway.clock.sleep(ms, signal),
     });
   }

@@ -29,7 +29,7 @@ export class SubjectCounter {
     gateway: new Map(),
   };
   #secret: Uint8Array | undefined;
-  readonly #nowMs: () => number;
+  readonly #fleetMs: () => number;
   readonly #endedSessions = new EndedSessions();
   /** Responses from before `open`. */
   #waiting: (readonly [ResponseCount, Asker])[] | undefined = [];
@@ -37,12 +37,12 @@ export class SubjectCounter {
   constructor(
     gateway: { readonly nodeName: string; readonly datacenter: string },
     redactor: Redactor,
-    nowMs: () => number,
+    fleetMs: () => number,
   ) {
     this.#gateway = gateway;
     this.#redactor = redactor;
-    this.#nowMs = nowMs;
-    this.table = new SubjectTable(nowMs(), (type) => this.#seen[type].clear());
+    this.#fleetMs = fleetMs;
+    this.table = new SubjectTable(fleetMs(), (type) => this.#seen[type].clear());
   }
 
   /** To be called once the gateways have agreed on the secret from which ids are made. */
@@ -92,7 +92,7 @@ export class SubjectCounter {
   }
 
   within(window: EvidenceWindow): SubjectEvidence {
-    const counted = this.table.within(window, this.#nowMs());
+    const counted = this.table.within(window, this.#fleetMs());
     return { ...counted, endedSessions: this.#endedSessions.toldWith(counted) };
   }
 
@@ -103,7 +103,7 @@ export class SubjectCounter {
     const end = {
       id: this.#idOf('session', session.toLowerCase()),
       client: this.#idOf('client', `${asker.host} ${asker.token}`),
-      atMs: this.#nowMs(),
+      atMs: this.#fleetMs(),
       spanMs: this.table.spanMs,
     };
     if (outcome === '404') {
@@ -125,12 +125,12 @@ export class SubjectCounter {
       token.endsMs ??= caller.expiresMs ?? null;
     }
     if (logsOut === true && outcome === 'ok') {
-      token.endsMs = this.table.nowMs;
+      token.endsMs = this.table.fleetMs;
       // A logout does not explain refusals that began before it.
       token.isLoggedOut = !token.isRefused;
     }
     token.isRefused = outcome === '403';
-    return token.isRefused && (token.endsMs ?? Infinity) <= this.table.nowMs ? 'logged-out' : outcome;
+    return token.isRefused && (token.endsMs ?? Infinity) <= this.table.fleetMs ? 'logged-out' : outcome;
   }
 
   #subject(type: SubjectType, sent: string): KnownSubject {

@@ -32,18 +32,18 @@ export class SubjectTable {
   /** Oldest first. */
   #ended: Span[] = [];
   #current: Span;
-  #nowMs: number;
+  #fleetMs: number;
 
   /** `onDrop`: subjects of that type were dropped, and must not be counted for any more. */
-  constructor(nowMs: number, onDrop: (type: SubjectType) => void) {
-    this.#nowMs = nowMs;
-    this.#current = spanFrom(nowMs);
+  constructor(fleetMs: number, onDrop: (type: SubjectType) => void) {
+    this.#fleetMs = fleetMs;
+    this.#current = spanFrom(fleetMs);
     this.#onDrop = onDrop;
   }
 
   /** As of the last `advance`. */
-  get nowMs(): number {
-    return this.#nowMs;
+  get fleetMs(): number {
+    return this.#fleetMs;
   }
 
   /** The start of the span that counts now. */
@@ -60,8 +60,8 @@ export class SubjectTable {
       type,
       id,
       name,
-      firstMs: this.#nowMs,
-      lastMs: this.#nowMs,
+      firstMs: this.#fleetMs,
+      lastMs: this.#fleetMs,
       served: 0,
       isRefused: false,
       endsMs: null,
@@ -75,15 +75,15 @@ export class SubjectTable {
     let counts = this.#current.rows.get(subject);
     if (counts === undefined) this.#current.rows.set(subject, (counts = {}));
     addCount(counts, key, count);
-    subject.lastMs = this.#nowMs;
+    subject.lastMs = this.#fleetMs;
     if (isServed) subject.served += count;
   }
 
   /** Begins a new span where one is due, or where a window was restarted. */
-  advance(nowMs: number, restartsMs: readonly number[]): void {
-    this.#nowMs = nowMs;
+  advance(fleetMs: number, restartsMs: readonly number[]): void {
+    this.#fleetMs = fleetMs;
     const current = this.#current;
-    const gridStartMs = nowMs - (nowMs % gridMs);
+    const gridStartMs = fleetMs - (fleetMs % gridMs);
     // A large span lasts longer, which keeps the cost of merging low.
     const isDue = gridStartMs - current.fromMs > gridMs * Math.floor(current.rows.size / 1000);
     const toMs = Math.max(isDue ? gridStartMs : 0, ...restartsMs);
@@ -95,19 +95,19 @@ export class SubjectTable {
       this.#ended.length > spansMax ||
       this.#ended.reduce((sum, { rows }) => sum + rows.size, 0) > rowsMax
     )
-      this.#mergeTwo(Math.max(toMs, nowMs), restartsMs);
+      this.#mergeTwo(Math.max(toMs, fleetMs), restartsMs);
   }
 
-  within(window: EvidenceWindow, nowMs: number): Omit<SubjectEvidence, 'endedSessions'> {
-    const inside = this.#spans(nowMs).filter(
+  within(window: EvidenceWindow, fleetMs: number): Omit<SubjectEvidence, 'endedSessions'> {
+    const inside = this.#spans(fleetMs).filter(
       ({ fromMs, toMs }) =>
         toMs > window.fromMs && fromMs < (window.toMs ?? Infinity) && !restartedBefore(window, fromMs),
     );
     const sum = spanFrom(0);
     for (const span of inside) addSpan(sum, span);
     return {
-      fromMs: inside[0]?.fromMs ?? nowMs,
-      toMs: Math.min(nowMs, inside.at(-1)?.toMs ?? window.fromMs),
+      fromMs: inside[0]?.fromMs ?? fleetMs,
+      toMs: Math.min(fleetMs, inside.at(-1)?.toMs ?? window.fromMs),
       rows: [...sum.rows].map(([subject, counts]) => {
         const { type, id, name } = subject;
         return { type, id, name, counts, steadiness: steadiness(subject) };
@@ -118,10 +118,10 @@ export class SubjectTable {
   }
 
   /** Nothing is copied. */
-  saved(nowMs: number): SavedSubjects {
+  saved(fleetMs: number): SavedSubjects {
     const subjects = Object.values(this.#known).flatMap((known) => [...known.values()]);
     const positions = new Map(subjects.map((each, at) => [each, at]));
-    const spans = this.#spans(nowMs).map((span) => ({
+    const spans = this.#spans(fleetMs).map((span) => ({
       ...span,
       rows: [...span.rows].map(([subject, counts]): [number, Counts] => [
         positions.get(subject) ?? 0,
@@ -146,17 +146,17 @@ export class SubjectTable {
     this.#current = spanFrom(Math.max(this.#current.fromMs, spans.at(-1)?.toMs ?? 0));
   }
 
-  #spans(nowMs: number): readonly Span[] {
-    return [...this.#ended, { ...this.#current, toMs: Math.max(nowMs, this.#current.fromMs) + 1 }];
+  #spans(fleetMs: number): readonly Span[] {
+    return [...this.#ended, { ...this.#current, toMs: Math.max(fleetMs, this.#current.fromMs) + 1 }];
   }
 
   /** Merges the neighbours that are narrowest for their age. Only if a restart divides all of them, the oldest two. */
-  #mergeTwo(nowMs: number, restartsMs: readonly number[]): void {
+  #mergeTwo(fleetMs: number, restartsMs: readonly number[]): void {
     let [best, leastLoss] = [0, Infinity];
     for (const [at, older] of this.#ended.entries()) {
       const newer = this.#ended[at + 1];
       if (newer === undefined || restartsMs.some((ms) => older.fromMs < ms && ms <= newer.fromMs)) continue;
-      const loss = (newer.toMs - older.fromMs) / (nowMs - older.fromMs);
+      const loss = (newer.toMs - older.fromMs) / (fleetMs - older.fromMs);
       if (loss < leastLoss) [best, leastLoss] = [at, loss];
     }
     const [older, newer] = [this.#ended[best], ...this.#ended.splice(best + 1, 1)];

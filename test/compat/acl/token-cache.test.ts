@@ -52,7 +52,7 @@ function cacheWith(downPolicy: DownPolicy): TokenCache {
     roleTtlMs: 30_000,
     downPolicy,
     monoMs: () => nowMs,
-    wallMs: () => nowMs,
+    expiryClockMs: () => nowMs,
     sleep: (_, signal) =>
       new Promise((resolve) => {
         endPatience = resolve;

@@ -67,7 +67,7 @@ describeRealConsul('what a token shows and changes', () => {
       roleTtlMs: 30_000,
       downPolicy: 'extend-cache',
       monoMs: () => performance.now(),
-      wallMs: () => Date.now(),
+      expiryClockMs: () => Date.now(),
       sleep: () => new Promise(() => {}),
     });
     gateway = new HttpFixture({

@@ -37,7 +37,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
         roleTtlMs: 30_000,
         downPolicy: 'extend-cache',
         monoMs: () => performance.now(),
-        wallMs: () => Date.now(),
+        expiryClockMs: () => Date.now(),
         sleep: () => new Promise(() => {}),
       }).resolve(secret),
     );
