@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { textType, type ApiRequest, type Reply } from '../wire/http.ts';
+import { nodeHeader, textType, type ApiRequest, type Reply } from '../wire/http.ts';
 
 // Requests with `?dc=` of another datacenter are sent unchanged to one of its gateways, whose answer goes to the
 // client. So, as in Consul, the indexes in the answer are those of that datacenter.
@@ -33,7 +33,8 @@ const ownHeaders: ReadonlySet<string> = new Set([
   'x-consul-default-acl-policy',
 ]);
 
-export function packRequest(request: ApiRequest, id?: string): Uint8Array {
+/** `ownNode`: the name of this gateway. */
+export function packRequest(request: ApiRequest, ownNode: string, id?: string): Uint8Array {
   const headers: Record<string, string> = {};
   for (const name of passedOn) {
     const value = request.header(name);
@@ -41,6 +42,9 @@ export function packRequest(request: ApiRequest, id?: string): Uint8Array {
   }
   // The token that the request has here counts there, too: none, this gateway's default one, or that of the client.
   headers['x-consul-token'] = request.token || anonymousSecret;
+  // Otherwise `_agent` would be the other gateway, and all clients would prefer the instances near that one. A light
+  // agent's name is not sent, because another host may have it in that datacenter.
+  if (request.method === 'GET') headers[nodeHeader] = encodeURIComponent(ownNode);
   const { raw } = request.query;
   const url = encodeURI(request.path).replace(/[?#]/g, encodeURIComponent) + (raw === '' ? '' : `?${raw}`);
   const body = Buffer.from(request.body).toString('base64');

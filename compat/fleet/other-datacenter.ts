@@ -75,7 +75,8 @@ export async function handOn(
     try {
       const call = { service: 'http', isRepeatable, others } as const;
       const waitMs = Math.ceil(dueMs - fleet.clock.monoMs());
-      const result = await calls.call(member, { ...call, body: packRequest(request, id), waitMs, onEnd });
+      const packed = packRequest(request, fleet.self(pool).facts.name, id);
+      const result = await calls.call(member, { ...call, body: packed, waitMs, onEnd });
       if (!result.ok) throw new Error(result.error);
       const { bytes, ...reply } = unpackReply(result.body);
       if (bytes === undefined) return reply;

@@ -1,5 +1,6 @@
 import { isIP } from 'node:net';
-import { nodeHeader, ownReadHeader } from '../light/protocol.ts';
+import { ownReadHeader } from '../light/protocol.ts';
+import { nodeHeader } from '../wire/http.ts';
 import {
   type Asker,
   outcomeOf,

@@ -20,8 +20,6 @@ import type { ResponseCount } from '../wire/response-counts.ts';
 
 export const agentsPath = '/v1/grapevine/agents/';
 
-/** Names the host in requests that its agent forwards. */
-export const nodeHeader = 'x-grapevine-node';
 /** Marks what a light agent reads for itself, as for a DNS answer. The agent counts that answer, so the gateway does not. */
 export const ownReadHeader = 'x-grapevine-own-read';
 

@@ -176,6 +176,9 @@ export interface Download {
 
 export type RouteResult = Reply | Read | Write | DeferredReply | Stream | Download;
 
+/** Names the agent that a client has asked, in requests that this agent forwards. */
+export const nodeHeader = 'x-grapevine-node';
+
 export const jsonType = 'application/json';
 /** The content type of Consul's errors. Their text does not end in a newline. */
 export const textType = 'text/plain; charset=utf-8';

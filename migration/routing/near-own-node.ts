@@ -19,29 +19,42 @@ export function nearOwnNode(request: ApiRequest, gateway: GatewayPort): string |
   return name === undefined ? undefined : nameAtConsul(gateway.view, name);
 }
 
-/** A prepared query puts the named node first by itself, before it applies `?limit`. The reply to any other is sorted here. */
+/**
+ * A prepared query looks for the named node among ten shuffled instances, and then applies `?limit`. That stays Consul's job, because
+ * without the limit each execution would fetch the whole service.
+ */
 export function askedNear(upstream: UpstreamRequest, node: string): UpstreamRequest {
-  if (!upstream.path.startsWith('/v1/query/'))
-    return { ...upstream, headers: { ...upstream.headers, 'accept-encoding': 'identity' } };
+  const plain = { ...upstream, headers: { ...upstream.headers, 'accept-encoding': 'identity' } };
+  if (!upstream.path.startsWith('/v1/query/')) return plain;
   const near = (_: string, query: string): string =>
     `?${[without(query, 'near'), `near=${encodeURIComponent(node)}`].filter(Boolean).join('&')}`;
-  return { ...upstream, path: upstream.path.replace(/\?(.*)$/s, near) };
+  return { ...plain, path: upstream.path.replace(/\?(.*)$/s, near) };
 }
 
 /** A reply that is so long that it is streamed stays as it is. */
 export function withNodeFirst(reply: ProxiedReply, node: string): ProxiedReply {
   const parsed = reply.status === 200 && reply.body instanceof Uint8Array && decodeJsonBody(reply.body);
-  if (parsed === false || !parsed.ok || !Array.isArray(parsed.value)) return reply;
-  const entries: readonly JsonValue[] = parsed.value;
-  const own = entries.filter((entry) => nodeOf(entry) === node);
-  if (own.every((entry, i) => entry === entries[i])) return reply;
+  const sorted = parsed !== false && parsed.ok ? nodeFirst(parsed.value, node) : undefined;
+  if (sorted === undefined) return reply;
   const isPretty = reply.body instanceof Uint8Array && reply.body[1] === 0x0a;
-  const sorted = [...own, ...entries.filter((entry) => nodeOf(entry) !== node)];
   const body = Buffer.from(isPretty ? `${renderJson(sorted, 4)}\n` : renderJson(sorted));
   const headers = reply.headers.map((each, i) =>
     i % 2 === 1 && reply.headers[i - 1]?.toLowerCase() === 'content-length' ? String(body.length) : each,
   );
   return { ...reply, headers, body };
+}
+
+/** Sorts a list, or the `Nodes` of an executed query. Undefined: nothing changes. */
+function nodeFirst(body: JsonValue | undefined, node: string): JsonValue | undefined {
+  if (isJsonObject(body)) {
+    const nodes = nodeFirst(body['Nodes'], node);
+    return nodes === undefined ? undefined : { ...body, Nodes: nodes };
+  }
+  if (!Array.isArray(body)) return undefined;
+  const entries: readonly JsonValue[] = body;
+  const own = entries.filter((entry) => nodeOf(entry) === node);
+  if (own.every((entry, i) => entry === entries[i])) return undefined;
+  return [...own, ...entries.filter((entry) => nodeOf(entry) !== node)];
 }
 
 /** `Node` is a name, or in `/v1/health/service/` an object with the name. */

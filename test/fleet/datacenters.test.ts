@@ -102,6 +102,28 @@ describe('two datacenters', () => {
   );
 
   test(
+    'do not take their own gateway for the agent of a client in the other one',
+    async () => {
+      const names = ['aa', 'ab', 'ac'];
+      for (const Node of names)
+        await b1.json('/v1/catalog/register', { Node, Address: '192.0.2.9', Service: { Service: 'spread' } });
+      await b1.put('/v1/agent/service/register', '{"Name":"spread"}');
+      await b1.untilAnswer('/v1/catalog/service/spread', ({ text }) => text.includes('"b1"'));
+      await b1.ask('POST', '/v1/query', '{"Name":"spread","Service":{"Service":"spread","Near":"_agent"}}');
+      const firsts = async (gateway: FleetGateway, path: string): Promise<readonly unknown[]> => {
+        const all = await Promise.all(Array.from({ length: 100 }, () => gateway.get(`/v1/${path}&dc=dc2`)));
+        return [...new Set(all.map(({ text }) => /"Node":"([^"]*)"/.exec(text)?.[1] ?? text))].toSorted();
+      };
+      expect(await firsts(b1, 'query/spread/execute?limit=1')).toEqual(['b1']);
+      expect(await firsts(a2, 'query/spread/execute?limit=1')).toEqual([...names, 'b1']);
+      expect(await firsts(b1, 'health/service/spread?near=_agent')).toEqual(['b1']);
+      expect(await firsts(a2, 'health/service/spread?near=_agent')).toEqual(['aa']);
+      for (const Node of names) await b1.json('/v1/catalog/deregister', { Node });
+    },
+    testMsMax,
+  );
+
+  test(
     'are asked for by name, too',
     async () => {
       const service = { Node: 'printer', Address: '192.0.2.7', Service: { Service: 'print', Port: 631 } };

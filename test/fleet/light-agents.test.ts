@@ -69,10 +69,54 @@ describe('a light agent with two gateways', () => {
     ]);
   });
 
-  test('is the node of its sessions, and of near=_agent', async () => {
+  test('is the node of its sessions', async () => {
     const { ID } = await host.json<{ ID: string }>('/v1/session/create', {});
     expect(await host.json(`/v1/session/info/${ID}`)).toMatchObject([{ Node: 'host' }]);
-    expect((await host.json<{ Node: string }[]>('/v1/catalog/nodes?near=_agent'))[0]?.Node).toBe('host');
+  });
+
+  test('comes first with near=_agent, as a gateway does, among many nodes with the same coordinate', async () => {
+    const instance = { Name: 'cache', Check: { TTL: '1h', Status: 'passing' } };
+    const body = JSON.stringify({ Name: 'cache', Service: { Service: 'cache', Near: '_agent' } });
+    expect((await g1.ask('POST', '/v1/query', body)).status).toBe(200);
+    for (const [name, client] of [
+      ['host', host],
+      ['g1', g1],
+    ] as const) {
+      await client.put('/v1/agent/service/register', JSON.stringify(instance));
+      const { text } = await g1.untilAnswer(`/v1/coordinate/node/${name}`, has('Vec'));
+      const [{ Coord }] = JSON.parse(text) as [{ Coord: object }];
+      // They stand for other hosts of the gateway, and their names sort first.
+      const twins = Array.from({ length: 30 }, (_, i) => `a-${name}-${i}`);
+      for (const Node of twins) {
+        const Check = { Name: 'up', ServiceID: 'cache', Status: 'passing' };
+        await g1.json('/v1/catalog/register', {
+          Node,
+          Address: '10.0.0.8',
+          Service: { Service: 'cache' },
+          Check,
+        });
+        await g1.put('/v1/coordinate/update', JSON.stringify({ Node, Coord }));
+      }
+      await client.untilAnswer('/v1/coordinate/nodes', has(`"${twins.at(-1)}"`));
+      await client.untilAnswer('/v1/health/service/cache?passing', has(`"Node":"${name}"`));
+      await client.untilAnswer('/v1/query', has('cache'));
+      const paths = [
+        'catalog/nodes?near=_agent',
+        'catalog/service/cache?near=_agent',
+        'health/service/cache?near=_agent',
+        'health/checks/cache?near=_agent',
+        'health/state/any?near=_agent',
+        `health/state/any?near=${name.toUpperCase()}`,
+        // A query shuffles equals, so one answer may be right by chance.
+        ...Array.from({ length: 10 }, () => 'query/cache/execute?limit=1'),
+      ];
+      for (const path of paths) {
+        const first = /"Node":"([^"]*)"/.exec((await client.get(`/v1/${path}`)).text)?.[1];
+        expect([path, first]).toEqual([path, name]);
+      }
+      for (const Node of twins) await g1.json('/v1/catalog/deregister', { Node });
+      await client.put('/v1/agent/service/deregister/cache');
+    }
   });
 
   test('runs its watches, and lists the events that are meant for it', async () => {

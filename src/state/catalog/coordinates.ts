@@ -1,6 +1,7 @@
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import { Kind } from '../kinds.ts';
 import type { Row, RowView } from '../store.ts';
+import { serfHealth } from './find-check.ts';
 import { catalogKey, keySeparator } from './key.ts';
 import { decodeValue, type CoordinateValue } from '../values.ts';
 
@@ -83,11 +84,13 @@ export function sortedByDistance<T>(
   return nearestFirst(items.map((item) => ({ item, distance: distanceOf(nodeOf(item)) })));
 }
 
-/** Tells the distance of a node from this one. Undefined: its coordinate is unknown. */
+/** Tells the distance of a node from this one. An agent is nearest to itself. Undefined: its coordinate is unknown. */
 export function distancesFrom(view: RowView, from: string): ((node: string) => number) | undefined {
   const source = coordinateSet(view, from);
   if (source.size === 0) return undefined;
   const distances = new Map<string, number>();
+  // Light agents borrow their gateway's coordinate, so it cannot tell an agent from the others at that gateway.
+  if (serfHealth(view, from) !== undefined) distances.set(catalogKey(from), Number.NEGATIVE_INFINITY);
   return (node) => {
     const key = catalogKey(node);
     let distance = distances.get(key);

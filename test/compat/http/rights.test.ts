@@ -94,12 +94,17 @@ test.each([
     remoteAddress: '',
     query: { raw, has: () => raw !== '' },
     caller: undefined,
-    header: (name: string) => (name === 'authorization' ? authorization : undefined),
+    header: (name: string) => ({ authorization, 'x-grapevine-node': 'web-1' })[name],
   } as unknown as Parameters<typeof packRequest>[0];
   const headersWith = (token: string): unknown =>
-    (JSON.parse(Buffer.from(packRequest({ ...request, token })).toString()) as { headers: unknown }).headers;
-  expect(headersWith('')).toEqual({ 'x-consul-token': 'anonymous' });
-  expect(headersWith('default-of-this-gateway')).toEqual({ 'x-consul-token': 'default-of-this-gateway' });
+    (JSON.parse(Buffer.from(packRequest({ ...request, token }, 'g1')).toString()) as { headers: unknown })
+      .headers;
+  const asker = { 'x-grapevine-node': 'g1' };
+  expect(headersWith('')).toEqual({ ...asker, 'x-consul-token': 'anonymous' });
+  expect(headersWith('default-of-this-gateway')).toEqual({
+    ...asker,
+    'x-consul-token': 'default-of-this-gateway',
+  });
 });
 
 test('the recovery token may order a pause and a panic, and nothing else', async () => {

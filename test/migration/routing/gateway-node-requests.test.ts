@@ -97,3 +97,14 @@ test("a prepared query near the agent names the gateway's node at the source", a
   await migrating.http.request('/v1/query/q/execute?near=_agent&limit=1');
   expect(JSON.stringify(source.seen)).toContain('limit=1&near=grapevine-gateway');
 });
+
+test("the source's result of such a query has the gateway's own instance first", async () => {
+  const result = (...nodes: readonly string[]) => ({
+    Service: 's',
+    Nodes: nodes.map((Node) => ({ Node: { Node } })),
+    Failovers: 0,
+  });
+  source.bend = () => ({ status: 200, body: JSON.stringify(result('a', 'z', 'grapevine-gateway')) });
+  const { text } = await migrating.http.request('/v1/query/q/execute?near=_agent');
+  expect(text).toBe(JSON.stringify(result('grapevine-gateway', 'a', 'z')));
+});
