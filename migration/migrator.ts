@@ -89,7 +89,7 @@ export interface Migrator {
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
   /** Whether a host that attaches for the first time gets its own name at Consul. Never rejects. */
-  claimName(host: NewHost): Promise<boolean>;
+  claimName(host: NewHost): Promise<boolean | undefined>;
   /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
   tombstonesNeededFrom(): number | undefined;
   /** To be called once the gateway takes commands, and before it listens. */

@@ -64,8 +64,11 @@ export interface AttachmentsOptions {
   readonly eventsAtSource: () => boolean;
   /** See `Answer`. Left out: it never is. */
   readonly isConsulOff?: () => boolean;
-  /** During a migration: whether a host that attaches for the first time gets its own name at Consul. Left out: none does. */
-  readonly claimName?: (node: NodeValue) => Promise<boolean>;
+  /**
+   * During a migration: whether a host that attaches for the first time gets its own name at Consul; undefined if that
+   * is not known yet. Left out: none does.
+   */
+  readonly claimName?: (node: NodeValue) => Promise<boolean | undefined>;
   readonly peers: () => Peers;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
@@ -94,6 +97,10 @@ const resolveMsMax = 500;
 const busy: Answer = {
   kind: 'refused',
   problem: 'too many agents are attaching at once; this one tries again',
+};
+const nameUnknown: Answer = {
+  kind: 'refused',
+  problem: "Consul has not told in time whether this host's name is free; the agent tries again",
 };
 const detached: Answer = { kind: 'detached' };
 const unchanged = { blocked: [], isPending: false } as const;
@@ -190,10 +197,12 @@ export class Attachments {
       ms: request.reconnect.ms,
       region: request.reconnect.region ?? this.#peers.region,
     };
+    const hasOwnName = request.keepsNode !== true && (await this.#hasOwnName(entries.node));
+    if (hasOwnName === undefined) return nameUnknown;
     const standing = {
       reconnect,
       keepsNode: request.keepsNode === true,
-      hasOwnName: request.keepsNode !== true && (await this.#hasOwnName(entries.node)),
+      hasOwnName,
       digest: secret && secretDigest(secret),
       tokenProblem: isPending ? undefined : why,
       isBySecret: kept !== undefined,
@@ -237,11 +246,11 @@ export class Attachments {
   }
 
   /** Decided once, since another name at Consul would end the host's sessions there. */
-  async #hasOwnName(node: NodeValue): Promise<boolean> {
+  async #hasOwnName(node: NodeValue): Promise<boolean | undefined> {
     const { view, claimName } = this.#options;
     const health = attachedHealth(view, node.node);
     if (health !== undefined) return checkValue(health).hasOwnName === true;
-    return attachProblem(view, node) === undefined && (await claimName?.(node)) === true;
+    return attachProblem(view, node) === undefined && claimName !== undefined && claimName(node);
   }
 
   /** Removes the critical node of a host that was renamed. Its id is no proof, so it needs that node's secret or `node:write`. */

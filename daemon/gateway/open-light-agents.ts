@@ -32,7 +32,7 @@ export interface LightAgentParts {
   /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
   readonly isConsulOff: () => boolean;
-  readonly claimName: (node: NodeValue) => Promise<boolean>;
+  readonly claimName: (node: NodeValue) => Promise<boolean | undefined>;
   readonly log: Logger;
 }
 

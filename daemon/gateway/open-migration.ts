@@ -102,7 +102,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
     isConsulOff: () => running?.isConsulOff() === true,
-    claimName: async (host) => (await loading)?.claimName(host) ?? false,
+    claimName: async (host) => loading !== undefined && (await loading).claimName(host),
     tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
     serve: async (body, from) => (await load()).serve(body, from),
     start: async () => {

@@ -356,7 +356,8 @@ export const calls = {
     topic: 'claim-host-name',
     request: z.object({ node: z.string(), id: z.string(), address: z.string() }),
     reply: z.string().nullable(),
-    limitMs: () => 2000,
+    // Longer than its caller waits, so that a stall is not taken for a refusal.
+    limitMs: () => 5000,
   }),
 
   // Reports

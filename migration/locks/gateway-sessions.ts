@@ -2,7 +2,7 @@ import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { askingNode } from '../../compat/routes/asking-node.ts';
 import { decodeSession } from '../../compat/routes/session/decode.ts';
 import { isJsonObject, renderJson } from '../../compat/wire/go-json.ts';
-import type { ApiRequest } from '../../compat/wire/http.ts';
+import { nodeHeader, textType, type ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { isKeptNode } from '../../src/state/catalog/attached-nodes.ts';
 import { getCheck } from '../../src/state/catalog/catalog.ts';
@@ -65,6 +65,8 @@ export class GatewaySessions {
   async #create(request: ApiRequest, upstream: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
     const session = this.#onGatewayNode(request);
     if (session === undefined) return this.#proxy.pass(upstream, signal);
+    // Consul would put it on a server's node, and its locks would outlive the host.
+    if (session === 'unattached') return refusal('Missing node registration');
     const renamed = { ...upstream, body: session.body };
     if (!isPrefixed(this.#context.gateway.view, session.nodeName))
       return this.#createOnOwnName(session.nodeName, renamed, signal);
@@ -89,10 +91,7 @@ export class GatewaySessions {
     const wanted = lightAgentNode(gateway.view, nodeName);
     const found = wanted && (await consul.forClient.reader.node(nodeName).catch(() => undefined));
     const why = wanted && found?.node && otherOwner(wanted, found);
-    if (why) {
-      const body = Buffer.from(`no session can be created on node ${JSON.stringify(nodeName)}: ${why}`);
-      return { status: 500, headers: ['content-type', 'text/plain; charset=utf-8'], body, isOwn: true };
-    }
+    if (why) return refusal(`no session can be created on node ${JSON.stringify(nodeName)}: ${why}`);
     const reply = await this.#proxy.pass(upstream, signal);
     return isUnregistered(reply) && (await this.#register(nodeName))
       ? this.#proxy.pass(upstream, signal)
@@ -140,9 +139,9 @@ export class GatewaySessions {
 
   /**
    * Undefined if the session is for another node, names checks that this gateway does not have, or is invalid. Consul then
-   * handles the request unchanged.
+   * handles the request unchanged. `unattached`: it is implicitly for a light agent that has no node yet.
    */
-  #onGatewayNode(request: ApiRequest): GatewaySession | undefined {
+  #onGatewayNode(request: ApiRequest): GatewaySession | 'unattached' | undefined {
     const { gateway } = this.#context;
     const { body } = request;
     const decoded = decodeSession(body, {
@@ -150,13 +149,15 @@ export class GatewaySessions {
       node: askingNode(request, { gateway }),
       ttlMsMin: 1,
     });
-    const nodeName = decoded.ok ? ownNodeName(decoded.value.node, gateway) : undefined;
-    if (!decoded.ok || nodeName === undefined) return undefined;
+    if (!decoded.ok) return undefined;
+    const parsed = body.length === 0 ? undefined : decodeJsonBody(body);
+    const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
+    const namesNode = given.some(([name, value]) => name.toLowerCase() === 'node' && value !== null);
+    const nodeName = ownNodeName(decoded.value.node, gateway);
+    if (nodeName === undefined) return namesNode || !request.header(nodeHeader) ? undefined : 'unattached';
     const ownChecks = sessionCheckIds(decoded.value).filter((id) => !isMemberCheck(id));
     // A Consul agent may have the same node name. A check that this gateway does not know belongs to that agent.
     if (!ownChecks.every((id) => getCheck(gateway.view, nodeName, id) !== undefined)) return undefined;
-    const parsed = body.length === 0 ? undefined : decodeJsonBody(body);
-    const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
     const { checks = [], nodeChecks } = decoded.value;
     const memberCheck = isKeptNode(gateway.view, nodeName) ? 'serfHealth' : gatewayHealthCheck;
     const ids = [
@@ -169,7 +170,7 @@ export class GatewaySessions {
       Checks: ids,
       NodeChecks: ids,
     };
-    const isImplicit = ownChecks.length === 0 && !given.some(([name]) => name.toLowerCase() === 'node');
+    const isImplicit = ownChecks.length === 0 && !namesNode;
     return { nodeName, isImplicit, body: Buffer.from(renderJson(renamed)) };
   }
 
@@ -202,6 +203,10 @@ export class GatewaySessions {
       headers: { ...headers, 'x-consul-token': this.#context.consul.token },
     };
   }
+}
+
+function refusal(text: string): ProxiedReply {
+  return { status: 500, headers: ['content-type', textType], body: Buffer.from(text), isOwn: true };
 }
 
 function isMemberCheck(id: string): boolean {

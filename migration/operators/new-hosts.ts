@@ -16,17 +16,23 @@ export type NewHost = Pick<NodeValue, 'node' | 'id' | 'address'>;
 
 /** The host's agent gives up on its gateway after three seconds. */
 const answerMsMax = 2000;
+/**
+ * The name is final, so one stall must not decide it. But a host must attach also while Consul hangs. So a gateway sends hosts
+ * away for five seconds after a timeout, and then not for ten minutes. The first host may be sent away once by each gateway.
+ */
+const [retryMsMax, stallKeptMs] = [5000, 600_000];
 /** Hosts that start together share one list of Consul's members. */
 const membersKeptMs = 1000;
 
 /**
  * Returns the function that decides the name of a host at Consul, at its first attachment. True: the host has its own name, and
- * Consul has a node for it. False: it is `grapevine-NAME`, if Consul gets it at all.
+ * Consul has a node for it. False: it is `grapevine-NAME`, if Consul gets it at all. Undefined: Consul is slow, and the host
+ * is to try again.
  */
 export function openNewHosts(
   context: PartContext,
   peers: Pick<Peers, 'list'>,
-): (host: NewHost) => Promise<boolean> {
+): (host: NewHost) => Promise<boolean | undefined> {
   const { gateway, copier, phases } = context;
   const claim = writesToConsul(context) ? nameClaims(context, peers) : undefined;
   if (claim !== undefined) serve(gateway, calls.claimHostName, claim);
@@ -35,11 +41,17 @@ export function openNewHosts(
     if (copier.nodeName === undefined) return 'no gateway with migration.source responds';
     return ask(gateway, copier.nodeName, calls.claimHostName, host);
   };
+  let stalledAtMs = -Infinity;
   return async ({ node, id, address }) => {
     const isExported = hasConsul(context) ? claim !== undefined : phases.rules.length > 0;
     if (!isExported || phases.catalog?.phase === 'final') return false;
     const asking = whyNot({ node, id, address }).catch(errorText);
     const why = await inTime(gateway.clock, answerMsMax, asking);
+    if (why === undefined) {
+      const monoMs = gateway.clock.monoMs();
+      if (monoMs - stalledAtMs > stallKeptMs) stalledAtMs = monoMs;
+      if (monoMs - stalledAtMs < retryMsMax) return undefined;
+    }
     if (why === null) return true;
     gateway.log.info(
       { node, atConsul: gatewayNodePrefix + node, why: why ?? 'Consul did not respond in time' },
@@ -86,6 +98,8 @@ function nameClaims(
     // Consul's leader removes the node of a member that has left, every minute until it forgets that member.
     if (names.value.has(name)) return 'Consul still lists a member of its name';
     const answer = await consul.txn(nodeCreation(node, address));
-    return answer.kind === 'answer' && answer.status === 200 ? null : describeAnswer(answer);
+    if (answer.kind === 'answer' && answer.status === 200) return null;
+    // An earlier attempt that timed out may have created the node meanwhile.
+    return isFleetReading(await consul.reader.node(node)) ? null : describeAnswer(answer);
   };
 }

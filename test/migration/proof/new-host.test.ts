@@ -1,7 +1,15 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { once } from 'node:events';
+import { createServer, request, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { nodeHeader } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
-import { describeRealConsul } from '../../support/real-consul.ts';
+import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
+import { startLightAgent } from '../../support/light-agent-process.ts';
+import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 
@@ -156,5 +164,102 @@ describeRealConsul("a host that never had Consul's agent, with TLS and ACLs", ()
     await eventually(async () => (await shown('new-2')) === null);
     expect(await shown('new-1')).toMatchObject({ Node: { Address: agent.address } });
     expect([await isAgents(), await atConsul.json('/v1/catalog/service/later')]).toEqual([true, []]);
+  });
+});
+
+describeRealConsul('a new host while Consul is slow', () => {
+  const started: AgentProcess[] = [];
+  let link: Server;
+  /** Decides when a request reaches Consul. `send` resolves once Consul has responded. */
+  let delay: (text: string, send: () => Promise<unknown>) => unknown;
+
+  beforeEach(async () => {
+    const consul = await startRealConsul();
+    started.push(consul);
+    delay = (_, send) => send();
+    link = createServer((req, res) => {
+      const { method, headers, url } = req;
+      const send = (body: Buffer) =>
+        new Promise((resolve) => {
+          request(consul.url + url, { method, headers }, (answer) =>
+            resolve(answer.pipe(res.writeHead(answer.statusCode ?? 500, answer.headers))),
+          )
+            .on('error', () => res.destroy())
+            .end(body);
+        });
+      buffer(req).then(
+        (body) => delay(`${url} ${body.toString()}`, () => send(body)),
+        () => res.destroy(),
+      );
+    }).listen(0, '127.0.0.1');
+    await once(link, 'listening');
+    const source = `127.0.0.1:${(link.address() as AddressInfo).port}`;
+    started.push(await startGateway({ config: { migration: { source } } }));
+  });
+  afterEach(async () => {
+    for (const each of started.splice(0).toReversed()) await each.stop();
+    link?.close().closeAllConnections();
+  });
+
+  /** Attaches the host `fresh`, and returns the node on which Consul has its sessions. */
+  async function nodeAtConsul(): Promise<string | undefined> {
+    const [consul, gateway] = [must(started[0]), must(started[1])];
+    const host = await startLightAgent([gateway.url], { config: { node_name: 'fresh' } });
+    started.push(host);
+    delay = (_, send) => send();
+    await (await fetch(`${host.url}/v1/session/create`, { method: 'PUT' })).text();
+    return ((await (await fetch(`${consul.url}/v1/session/list`)).json()) as { Node: string }[])[0]?.Node;
+  }
+
+  test('keeps its name if its first attempt creates the node just before the second', async () => {
+    const creations: (() => Promise<unknown>)[] = [];
+    delay = async (text, send) => {
+      if (!/^\/v1\/txn.*"fresh"/.test(text) || creations.push(send) > 2) await send();
+      else if (creations.length === 2) await must(creations[0])().then(send);
+    };
+    expect(await nodeAtConsul()).toBe('fresh');
+    expect(creations.length).toBeGreaterThanOrEqual(2);
+  });
+
+  test('keeps its name after one stall, at a gateway without `migration.source`', async () => {
+    const [consul, copier] = [must(started[0]), must(started[1])];
+    const other = await startGateway({
+      config: { bootstrap: false, migration: {}, retry_join: [`127.0.0.1:${copier.ports.serfLan}`] },
+    });
+    started.push(other);
+    const [program, ...args] = gatewayCommand();
+    const run = await runCommand(program, [
+      ...args,
+      'migrate',
+      'run',
+      '-to=shadow',
+      `-http-addr=${copier.url}`,
+    ]);
+    expect(run).toMatchObject({ code: 0 });
+    let reads = 0;
+    delay = (text, send) => (text.startsWith('/v1/catalog/node/fresh') && ++reads === 1) || send();
+    started.push(await startLightAgent([other.url], { config: { node_name: 'fresh' } }));
+    expect(await (await fetch(`${consul.url}/v1/catalog/node/fresh`)).json()).toMatchObject({
+      Node: { Node: 'fresh' },
+    });
+    expect(reads).toBeGreaterThanOrEqual(2);
+  });
+
+  test('attaches with the prefix while Consul hangs', async () => {
+    let held = 0;
+    delay = (text, send) => (text.startsWith('/v1/catalog/node/fresh') ? ++held : send());
+    expect(await nodeAtConsul()).toBe('grapevine-fresh');
+    expect(held).toBeGreaterThanOrEqual(2);
+  });
+
+  test("gets no session on a server's node before it has attached, unless it names that node", async () => {
+    const [consul, gateway] = [must(started[0]), must(started[1])];
+    const create = async (body: string): Promise<string> => {
+      const headers = { [nodeHeader]: 'fresh' };
+      return (await fetch(`${gateway.url}/v1/session/create`, { method: 'PUT', headers, body })).text();
+    };
+    for (const body of ['', '{"TTL":"15s"}', '{"Node":null}'])
+      expect(await create(body)).toBe('Missing node registration');
+    expect(await create(JSON.stringify({ Node: consul.nodeName }))).toContain('"ID"');
   });
 });
