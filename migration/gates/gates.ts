@@ -31,7 +31,7 @@ import {
   type LeftBehind,
 } from './left-behind.ts';
 import { judgeFederation, type Federation } from './federation.ts';
-import { judgeLostLocks, type LostLocks } from '../locks/lost-locks.ts';
+import { judgeLostLocks, type LostLocks, withOversized } from '../locks/lost-locks.ts';
 import { duration, plural } from '../../compat/text/format.ts';
 import type { Gate, GateFinding } from './gate.ts';
 
@@ -233,7 +233,10 @@ const gateRules = [
     forward: into('local-reads', 'cutover', 'final'),
     rollback: outOfCutover,
     judge: ({ locked, holders, to }) =>
-      (locked.count === 0 && holders && judgeUnmovedHolders(holders)) || judgeLostLocks(locked, to),
+      withOversized(
+        (locked.count === 0 && holders && judgeUnmovedHolders(holders)) || judgeLostLocks(locked, to),
+        locked,
+      ),
   },
   { name: indexesGrow, remedy: 'operator', forward: into('cutover'), judge: indexGate },
   { name: 'way-back-rights', remedy: 'operator', forward: into('cutover'), judge: rightsGate },
@@ -478,6 +481,6 @@ function bypassGate({ reverse, to, directWrites = [] }: GateFacts): GateFinding 
   if (reverse === undefined || reverse.quarantined === 0)
     return green('no key was written directly at Consul since the cutover');
   return red(
-    `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate quarantine"`,
+    `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate contested"`,
   );
 }

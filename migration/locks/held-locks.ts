@@ -4,6 +4,9 @@ import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { PartContext } from '../ports/parts.ts';
 
+/** Locks are restored at Consul in transactions. In base64, with 60 operations beside it, a longer value fits in none. */
+export const lockedBytesMax = 370 * 1024;
+
 /** A key whose lock a session holds. */
 export interface HeldLock {
   readonly key: string;

@@ -1,8 +1,10 @@
+import { getKv } from '../../src/state/kv/kv.ts';
 import { authorityOf, clientRules, type Phase } from '../../src/state/migration/phases.ts';
 import { sessionCheckIds, sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
-import type { SessionValue } from '../../src/state/values.ts';
-import { type HeldLock, isAtSource, locksBelow, locksOfRule } from './held-locks.ts';
+import type { ReadView } from '../../src/state/store.ts';
+import { decodeKv, type SessionValue } from '../../src/state/values.ts';
+import { type HeldLock, isAtSource, lockedBytesMax, locksBelow, locksOfRule } from './held-locks.ts';
 import { movedSession } from './rules/moved-session.ts';
 import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
@@ -18,6 +20,8 @@ export interface LostLocks {
   readonly some: readonly string[];
   /** At a cutover: the gateways of earlier releases, which are the cause. */
   readonly older?: readonly string[];
+  /** At a cutover: the locks that cross it, and whose values are too long for a rollback. */
+  readonly oversized?: Pick<LostLocks, 'count' | 'some'>;
 }
 
 const shownMax = 3;
@@ -39,7 +43,8 @@ export function lostLocks(
   const held = locksOfRule(context, prefix);
   if (to !== 'cutover') return named(held.filter(({ session }) => !isAtSource(view, session)));
   const older = peers.filter(({ facts }) => facts?.keepsLocks === false).map(({ member }) => member.nodeName);
-  return { ...named(older.length === 0 ? [] : held), older };
+  const oversized = named(held.filter(({ key }) => isOversized(view, key)));
+  return { ...named(older.length === 0 ? [] : held), older, oversized };
 }
 
 /** The locks that nothing would release once their sessions have left Consul. */
@@ -58,6 +63,26 @@ export function judgeLostLocks({ count, some, older = [] }: LostLocks, to: Phase
           'let the holders create new sessions through a gateway'
         : ' by sessions that Consul does not know: release them first';
   return { state: 'red', detail: held + why, keys: some };
+}
+
+/** Adds a warning to what the gate has found. */
+export function withOversized(finding: GateFinding, { oversized }: LostLocks): GateFinding {
+  if (oversized === undefined || oversized.count === 0) return finding;
+  const { count, some } = oversized;
+  const more = count > some.length ? ` and ${count - some.length} more` : '';
+  return {
+    ...finding,
+    ...(finding.state === 'green' && { warns: true }),
+    detail:
+      `${finding.detail}. A locked value above ${lockedBytesMax / 1024} KiB blocks a rollback: shorten ` +
+      `${some.map((key) => JSON.stringify(key)).join(', ')}${more} first`,
+    keys: [...(finding.keys ?? []), ...some],
+  };
+}
+
+function isOversized(view: ReadView, key: string): boolean {
+  const stored = getKv(view, key)?.value;
+  return stored !== undefined && stored !== null && decodeKv(stored).value.length > lockedBytesMax;
 }
 
 function named(locks: readonly HeldLock[]): LostLocks {

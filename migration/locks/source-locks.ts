@@ -6,7 +6,7 @@ import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { Keeper } from './keeper.ts';
-import { isAtSource, locksBelow } from './held-locks.ts';
+import { isAtSource, lockedBytesMax, locksBelow } from './held-locks.ts';
 import { Trouble, type SourceContinuityOptions } from '../reverse/keys/source-continuity.ts';
 import type { Write } from '../reverse/keys/source-writes.ts';
 
@@ -30,8 +30,6 @@ type Goal = 'keep' | 'prepare' | 'restore';
 /** How often the keeper retries a lock during its lock-delay. A contender at Consul waits for the end of the same delay. */
 const delayRetryMs = 250;
 const retryMs = 5000;
-/** In base64, with 60 operations beside it, a longer value fits in no transaction. */
-const valueBytesMax = 370 * 1024;
 /** A higher `LockIndex` would take more than 3,500 transactions. */
 const lockIndexMax = 100_000;
 /** Bounds the memory for a key that is written all the time while the keeper cannot take it. */
@@ -160,7 +158,7 @@ export class SourceLocks {
     // The count of a lock that changes hands often would otherwise begin again each time, and never end.
     const isTaken = !this.#due.has(key) || this.#counting.has(key);
     const isHeld = keeper !== undefined && this.#goal !== 'restore' && isTaken;
-    return isHeld && content.value.length <= valueBytesMax
+    return isHeld && content.value.length <= lockedBytesMax
       ? { ...write, ops: [{ verb: 'lock', session: keeper }] }
       : write;
   }
@@ -205,7 +203,7 @@ export class SourceLocks {
       return this.#settle(key);
     }
     const content = there ?? here ?? empty;
-    if (content.value.length > valueBytesMax)
+    if (content.value.length > lockedBytesMax)
       return this.refused(key, 'its value is too long for a transaction: shorten it, or delete the key');
     if (next.isLast) this.#last.add(key);
     else this.#kept.add(key);

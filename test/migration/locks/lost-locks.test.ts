@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { lostLocks } from '../../../migration/locks/lost-locks.ts';
+import { judgeLostLocks, lostLocks, withOversized } from '../../../migration/locks/lost-locks.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -26,14 +26,14 @@ const twin = (sourceNode: string, ttl: string, ...nodeChecks: readonly string[])
   atSource: { ttl, nodeChecks, serviceChecks: [] },
 });
 
-async function holding(session: SessionValue): Promise<LiveGateway> {
+async function holding(session: SessionValue, bytes = 0): Promise<LiveGateway> {
   const gateway = new LiveGateway();
   const Check = { CheckID: 'alive', Name: 'alive', Status: 'passing' };
   for (const Node of ['gateway', 'db1'])
     await putCatalog(gateway, '/v1/catalog/register', { Node, Address: '127.0.0.9', Check });
   await gateway.propose({ kind: 'session-create', session });
   const mode = { kind: 'acquire', session: id } as const;
-  await gateway.propose({ kind: 'kv-put', key: 'leader', flags: 0n, value: new Uint8Array(), mode });
+  await gateway.propose({ kind: 'kv-put', key: 'leader', flags: 0n, value: new Uint8Array(bytes), mode });
   return gateway;
 }
 
@@ -49,6 +49,25 @@ test.each<[string, Phase, Phase, number, SessionValue]>([
   const phases = new FakePhases(ruleOf('kv', '', from), ruleOf('catalog', '', from));
   const context = partContext(await holding(session), phases, sourceSettings('http://127.0.0.1:1'));
   expect(lostLocks(context, { prefix: '', from, to }, []).count).toBe(count);
+});
+
+test.each([
+  [370 * 1024, { state: 'green', detail: 'held locks keep their holders' }],
+  [
+    370 * 1024 + 1,
+    {
+      state: 'green',
+      warns: true,
+      detail: expect.stringContaining('blocks a rollback: shorten "leader" first'),
+      keys: ['leader'],
+    },
+  ],
+])('a cutover warns of a locked value only if it blocks the rollback: %i bytes', async (bytes, finding) => {
+  const gateway = await holding(twin('db1', '15s'), bytes);
+  const phases = new FakePhases(ruleOf('kv', '', 'local-reads'));
+  const context = partContext(gateway, phases, sourceSettings('http://127.0.0.1:1'));
+  const locked = lostLocks(context, { prefix: '', from: 'local-reads', to: 'cutover' }, []);
+  expect(withOversized(judgeLostLocks(locked, 'cutover'), locked)).toEqual(finding);
 });
 
 test('a moved session can be renewed, and does not expire, until its TTL is started', async () => {
