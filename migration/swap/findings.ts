@@ -61,6 +61,17 @@ export function servingFindings({ given, httpsListeners }: AgentConfig): readonl
   return lost.flatMap((text) => (text === false ? [] : loses(text)));
 }
 
+/** For an undo. Only a warning, because Consul's unit may have the flag `-retry-join`, which this command was not given. */
+export function joinFindings({ given }: AgentConfig): readonly Finding[] {
+  if ([...(given.retry_join ?? []), ...(given.start_join ?? [])].length > 0) return [];
+  return [
+    note(
+      "this configuration has no retry_join, so Consul's agent may not find its servers, and this host's services would stay " +
+        "missing. Add retry_join and Consul's encrypt before you start that agent, unless its command line has them",
+    ),
+  ];
+}
+
 export function unmovableFindings(
   { unmovable }: ConsulFiles,
   { services }: Registrations,

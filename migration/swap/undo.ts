@@ -12,7 +12,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../../compat/host/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
-import { blocks, type Finding, lightSessionFindings, loses, note } from './findings.ts';
+import { blocks, type Finding, joinFindings, lightSessionFindings, loses, note } from './findings.ts';
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { Placeholder } from './placeholder.ts';
 import { isSwapped, progressFile } from './take-over.ts';
@@ -29,6 +29,7 @@ export async function undoFindings(
   const facts = await gateways.hostFacts(nodeToken(tokens));
   const ofHost = [
     ...userFindings(config),
+    ...joinFindings(config),
     ...(isRunning
       ? lightSessionFindings(facts.ok ? facts.value : undefined, await gateways.holders(agent.tokens))
       : []),

@@ -6,6 +6,7 @@ import type { HostFacts } from '../../../migration/operators/host-facts.ts';
 import { readConsulFiles, writeConsulFiles } from '../../../migration/swap/consul-files.ts';
 import {
   checkFindings,
+  joinFindings,
   lightSessionFindings,
   nameFindings,
   runningFindings,
@@ -106,6 +107,17 @@ test.each([
   expect(servingFindings(await configOf(`${light} ${hcl}`))).toEqual([
     { level: 'loses', text: expect.stringContaining(text) },
   ]);
+});
+
+test.each([
+  ['', ['note']],
+  ['retry_join = []', ['note']],
+  ['retry_join = ["10.0.0.1"]', []],
+  ['retry_join = ["provider=aws tag_key=consul tag_value=server"]', []],
+  ['start_join = ["10.0.0.1"]', []],
+])("an undo warns if Consul's agent would have nobody to join: %j", async (hcl, levels) => {
+  const config = await configOf(`grapevine { gateways = ["https://127.0.0.1:1"] } ${hcl}`);
+  expect(joinFindings(config).map(({ level }) => level)).toEqual(levels);
 });
 
 const nothingAtConsul = { isAgentAlive: true, sessions: [], missingRights: [], services: [], checks: {} };
