@@ -1,4 +1,4 @@
-import type { StatusBody } from '../status.ts';
+import type { DatacenterRow, StatusBody } from '../status.ts';
 import type { StepRunner } from './step-runner.ts';
 
 const howToDelete =
@@ -9,10 +9,20 @@ export async function finishAdvice(
   runner: Pick<StepRunner, 'ask'>,
   hadAcls: boolean,
 ): Promise<readonly string[]> {
-  const { datacenters = [] } = await runner.ask<StatusBody>('GET', 'status?datacenters');
+  const datacenters = await datacenterRows(runner);
   const open = datacenters.filter(({ state }) => state?.isFinished !== true).map(({ name }) => name);
   const isFederated = datacenters.length > 0;
   return [...(hadAcls ? [tokenAdvice(open, isFederated)] : []), ...(isFederated ? [sharingAdvice] : [])];
+}
+
+/** A datacenter that tells nothing counts as not finished, so a slow one is asked up to three times. */
+async function datacenterRows(
+  runner: Pick<StepRunner, 'ask'>,
+  attempts = 3,
+): Promise<readonly DatacenterRow[]> {
+  const { datacenters = [] } = await runner.ask<StatusBody>('GET', 'status?datacenters');
+  const isKnown = datacenters.every(({ state }) => state !== null);
+  return isKnown || attempts === 1 ? datacenters : datacenterRows(runner, attempts - 1);
 }
 
 /** The gates of one datacenter ask the others with the migration token. */

@@ -30,6 +30,12 @@ describeRealConsul('a federation with a group and a light agent in each of three
   const started: RunningCommand[] = [];
   const hostOf = (name: string): Machine => consul.machine(name.replace('dc', 'web-'));
   const migrate = (name: string, ...args: string[]) => fleet.run(['migrate', ...args], firstOf(fleet, name));
+  /** A status shows no figures for a side that has not responded within seconds. */
+  const untilStatus = (name: string, rows: RegExp): Promise<void> =>
+    eventually(async () => {
+      expect(await migrate(name, 'status')).toMatch(rows);
+      return true;
+    }, 60_000);
   const start = (program: string, args: readonly string[]): RunningCommand => {
     const command = new RunningCommand(program, args, { CONSUL_HTTP_TOKEN: consul.tokens.app }, 120_000);
     started.push(command);
@@ -58,9 +64,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
       fleet = await ReferenceFleet.start({ source: consul, layout });
       hostOf('dc1').write('z-stale.json', '{ "discovery_max_stale": "1h" }');
       await Promise.all(names.map((name) => migrate(name, 'run', '-to=local-reads')));
-      expect(await migrate('dc2', 'status')).toMatch(
-        /^dc2 +local-reads .* 1 +no\s+dc1 +local-reads .* 1 +no\s+dc3 +local-reads /m,
-      );
+      await untilStatus('dc2', /^dc2 +local-reads .* 1 +no\s+dc1 +local-reads .* 1 +no\s+dc3 +local-reads /m);
       await Promise.all(names.map((name) => fleet.swap(hostOf(name))));
       await Promise.all(names.map((name) => migrate(name, 'run', '-to=cutover', '-evidence=2s', '-yes')));
       for (const name of names) {
@@ -76,7 +80,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
         );
       }
       await Promise.all(consul.servers.map((server) => server.kill()));
-      expect((await migrate('dc1', 'status')).match(/^dc\d +final .* yes +finished$/gm)).toHaveLength(3);
+      await untilStatus('dc1', /(^dc\d +final .* yes +finished$\n?){3}/m);
     },
     stepMsMax,
   );
