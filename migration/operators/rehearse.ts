@@ -11,6 +11,7 @@ import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
 import type { StepOrder } from '../steps/step-order.ts';
+import { indexesGrow } from '../gates/gates.ts';
 import { askAll, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { Task } from '../../src/kernel/task.ts';
@@ -121,7 +122,8 @@ async function makeStep(
     kind: 'kv',
     dryRun: false,
     reason: 'rehearsal',
-    skip: [],
+    // The write pause checks this gate again, unless it is named here. A real cutover has its own check.
+    skip: [indexesGrow],
     override: false,
     without: [],
   };
