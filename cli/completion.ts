@@ -62,7 +62,7 @@ async function candidates(
   if (!names.includes(path[0] ?? '')) return [];
   let command = await build(path[0] ?? '');
   for (const word of path) {
-    const next = command.commands.find((each) => each.name() === word);
+    const next = command.commands.find((each) => each.name() === word || each.aliases().includes(word));
     if (next === undefined) break;
     command = next;
   }

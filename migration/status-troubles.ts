@@ -69,7 +69,7 @@ function ruleTroubles({ rules, gateways }: StatusBody): readonly string[] {
     return [
       ...(contested === 0
         ? []
-        : [`${count(contested, 'key')} contested (${name}): \`grapevine migrate quarantine\` lists them`]),
+        : [`${count(contested, 'key')} contested (${name}): \`grapevine migrate contested\` lists them`]),
       ...[...new Set(problems)].map((problem) => `migration of ${name}: ${printable(problem)}`),
     ];
   });

@@ -32,7 +32,11 @@ const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])
       ),
       flag(mapFlag('node-meta', 'Metadata that clients can filter nodes by.'), 'node_meta'),
       flag(
-        textFlag('datacenter', 'name', 'Datacenter that this gateway serves. Default: dc1.'),
+        textFlag(
+          'datacenter',
+          'name',
+          'Datacenter that this gateway serves. Default: that of -migration-source, or dc1.',
+        ),
         'datacenter',
       ),
       flag(

@@ -17,7 +17,7 @@ export function registerComparisons(migrate: Command): void {
   registerVerify(migrate);
   registerRepair(migrate);
   registerRehearse(migrate);
-  registerQuarantine(migrate);
+  registerContested(migrate);
 }
 
 function registerVerify(migrate: Command): void {
@@ -135,10 +135,11 @@ interface ContestedKey {
   readonly atMs: number;
 }
 
-function registerQuarantine(migrate: Command): void {
+function registerContested(migrate: Command): void {
   addClientFlags(
     migrate
-      .command('quarantine')
+      .command('contested')
+      .alias('quarantine')
       .summary('List contested keys: written at Consul after their cutover')
       .description(
         'Lists keys below PREFIX that were written directly at Consul after the cutover. Reverse replication leaves them\n' +

@@ -147,7 +147,7 @@ function hostLines(hosts: StatusBody['hosts']): readonly string[] {
     `Hosts: ${swapped} swapped, ${left.count} left${hostNames(left)}`,
     ...(prefixed?.count
       ? [
-          `  ${prefixed.count} named grapevine-NAME at Consul${hostNames(prefixed)}. Their gateways have logged why`,
+          `  ${prefixed.count} named grapevine-NAME at Consul${hostNames(prefixed)}. Gateways from 0.6 on log why at a host's first attachment`,
         ]
       : []),
   ];
@@ -199,7 +199,7 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     parts.push(tail.lagMs === null ? 'lag not known' : `lag ${Math.round(tail.lagMs)} ms`);
     if (tail.lagMs !== null && typeof tail.healthLagMs === 'number')
       parts.push(`of health ${Math.round(tail.healthLagMs)} ms`);
-    if ((tail.auditAgeMs ?? 0) > 5000) parts.push(`last audit ${duration(tail.auditAgeMs ?? 0)} ago`);
+    if ((tail.auditAgeMs ?? 0) > 5000) parts.push(`last scan ${duration(tail.auditAgeMs ?? 0)} ago`);
     if (!tail.backfilled) {
       if (tail.parts !== undefined) parts.push(`${tail.parts.read} of ${tail.parts.all} parts`);
       parts.push(

@@ -77,6 +77,36 @@ function registerDiff(report: Command): void {
     .addHelpText(
       'after',
       `
+A rate is better or worse if its change is significant and at least rateEffectMin (10 ppm). A share needs shareEffectMin
+(0.5 %), and a quantile both quantileTolerance (15 %) and quantileEffectMsMin (2 ms). Between two phases the gateways'
+latency must change by 10 ms, because local-reads times whole requests, and shadow only the lookup.
+
+A harmful response is worse if its rate rises significantly, and by the least rise. If the first window had hardly any
+requests of that kind, the last column applies.
+  harm      responses                                     least rise      without a baseline
+  failed    5xx, 413, 429, SERVFAIL                       rateEffectMin   surely more than 1 % fail
+  refused   other 4xx but 401, 404 and 409; REFUSED;      5 % of all      most are refused
+            a name that the DNS token may not read
+  slow      100 ms, and twice as long as before           5 % of all      5 % take 800 ms
+  NXDOMAIN  any other unknown name                        50 % of all     no name resolves
+
+These figures are worse if they have tripled, and have risen by at least:
+  1     gateways without evidence, rules with a problem, failed probes, bypassing writes, calls of refused endpoints,
+        errors of gateways up to release 0.4
+  50 ms the median latency of Consul
+  2 s   the replication lag, and the time until changes reach all gateways (p99)
+  5 %   the share of reads that differed briefly
+  25 %  the share of distinct requests that were not compared
+
+The result is unknown if:
+  a report has fewer than comparisonsMin (1000) comparisons or, across a cutover, responses
+  a figure or gate was known before and is not now, or is high now and was not measured before
+  a figure has risen by its least amount and by half, but has not tripled
+  clients met failures, but too few to compare the rates
+  a gate stays red with another figure, which no other metric judges
+  the gate age, complete, rehearsed, sweep or window is no longer green
+  far fewer clients or keys were compared
+
 Examples:
   $ grapevine report diff monday.json tuesday.json
   $ grapevine report diff -thresholds=limits.json -junit=diff.xml -html=diff.html base.json new.json
@@ -111,7 +141,7 @@ function thresholdsFlag() {
   return textFlag(
     'thresholds',
     'file',
-    'Limits as JSON (docs/report-schema/readconsistency-thresholds-1.schema.json). Default: those of docs/report.md.',
+    'Limits as JSON. docs/report-schema/readconsistency-thresholds-1.schema.json has their names and defaults.',
   );
 }
 

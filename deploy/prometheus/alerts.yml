@@ -153,10 +153,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value }} keys were changed at Consul after the cutover'
-          description: 'They are not replicated to Consul until you resolve them: `grapevine migrate quarantine`.'
+          description: 'They are not replicated to Consul until you resolve them: `grapevine migrate contested`.'
       - alert: GrapevineWritesPastGateways
         expr: increase(grapevine_migration_bypass_writes[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: 'Clients still write to Consul past the gateways'
+          summary: 'Clients still bypass the gateways, and write directly to Consul'
           description: 'Give them the address of a gateway before the cutover (docs/migration.md).'

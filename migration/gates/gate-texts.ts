@@ -74,7 +74,7 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
   'no-writes-past-the-gateways': {
     requires:
       'No key is contested, that is, written directly at Consul since the cutover. Before a cutover it only warns, of earlier direct writes.',
-    remedy: 'List the keys with `migrate quarantine`, and decide for each which value stays.',
+    remedy: 'List the keys with `migrate contested`, and decide for each which value stays.',
   },
   'no-held-locks': {
     requires:

@@ -52,7 +52,7 @@ function withoutStep(report: Report): readonly NextCommand[] {
   const rollback = next(`migrate run${subjectWords(report, cutOver)} -to local-reads`, 'rolls back');
   if ((report.operations?.contested?.count ?? 0) > 0)
     return [
-      next('migrate quarantine', 'lists the contested keys, which need a decision before the migration ends'),
+      next('migrate contested', 'lists the contested keys, which need a decision before the migration ends'),
       rollback,
     ];
   const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;

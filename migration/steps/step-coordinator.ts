@@ -272,7 +272,7 @@ export class StepCoordinator {
       const contested = reverse.state(prefix)?.quarantined ?? 0;
       return contested === 0
         ? ''
-        : `Written directly at Consul meanwhile: ${plural(contested, 'key')}; see "grapevine migrate quarantine"`;
+        : `Written directly at Consul meanwhile: ${plural(contested, 'key')}; see "grapevine migrate contested"`;
     }
     try {
       const adopted = await ask(gateway, copier.nodeName ?? gateway.nodeName, calls.closeCatalog, {});

@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { reflow } from '../../compat/client/help-text.ts';
 import { buildProgram } from '../../cli/main.ts';
+import { rateText } from '../../migration/report/number-text.ts';
+import { defaultThresholds } from '../../migration/report/thresholds.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 
 interface Ran {
@@ -84,6 +86,18 @@ describe('help', () => {
       expect(ran.out).toContain('$ grapevine agent -dev');
     },
   );
+
+  test('of report diff gives the limits that it names with their defaults', async () => {
+    const { diff } = defaultThresholds;
+    const help = (await grapevine('help', 'report', 'diff')).out.replaceAll(/\s+/g, ' ');
+    expect(help.match(/\w+(Min|Max|Tolerance) \(.*?\)/g)).toEqual([
+      `rateEffectMin (${rateText(diff.rateEffectMin)})`,
+      `shareEffectMin (${rateText(diff.shareEffectMin)})`,
+      `quantileTolerance (${rateText(diff.quantileTolerance)})`,
+      `quantileEffectMsMin (${diff.quantileEffectMsMin} ms)`,
+      `comparisonsMin (${diff.comparisonsMin})`,
+    ]);
+  });
 });
 
 describe('all commands', () => {
@@ -140,6 +154,7 @@ describe('a shell that completes', () => {
     ['grapevine kv put -ac', '-acquire'],
     ['grapevine kv put --ac', '--acquire'],
     ['grapevine help zone t', 'takeover'],
+    ['grapevine migrate quarantine -ke', '-keep-here'],
     ['grapevine nothing ', ''],
   ])('%j gets %j', async (line, candidates) => {
     process.env['COMP_LINE'] = line;

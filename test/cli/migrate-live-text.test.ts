@@ -61,7 +61,7 @@ const statusOf = (more: Partial<RuleStatus>): StatusBody => {
 test('contested keys, and whatever is not copied whole, need a person', () => {
   const reverse = { pending: 0, lagMs: 0, quarantined: 2, lost: true, problem: null };
   expect(migrationTroubles(statusOf({ reverse }))).toEqual([
-    '2 keys contested (keys below app/): `grapevine migrate quarantine` lists them',
+    '2 keys contested (keys below app/): `grapevine migrate contested` lists them',
     'migration of keys below app/: cannot be rolled back at the moment',
   ]);
   expect(migrationTroubles(statusOf({ reverse: { ...reverse, quarantined: 0, lost: false } }))).toEqual([]);

@@ -40,7 +40,7 @@ export const consulTexts: MetricTexts = {
   ),
   'rpc.queries_blocking': gauge('Blocking queries that wait.'),
   'autopilot.healthy': gauge(
-    '1 while all members live and the datacenter takes writes, as `/v1/operator/autopilot/health` says; else 0.',
+    '1 while all members are alive and the datacenter takes writes, as `/v1/operator/autopilot/health` says; else 0.',
   ),
   'autopilot.failure_tolerance': gauge("Servers of the root zone's group that may fail; 0 without a group."),
   'serf.member.join': counter('How often this gateway saw a member come.'),

@@ -71,7 +71,7 @@ const texts: MetricTexts = {
   'shadow.open': gauge('Differences that are looked at again.'),
   'bypass.writes': counter('Writes at Consul that bypassed the gateways.'),
   'bypass.not_looked_at': counter('Writes at Consul whose writer is not known.'),
-  'bypass.recent': gauge('Writes past the gateways in the last time.'),
+  'bypass.recent': gauge('Recent writes that bypassed the gateways.'),
   'hosts.late': gauge(
     "Hosts where Consul's agent runs although the catalog is in cutover. The gateways do not see their instances.",
   ),

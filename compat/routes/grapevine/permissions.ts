@@ -99,7 +99,7 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET migration/report': read('counts; with `reveal` the names of entries that differ'),
   'GET migration/samples': read('as the report'),
   'GET migration/usage': read('prefixes, and the accessors and addresses of their clients'),
-  'GET migration/quarantine': read('keys that were written on both sides'),
+  'GET migration/quarantine': read('contested keys'),
   'GET migration/acl-check': { requires: ['acl:write'], reveals: "whether Consul's ACLs can be imported" },
   'PUT migration/acl-pause': {
     requires: ['acl:write'],

@@ -66,7 +66,7 @@ const dayMs = 24 * 3_600_000;
 type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
 
 /**
- * Finds clients that still write to Consul past the gateways. Whatever the copier brings from Consul must have been
+ * Finds clients whose writes to Consul bypass the gateways. Whatever the copier brings from Consul must have been
  * written by a gateway; all gateways are asked whose write it was. Two kinds of writes need no explanation: those of
  * Consul itself, which frees or deletes keys when a session ends, and those from before all gateways wrote to both sides.
  *

@@ -49,7 +49,7 @@ export function ContestedDialog(props: DialogProps & { readonly rule: Rule; read
         })}
       </ul>
       {rows.length > keysMax && (
-        <p class="hint">and {rows.length - keysMax} more: “grapevine migrate quarantine” lists them</p>
+        <p class="hint">and {rows.length - keysMax} more: “grapevine migrate contested” lists them</p>
       )}
     </Dialog>
   );

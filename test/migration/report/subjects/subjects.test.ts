@@ -419,6 +419,6 @@ test('a report names contested keys, and does not recommend finish', () => {
     ...report,
     operations: { ...must(report.operations), contested: { count: 1, keys: ['app/a'] } },
   });
-  expect(text).toMatch(/Contested keys\n.*\n +app\/a[^]*migrate quarantine/);
+  expect(text).toMatch(/Contested keys\n.*\n +app\/a[^]*migrate contested/);
   expect(text).not.toContain('migrate finish');
 });
