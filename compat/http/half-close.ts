@@ -6,6 +6,7 @@ import type { Exchange } from './exchange.ts';
 
 // A client may end its side of the connection after its request, and still read the answer (RFC 9112, 9.6). A client that has
 // left looks the same until something is written to it. So both get their answer, but neither may keep a query waiting for minutes.
+// Node's server needs `httpAllowHalfOpen` for this, the only undocumented switch of Node that this project uses.
 
 /** Thousands of clients may leave at once. */
 export const endings = new Pace();

@@ -90,14 +90,14 @@ class Pairs implements SessionPairs {
   readonly #stops: (() => void)[] = [];
   #mode: SessionMode = 'none';
   readonly #task: Task;
-  /** The task sleeps until it is woken. */
+  /** True while the task has nothing to pair, and sleeps until it is woken. */
   #isIdle = true;
   /** The index for the next blocking query. 0: the sessions are read at once. */
   #index = 0;
   #canary: string | undefined;
   /** The index of the last list of which all sessions have twins. */
   #pairedAt: number | undefined;
-  /** Assumed until the first round has checked, because a crash may have left sessions with a stopped TTL. */
+  /** Whether a session's TTL may be stopped. It begins as true, because a crash may have left such sessions. */
   #hasStoppedTtls = true;
   #problem: string | undefined;
   ending = 0;

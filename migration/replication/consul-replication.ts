@@ -55,10 +55,10 @@ export interface TailOptions {
 }
 
 export function openConsulReplication(context: ConsulContext, options: TailOptions = {}): ConsulReplication {
-  return new LiveTail(context, options);
+  return new LiveConsulReplication(context, options);
 }
 
-class LiveTail implements ConsulReplication {
+class LiveConsulReplication implements ConsulReplication {
   readonly #context: ConsulContext;
   readonly #options: TailOptions;
   readonly #limits: TailLimits;

@@ -14,7 +14,7 @@ import {
   readsGatewayNode,
   type GatewayEntryRequest,
 } from './gateway-node-requests.ts';
-import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
+import { hasKnownRights, type Routed, isConsistent } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';

@@ -3,7 +3,7 @@ import { json, type Reply } from '../../compat/wire/http.ts';
 import { readerOf } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { isBehindSource } from '../consul/read/source-datacenters.ts';
-import type { Routed } from './asked.ts';
+import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 
 /** Keeps the datacenters that are still Consul's reachable. Their phases are their own, so this one's do not count. */

@@ -31,7 +31,7 @@ import {
   type WriteTarget,
 } from '../consul/rules/write-target.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { hasKnownRights, type Routed, isConsistent } from './asked.ts';
+import { hasKnownRights, type Routed, isConsistent } from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { ConsulIndexes } from './consul-indexes.ts';

@@ -16,7 +16,7 @@ import { ListMerge } from './merge-list.ts';
 import { noRoom } from './replies.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { freshnessHeaders, type Fresh } from '../../compat/wire/freshness.ts';
-import { isConsistent } from './asked.ts';
+import { isConsistent } from './routed-request.ts';
 
 /** An index that clients were shown of a list, with the indexes of the two sides at that time. */
 interface ListIndex {

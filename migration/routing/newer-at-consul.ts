@@ -2,7 +2,7 @@ import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import type { ReadScope } from '../../compat/wire/read-scope.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import type { LockedKeys } from '../locks/locked-keys.ts';
-import { isBlocking } from './asked.ts';
+import { isBlocking } from './routed-request.ts';
 import type { GroupPeers } from './group-peers.ts';
 
 /**

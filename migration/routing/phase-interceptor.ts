@@ -32,7 +32,7 @@ import type { UsageCounts } from '../report/usage/usage-counts.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { type Routed } from './asked.ts';
+import { type Routed } from './routed-request.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
 import { consulLocks } from './consul-locks.ts';

@@ -10,7 +10,7 @@ import { readSourceQueries } from '../consul/read/read-queries.ts';
 import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
 import { takeOverQueries } from '../reverse/catalog/take-over-queries.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
-import { hasKnownRights, isBlocking, type Routed, isConsistent } from './asked.ts';
+import { hasKnownRights, isBlocking, type Routed, isConsistent } from './routed-request.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { CatalogRouterParts } from './catalog-router.ts';

@@ -180,7 +180,10 @@ export class EntryApplier {
     return { row, fresh: [], seenUpTo: this.#origins.refresh(row) };
   }
 
-  /** Merges an entry with records, or keeps it until what overwrote the others of its registers is here. */
+  /**
+   * Merges an entry with records, or keeps it until what overwrote the others of its registers is here. An entry with a grant does
+   * not wait, because other entries wait for it.
+   */
   #applyOne(row: number, body: EntryBody, context: readonly OriginRanges[], now: Instant): boolean {
     const origin = this.#origins.originAt(row);
     const mustWait = body.size !== undefined && !this.#log.unblocksOthers(body);

@@ -79,10 +79,12 @@ export class Sync {
   readonly #schedule = new SyncSchedule();
   #session: Session | undefined;
   #nextId: number;
+  /** When the next regular sync is due. */
   #periodicMs: number;
+  /** When this machine must next be stepped. */
   #nextMs: number;
   #hasCompared = false;
-  /** While this gateway is incomplete: what the peer of the last sync had seen. */
+  /** What the peer of the last sync had seen. An incomplete gateway becomes complete once it has seen all of that. */
   #target: SyncVectorMessage['seen'] | undefined;
 
   constructor(options: SyncOptions) {

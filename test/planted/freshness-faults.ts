@@ -43,7 +43,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: "freshness: Consul's tokens expire by the host's wall clock",
     file: 'migration/acl/source-access.ts',
-    change: ['wallMs: () => gateway.clock.fleetMs()', 'wallMs: () => Date.now()'],
+    change: ['expiryClockMs: () => gateway.clock.fleetMs()', 'expiryClockMs: () => Date.now()'],
     caughtBy: ['sim/token-expiry', 'token of Consul'],
   },
 ];

@@ -30,8 +30,9 @@ export class PartLoop implements TableMember, Watcher {
    * advances it, so a cutover may rely on it.
    */
   provedMs = -Infinity;
+  /** When a look last found the part changed. Parts that changed lately are the first to get a watch. */
   changedMs = 0;
-  /** How long the last look took that was no watch. */
+  /** The duration of the last read that did not block. */
   tookMs = 0;
   problem: string | undefined;
   readonly ended: Promise<void>;
@@ -40,15 +41,16 @@ export class PartLoop implements TableMember, Watcher {
   readonly #watches: Watches;
   readonly #ruleTurns: Slots;
   readonly #stop = new AbortController();
-  /** The table index before the last look that proved the copy. */
+  /** The table's index just before the last read that proved the copy. While the index stays there, the part is unchanged. */
   #provedAt: number | undefined;
-  /** Counts the calls of `distrust`. A look that began before one proves nothing. */
+  /** Counts the calls of `distrust`. A read during which this number rose does not prove the copy. */
   #doubts = 0;
-  /** The next look must not block. */
+  /** The next read must return at once, and so cannot be a blocking query. */
   #isDue: boolean;
+  /** False if Consul hid entries from the last read. Permissions change without any index, so the part is read again soon. */
   #isCertain = true;
   #isWatching = false;
-  /** When the watch was sent that Consul has not answered yet. */
+  /** When the open blocking query was sent. Infinity: none is open. */
   #waitsSinceMs = Infinity;
   #hasTimedOut = false;
   #wake: (() => void) | undefined;

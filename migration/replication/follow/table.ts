@@ -24,7 +24,7 @@ const latencyFactorMax = 10;
 
 /** Reads one of Consul's table indexes regularly, and shares the polling of that table among its parts. */
 export class Table {
-  /** Undefined: the last read has failed. */
+  /** The table's index at Consul, as of the last read. Undefined: that read has failed. */
   index: number | undefined;
   problem: string | undefined;
   readonly members = new Set<TableMember>();

@@ -20,7 +20,7 @@ export class Watches {
   readonly starts = new Slots(startsAtOnce);
   waitMs: number;
   readonly #deps: TailDeps;
-  /** The parts that lost against others. Empty while there is a watch for every part. */
+  /** The parts that are polled because the connections allow no watch for them. Empty while every part has a watch. */
   #polled: ReadonlySet<Watcher> = new Set();
   #running = 0;
   #ceilingMs = waitMsMax;

@@ -78,10 +78,10 @@ export function openCatalogReverseReplication(
   context: ConsulContext,
   options: ExportOptions,
 ): CatalogReverseReplication {
-  return new CatalogExport(context, options);
+  return new LiveCatalogReverseReplication(context, options);
 }
 
-class CatalogExport implements CatalogReverseReplication {
+class LiveCatalogReverseReplication implements CatalogReverseReplication {
   readonly #context: ConsulContext;
   readonly #options: ExportOptions;
   readonly #stops: (() => void)[] = [];

@@ -185,7 +185,7 @@ export class SourceEntries {
       found = await this.#readIfShown(host.name);
     }
     if (found === undefined) throw new Error(`node ${host.name} cannot be read at Consul`);
-    const { wanted, problem: why } = keptWrite(host, found, this.#openGateways?.names() ?? []);
+    const { wanted, problem: why } = keptWrite(host, found, this.#openGateways.names());
     const what = `node ${host.name}`;
     if (why === undefined) this.refusals.delete(name);
     else if (

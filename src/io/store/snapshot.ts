@@ -38,7 +38,17 @@ export interface PresentRows {
 /** SQLite reads so many whole rows in some tenths of a millisecond. */
 const rowsPerPage = 64;
 
-/** Reads the present rows, and puts back those that writes have replaced since it was taken. */
+/**
+ * Reads the present rows, and puts back those that writes have replaced since it was taken.
+ *
+ *                         store          snapshot keeps   snapshot shows
+ *     take the snapshot   a=1 b=1        nothing          a=1 b=1
+ *     PUT b=2             a=1 b=2        b=1              a=1 b=1
+ *     PUT b=3, PUT c=1    a=1 b=3 c=1    b=1, no c        a=1 b=1
+ *
+ * SQLite's own snapshots would not do: a slow reader would pin the log, they would show the unflushed commit, and `-dev` has no
+ * second connection.
+ */
 export class StoreSnapshot implements Snapshot {
   /** By kind, with holes. */
   readonly tableIndexes: readonly number[];

@@ -21,6 +21,9 @@ const expiredAtOnce = 128;
 /**
  * The sessions of the groups that this server leads. The leader's timers belong to its ballot, and expiries are decided in that
  * ballot's drafts (rule 12). Otherwise a deposed leader could end a session that its successor has just renewed.
+ *
+ * What the next leader must know is replicated: intents, lock-delays, and a session's behavior beside each lock. Timers are not. A
+ * renewal waits for a majority, so every later leader starts its timers after the client asked.
  */
 export class GroupSessions {
   readonly #options: GroupSessionsOptions;

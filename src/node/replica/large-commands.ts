@@ -30,6 +30,9 @@ export interface LargeCommandsOptions {
 /**
  * Commands that write very many registers: a restore, and the deletion of a large tree. They are not decided in the batch that
  * brought them. The drive loop gives each a transaction of its own, in which it pauses for readers.
+ *
+ * SQLite cannot pause in a commit or a checkpoint, so a second thread runs the statements (src/io/store/sqlite/sliced.ts). Several
+ * commits would let writers continue too, but a reader or a crash could then find half a restore.
  */
 export class LargeCommands {
   readonly #options: LargeCommandsOptions;

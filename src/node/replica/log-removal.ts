@@ -36,6 +36,8 @@ export interface LogRemovalOptions {
  *    if the gateway that it joins has.
  * 3. A month after all members have agreed, each gateway removes the logs. From then on it refuses every message of a
  *    gateway that has not agreed.
+ *
+ * A watermark of stamps would not do, since the stamp of a relayed record is Consul's index.
  */
 export class LogRemoval {
   readonly #options: LogRemovalOptions;
