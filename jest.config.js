@@ -36,7 +36,10 @@ const shared = {
 };
 
 export default {
+  // `npm run coverage` sees what runs inside Jest, the simulator included. It does not see the processes that a test starts.
   coverageProvider: 'v8',
+  collectCoverageFrom: ['{src,compat,migration,daemon,cli}/**/*.ts'],
+  coverageReporters: ['text-summary', 'html', 'json'],
   // Ends a test that hangs. It is no measure of speed: a busy machine may be ten times slower than an idle one.
   testTimeout: 180_000,
   // One more than there are cores, because some test is always waiting for a process or a timer.

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
+import { TailRun } from '../../migration/replication/tail-run.ts';
 import { Comparison } from '../../migration/replication/cutover/comparison.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
@@ -267,6 +268,29 @@ describe('the cutover of a large catalog', () => {
       expect([outputAt(other, 98), outputAt(other, 99)]).toEqual(['direct', 'client']);
       for (let n = 60; n < 80; n++) expect(getService(other.store, node(n).Node, 'new')).toBeDefined();
       for (let n = 80; n < 90; n++) expect(getService(other.store, node(n).Node, `s${n}`)).toBeUndefined();
+    };
+    await play(script, 0, { ...plan, migratesCatalog: true });
+  });
+
+  test('says that direct registrations may be missing if it cannot look for them after the step', async () => {
+    const script = async (scene: Scene): Promise<void> => {
+      const { fleet, owner, pass } = scene;
+      await fill(scene);
+      watchPauses(() => {
+        for (let n = 60; n < 90; n++)
+          direct(scene, 'register', { ...node(n), Service: { ID: 'new', Service: `s${n}` } });
+      });
+      jest.spyOn(TailRun.prototype, 'closeCatalog').mockRejectedValue(new Error('Consul is silent'));
+      let report: StepReport | undefined;
+      cutOver(scene, owner, catalog, (made) => (report = made));
+      await pass(20_000);
+      expect(report?.directWrites).toMatch(/may be missing \(.*Consul is silent.*repeat them at a gateway/);
+      for (let n = 60; n < 90; n++) {
+        const body = JSON.stringify({ ...node(n), Service: { ID: 'new', Service: `s${n}` } });
+        send(scene, owner, 'PUT', '/v1/catalog/register', body, () => {});
+      }
+      await pass(5000);
+      expect(fleet.up.filter(({ store }) => !getService(store, node(89).Node, 'new'))).toEqual([]);
     };
     await play(script, 0, { ...plan, migratesCatalog: true });
   });

@@ -1,6 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { moveAuthority, type MoveOutcome } from '../../../migration/steps/authority-move.ts';
+import {
+  moveAuthority,
+  type MoveActions,
+  type MoveOutcome,
+} from '../../../migration/steps/authority-move.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../support/live-gateway.ts';
 import { chanceOf, FleetModel, names, type FleetModelOptions } from './model-fleet.ts';
@@ -95,6 +99,39 @@ describe('a move of authority', () => {
       },
     );
     expect(outcome.kind).toBe(kind);
+  });
+
+  test.each<[string, Phase, (actions: MoveActions) => Partial<MoveActions>]>([
+    ['no gateway compares with Consul', 'local-reads', () => ({ copier: undefined })],
+    ['no gateway compares with Consul', 'local-reads', () => ({ copier: 'left-out' })],
+    [
+      'still had 2 writes under way',
+      'local-reads',
+      (actions) => ({ pause: async (...args) => ({ ...(await actions.pause(...args)), open: 2 }) }),
+    ],
+    [
+      'could be replicated to Consul in time',
+      'cutover',
+      () => ({ drainReverse: (_, isPaused) => Promise.resolve({ drained: !isPaused, contested: 0 }) }),
+    ],
+    [
+      '3 keys were written directly at Consul',
+      'cutover',
+      () => ({
+        drainReverse: (_, isPaused) => Promise.resolve({ drained: true, contested: isPaused ? 3 : 0 }),
+      }),
+    ],
+  ])('is called off with "%s", and writes go on in %s', async (why, phase, fault) => {
+    const fleet = fleetOf({ ...quick, phase });
+    const from = ruleOf('kv', 'app/', phase, { step: 5, term: 1 });
+    const to = phase === 'cutover' ? 'local-reads' : 'cutover';
+    const actions = fleet.actions();
+    const outcome = await moveAuthority(
+      { of: 'kv', prefix: 'app/', from, to, writePauseMsMax },
+      { ...actions, ...fault(actions) },
+    );
+    expect(outcome).toMatchObject({ kind: 'called-off', why: expect.stringContaining(why) });
+    expect([fleet.phase, names.filter((name) => fleet.isHeld(name))]).toEqual([phase, []]);
   });
 
   test('is called off if clients would see indexes fall', async () => {
