@@ -1,6 +1,3 @@
-import { mkdtempSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { must } from '../../src/kernel/assert.ts';
 import { gatewayCommand } from '../../test/support/gateway-process.ts';
 import { fleetFile } from '../../test/support/reference/grapevine.ts';
@@ -10,12 +7,11 @@ import type { Drill } from './drill.ts';
 import { inTurn } from './server-drills.ts';
 
 function startingWith(commit: string): Pick<Drill, 'isOfOneMachine' | 'hasNoConsulRow' | 'fleet'> {
-  let program: readonly string[] | undefined;
   return {
     isOfOneMachine: false,
     hasNoConsulRow: true,
     fleet: {
-      program: () => (program ??= releasedProgram(commit, mkdtempSync(join(tmpdir(), 'release-')))),
+      program: () => releasedProgram(commit),
       // Earlier releases do not know the key `regional`.
       prepare(machine) {
         if (machine.isServer)
@@ -25,8 +21,10 @@ function startingWith(commit: string): Pick<Drill, 'isOfOneMachine' | 'hasNoCons
   };
 }
 
+/** As the manual says: SIGTERM would make a light agent leave. */
 async function upgrade(machine: Machine): Promise<void> {
-  await machine.terminate();
+  machine.signal(machine.isServer ? 'SIGTERM' : 'SIGALRM');
+  await machine.process.exited();
   const at = machine.command.findIndex((word) => word === 'agent' || word === 'swap');
   machine.command = [...gatewayCommand(), ...machine.command.slice(at)];
   await machine.restart();

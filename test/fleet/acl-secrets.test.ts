@@ -1,6 +1,5 @@
 import { createSign, generateKeyPairSync } from 'node:crypto';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
@@ -186,8 +185,7 @@ describe('a fleet with servers and a gateway that is none', () => {
 (hasCommit('c53e2d5') ? test : test.skip)(
   'tokens of a version that stored plain secrets work during an upgrade, and are sealed after it',
   async () => {
-    const place = await mkdtemp(join(tmpdir(), 'grapevine-test-acl-'));
-    const program = releasedProgram('c53e2d5', place);
+    const program = releasedProgram('c53e2d5');
     const fleet = await FleetProcess.start({
       detectsFailures: true,
       regions: ['eu', 'us'],
@@ -220,7 +218,6 @@ describe('a fleet with servers and a gateway that is none', () => {
       }
     } finally {
       await fleet.close();
-      await rm(place, { recursive: true, force: true });
     }
   },
   300_000,

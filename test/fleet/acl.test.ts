@@ -1,8 +1,5 @@
 import { createSign, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { FleetProcess, memberStatus, newKey } from '../support/fleet-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 
@@ -234,14 +231,13 @@ describe('access control lists are not written', () => {
   (hasCommit('de4e47c') ? test : test.skip)(
     'before every gateway enforces them, and one that does not cannot join afterwards',
     async () => {
-      const place = await mkdtemp(join(tmpdir(), 'grapevine-test-acl-'));
       const fleet = await FleetProcess.start({
         detectsFailures: true,
         regions: ['eu'],
         config: { acl: { enabled: true } },
       });
       try {
-        const program = releasedProgram('de4e47c', place);
+        const program = releasedProgram('de4e47c');
         const older = await fleet.add({
           name: 'g2',
           region: 'us',
@@ -265,7 +261,6 @@ describe('access control lists are not written', () => {
         expect(members.filter(({ Status }) => Status === 1).map(({ Name }) => Name)).toEqual(['g1']);
       } finally {
         await fleet.close();
-        await rm(place, { recursive: true, force: true });
       }
     },
     240_000,

@@ -69,7 +69,7 @@ testWithRelease(
     const old = await fleet.add({
       name: 'g4',
       region: 'eu',
-      program: releasedProgram('de4e47c', fleet.place),
+      program: releasedProgram('de4e47c'),
     });
     await g2.putKey('by/new', '1');
     await old.untilKey('by/new', '1');

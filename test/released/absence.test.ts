@@ -29,7 +29,7 @@ testWithRelease(
     const old = await fleet.add({
       name: 'g2',
       region: 'us',
-      program: [...env, ...releasedProgram(commit, place)],
+      program: [...env, ...releasedProgram(commit)],
     });
     await fleet.untilTogether();
     await fleet.delegate('g2/', 'g2');

@@ -1,6 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
@@ -30,7 +27,6 @@ async function ask(url: string, method: string, path: string, body?: string, tok
 const describeMixed = hasCommit(commit) ? describeRealConsul : describe.skip;
 
 describeMixed(`a gateway of ${commit}, which looks at no rights, while a Consul with ACLs is moved`, () => {
-  let place: string;
   let consul: RealConsul;
   let fleet: FleetProcess;
   let [now, old]: FleetGateway[] = [];
@@ -51,7 +47,6 @@ describeMixed(`a gateway of ${commit}, which looks at no rights, while a Consul 
   const atConsul = async (): Promise<string> => (await ask(consul.url, 'GET', '/v1/kv/app/written?raw')).text;
 
   beforeAll(async () => {
-    place = await mkdtemp(join(tmpdir(), 'grapevine-test-rights-'));
     consul = await startRealConsul({
       config: {
         acl: { enabled: true, default_policy: 'deny', tokens: { master: management, default: management } },
@@ -68,13 +63,12 @@ describeMixed(`a gateway of ${commit}, which looks at no rights, while a Consul 
       },
     });
     now = await fleet.add({ name: 'g1', region: 'eu', config: { bootstrap: true } });
-    old = await fleet.add({ name: 'g2', region: 'eu', program: releasedProgram(commit, place) });
+    old = await fleet.add({ name: 'g2', region: 'eu', program: releasedProgram(commit) });
     await fleet.until('the gateways know each other', async () => (await now!.members()).size === 2);
   });
   afterAll(async () => {
     await fleet?.close();
     await consul?.stop();
-    await rm(place, { recursive: true, force: true });
   });
 
   test('is named, and keeps a step from opening keys unless the order names them', async () => {

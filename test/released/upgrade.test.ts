@@ -1,5 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
@@ -23,7 +21,6 @@ const commits = ['de4e47c', '64beaa3b'];
 const describeUpgrade = commits.every(hasCommit) ? describe : describe.skip;
 
 describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway after the other', (commit) => {
-  let place: string;
   let fleet: FleetProcess;
   let old: readonly string[];
   let session: string;
@@ -32,8 +29,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   const written = new Map<string, string>();
 
   beforeAll(async () => {
-    place = await mkdtemp(join(tmpdir(), 'grapevine-test-upgrade-'));
-    old = releasedProgram(commit, place);
+    old = releasedProgram(commit);
     fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us'], program: old });
     await fleet.delegate('us/', 'g2');
     const g1 = fleet.gateway('g1');
@@ -44,7 +40,6 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   afterAll(async () => {
     await lightAgent?.stop();
     await fleet?.close();
-    await rm(place, { recursive: true, force: true });
   }, 60_000);
 
   /** Each gateway writes into each zone; waits until all have all that was ever written. */
@@ -185,22 +180,19 @@ for (const commit of withGroups)
 
 function mixedMigration(commit: string): void {
   const base = '/v1/grapevine/migration';
-  let place: string;
   let old: readonly string[];
   let consul: RealConsul;
   let source: FleetClient;
   let fleet: FleetProcess;
 
-  beforeAll(async () => {
-    place = await mkdtemp(join(tmpdir(), 'grapevine-test-upgrade-'));
-    old = releasedProgram(commit, place);
-  }, 60_000);
+  beforeAll(() => {
+    old = releasedProgram(commit);
+  });
   afterEach(async () => {
     source?.close();
     await fleet?.close();
     await consul?.stop();
   }, 60_000);
-  afterAll(() => rm(place, { recursive: true, force: true }));
 
   /** The command goes to g2, which forwards it to g1. Only the gates that need a day of evidence or a rehearsal are skipped. */
   async function step(kind: string, phase: string): Promise<void> {
@@ -278,7 +270,7 @@ describeDowngrade('a group that is downgraded to 0.3 as the manual says', () => 
 
   test('keeps its keys and a lock', async () => {
     fleet = await FleetProcess.start({ regions: ['eu', 'eu', 'eu'], isGroup: true });
-    const program = releasedProgram('f88db4f2', await mkdtemp(join(fleet.place, 'old-')));
+    const program = releasedProgram('f88db4f2');
     await fleet.untilTolerant();
     const g1 = fleet.gateway('g1');
     await g1.json('/v1/catalog/register', { Node: 'host', Address: '192.0.2.1' });

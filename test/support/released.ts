@@ -1,5 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { symlinkSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot } from './agent-process.ts';
 
@@ -9,15 +10,38 @@ export function hasCommit(commit: string): boolean {
 }
 
 /**
- * The command line that runs `grapevine` as of an earlier commit, with the packages of today. Its sources are put into
- * `directory`, which is empty.
+ * The command line that runs `grapevine` as of an earlier commit. That commit's own build makes the program, with the packages
+ * that are installed at its first use. It is kept beside those packages, until `npm ci` removes it.
  */
-export function releasedProgram(commit: string, directory: string): readonly string[] {
+export function releasedProgram(commit: string): readonly string[] {
+  const cache = join(projectRoot(), 'node_modules/.cache/releases');
+  const release = join(cache, commit);
+  if (!existsSync(release)) {
+    mkdirSync(cache, { recursive: true });
+    const built = mkdtempSync(`${release}-`);
+    try {
+      build(commit, built);
+      renameSync(built, release);
+    } catch (error) {
+      rmSync(built, { recursive: true });
+      // Another test file may have built the same release meanwhile.
+      if (!existsSync(release)) throw error;
+    }
+  }
+  return [process.execPath, join(release, 'dist/bin/grapevine.js')];
+}
+
+function build(commit: string, into: string): void {
   const root = projectRoot();
-  const sources = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
-  execFileSync('tar', ['x', '-C', directory], { input: sources });
-  const packages = join(root, 'node_modules');
-  symlinkSync(packages, join(directory, 'node_modules'));
-  const tsx = `file://${join(packages, 'tsx/dist/loader.mjs')}`;
-  return [process.execPath, '--import', tsx, join(directory, 'bin/grapevine.ts')];
+  const sources = mkdtempSync(join(tmpdir(), 'grapevine-test-release-'));
+  try {
+    const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
+    execFileSync('tar', ['x', '-C', sources], { input: archive });
+    symlinkSync(join(root, 'node_modules'), join(sources, 'node_modules'));
+    execFileSync('npm', ['run', 'build'], { cwd: sources, stdio: 'pipe' });
+    // Release 0.1 reads its pages from `ui`.
+    execFileSync('cp', ['-R', 'dist', 'ui', 'package.json', into], { cwd: sources });
+  } finally {
+    rmSync(sources, { recursive: true });
+  }
 }
