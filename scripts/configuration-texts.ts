@@ -146,7 +146,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'migration.limits.connections': [
     'Most connections to Consul for this gateway itself, and as many for its clients. Consul allows ' +
-      '`http_max_conns_per_client` from one address.',
+      '`http_max_conns_per_client` from one address. Without this key, blocking queries [may take more](migration.md#load-on-consul).',
     '`64`',
   ],
   'migration.limits.timeout': ['How long Consul may take for an answer.', '`30s`'],
@@ -287,7 +287,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ca_path: ['As `tls.defaults.ca_path`.', ''],
   cert_file: ['As `tls.defaults.cert_file`.', ''],
   key_file: ['As `tls.defaults.key_file`.', ''],
-  tls_min_version: ['As `tls.defaults.tls_min_version`.', '`tls12`'],
+  tls_min_version: ['As `tls.defaults.tls_min_version`, in the older words.', '`tls12`'],
   ...Object.fromEntries(
     ['', 'tls.defaults.'].flatMap((block) => [
       [
@@ -385,7 +385,12 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   serf_wan_allowed_cidrs: ['Networks that members of the WAN may have addresses in.', 'all'],
   disable_coordinates: ['This node gets no coordinate, so that `?near=_agent` does not sort.', '`false`'],
   ...gossipTexts('gossip_lan', lanProfile),
-  ...gossipTexts('gossip_wan', wanProfile),
+  ...Object.fromEntries(
+    Object.entries(gossipTexts('gossip_wan', wanProfile)).map(([name, [, byDefault]]) => [
+      name,
+      ['As in `gossip_lan`, between datacenters.', byDefault],
+    ]),
+  ),
   'performance.leave_drain_time': ['How long a gateway that leaves still answers requests.', '`5s`'],
   'performance.rpc_hold_timeout': ['How long a request waits for an owner that cannot be reached.', '`7s`'],
 

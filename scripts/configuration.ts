@@ -1,4 +1,3 @@
-import { readFileSync, writeFileSync } from 'node:fs';
 import { agentOptions, flagKeys } from '../cli/agent/agent-flags.ts';
 import { fragmentSchema } from '../compat/config/config-schema.ts';
 import { reloadableKeys } from '../compat/config/reload.ts';
@@ -6,6 +5,7 @@ import { keysOf, type ConfigKey } from '../compat/config/schema-keys.ts';
 import { shapeOf } from '../compat/config/schema-kinds.ts';
 import { checkSchema, serviceSchema } from '../compat/config/schema-service.ts';
 import { keyTexts } from './configuration-texts.ts';
+import { writePage } from './generated-page.ts';
 
 // Writes docs/configuration.md from the schema of configuration files, from the flags, and from configuration-texts.ts. A key
 // without a text is an error, and so is a text without a key. With `--check` it writes nothing, and fails when the file is
@@ -30,21 +30,39 @@ const problems = [
     .map((name) => `${name} is not a key with an effect`),
 ];
 
-function isReloaded(name: string): boolean {
-  return reloadableKeys.some((key) => name === key || name.startsWith(`${key}.`));
+function reloadMark(name: string): string {
+  return reloadableKeys.some((key) => name === key || name.startsWith(`${key}.`)) ? ' *Reload.*' : '';
 }
+
+/** The kinds as error messages name them, and shorter for a table. */
+const shortKinds: readonly (readonly [RegExp, string])[] = [
+  [/^an? /, ''],
+  [/(?<=duration|template) such as .*/, ''],
+  [/^true or false/, 'boolean'],
+  [/^whole number/, 'integer'],
+  [/^port number.*/, 'port'],
+  [/^list of strings/, 'strings'],
+  [/^object whose values are strings/, 'map of strings'],
+];
 
 function row({ name, kind }: ConfigKey): string {
   const [meaning, byDefault] = keyTexts[name] ?? ['', ''];
-  // The examples of error messages stand once, above the table.
-  const short = kind.replace(/^an? /, '').replace(/(?<=duration|template) such as .*/, '');
-  return `| \`${name}\` | ${short.replaceAll('|', '\\|')} | ${byDefault} | ${meaning} | ${isReloaded(name) ? 'reload' : ''} |`;
+  const short = shortKinds.reduce((text, [long, shorter]) => text.replace(long, shorter), kind);
+  return `| \`${name}\` | ${short.replaceAll('|', '\\|')} | ${byDefault} | ${meaning}${reloadMark(name)} |`;
 }
 
-const flagRows = agentOptions().map((option) => {
-  const key = flagKeys()[option.attributeName()] ?? '';
-  return `| \`-${option.name()}\` | \`${key}\` | ${option.description.replaceAll('|', '\\|')} |`;
+/** The key that this one is another spelling of. Undefined: it has a meaning of its own. */
+const newerKeyOf = ({ name }: ConfigKey): string | undefined =>
+  /^(?:Older spelling of|As(?= `tls)) (`[\w.]+`)\.$/.exec(keyTexts[name]?.[0] ?? '')?.[1];
+
+const spellingRows = meant.flatMap((key) => {
+  const newer = newerKeyOf(key);
+  return newer === undefined ? [] : [`| \`${key.name}\` | ${newer}${reloadMark(key.name)} |`];
 });
+
+const flagRows = agentOptions().map(
+  (option) => `| \`-${option.name()}\` | \`${flagKeys()[option.attributeName()] ?? ''}\` |`,
+);
 
 const text = `# Configuration
 
@@ -86,17 +104,24 @@ gateway, and names the keys that have no effect.
 
 ## Reload
 
-SIGHUP, \`consul reload\` and \`PUT /v1/agent/reload\` read the files again. The keys marked *reload* below take effect at once,
+SIGHUP, \`consul reload\` and \`PUT /v1/agent/reload\` read the files again. The keys marked *Reload* below take effect at once,
 and so do the certificate files of HTTPS. Changes of other keys are named in the log and wait for a restart, as in Consul.
 If anything is wrong, the running configuration stays, and the log says why.
 
 ## Keys
 
-${meant.length} keys have an effect. Those under \`grapevine\` and \`migration\` are not Consul's.
+${meant.length} keys have an effect. Those under \`grapevine\` and \`migration\` are not Consul's. A port of -1 is turned off.
 
-| key | kind | default | meaning | |
-| --- | --- | --- | --- | --- |
-${meant.map(row).join('\n')}
+| key | kind | default | meaning |
+| --- | --- | --- | --- |
+${meant
+  .filter((key) => newerKeyOf(key) === undefined)
+  .map(row)
+  .join('\n')}
+
+| older spelling | means |
+| --- | --- |
+${spellingRows.join('\n')}
 
 A service has these fields: ${fieldsOf(serviceSchema)}.
 
@@ -139,21 +164,14 @@ light agents (\`verify_outgoing\`, \`verify_server_hostname\`).
 ## Flags of \`grapevine agent\`
 
 Flags may have one dash or two, and a space or \`=\` before the value. There are also \`-dev\`, \`-config-file\`, \`-config-dir\`,
-\`-config-format\` and \`-hcl\`.
+\`-config-format\` and \`-hcl\`. \`grapevine help agent\` describes each flag.
 
-| flag | key | meaning |
-| --- | --- | --- |
+| flag | key |
+| --- | --- |
 ${flagRows.join('\n')}
 `;
 
 if (problems.length > 0) {
   console.error(problems.join('\n'));
   process.exitCode = 1;
-} else if (process.argv.includes('--check')) {
-  if (readFileSync(file, 'utf8') !== text) {
-    console.error(`${file} is out of date: run "npm run docs"`);
-    process.exitCode = 1;
-  }
-} else {
-  writeFileSync(file, text);
-}
+} else await writePage(file, text);

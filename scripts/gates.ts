@@ -1,10 +1,10 @@
-import { readFileSync, writeFileSync } from 'node:fs';
 import { reportGateTexts, stepGateTexts } from '../migration/gates/gate-texts.ts';
 import { gateRulesOf } from '../migration/gates/gates.ts';
 import { localReadsGateNames } from '../migration/report/gates.ts';
 import { msText } from '../migration/report/number-text.ts';
 import { defaultThresholds, type GateLimits } from '../migration/report/thresholds.ts';
 import { phases, type MigrationKind, type Phase } from '../src/state/migration/phases.ts';
+import { writePage } from './generated-page.ts';
 
 // Writes docs/gates.md from the table of gates and their texts. With `--check` it writes nothing, and fails when the file is out
 // of date.
@@ -73,10 +73,4 @@ ${Object.entries(reportGateTexts)
   .join('\n')}
 `;
 
-if (!process.argv.includes('--check')) {
-  writeFileSync(file, text);
-  console.log(`Wrote ${file}.`);
-} else if (readFileSync(file, 'utf8') !== text) {
-  console.error(`${file} is out of date: run \`npm run docs\`.`);
-  process.exitCode = 1;
-}
+await writePage(file, text);

@@ -36,10 +36,15 @@ test('every metric of a gateway says what it is, under its kind', async () => {
   const gateway = await startGateway({ config: { telemetry } });
   try {
     const docs = readFileSync(join(projectRoot(), 'docs/metrics.md'), 'utf8');
-    const dotted = [...docs.matchAll(/^\| `([\w.-]+)` \|/gm)].flatMap(([, name = '']) => [
-      name,
-      name.replace('.lan_', '.wan_'),
-    ]);
+    const namesIn = (text: string, pattern: RegExp) =>
+      [...text.matchAll(pattern)].map(([, name = '']) => name);
+    const ofGossip = namesIn(/^## Of gossip$[^#]+/m.exec(docs)?.[0] ?? '', /`(\w+)`/g);
+    const dotted = [
+      ...namesIn(docs, /^\| `([\w.-]+)` \|/gm),
+      ...ofGossip
+        .flatMap((name) => [name, name.replace('lan_', 'wan_')])
+        .map((name) => `grapevine.gossip.${name}`),
+    ];
     const shown = await families(gateway);
     expect(shown.size).toBeGreaterThan(100);
     for (const [name, { type, help }] of shown) {
