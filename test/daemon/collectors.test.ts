@@ -85,6 +85,8 @@ async function use(agent: AgentProcess): Promise<void> {
   await get('/v1/catalog/service/web%20api');
   await get('/v1/health/service/web%20api');
   await get('/v1/agent/self');
+  // The harness waits for Consul with this request, so the gateway must get it too.
+  await get(`/v1/internal/ui/node/${agent.nodeName}`);
   await put('/v1/catalog/deregister', '{"Node":"other"}');
   for (const [type, name] of [
     ['A', 'other.node.consul'],

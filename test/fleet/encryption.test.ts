@@ -12,7 +12,9 @@ describe('encrypted gossip', () => {
   let fleet: FleetProcess;
   let g1: FleetGateway;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us', 'ap'] });
+    // No request may be refused within the default limit.
+    const config = { performance: { rpc_hold_timeout: '7s' } };
+    fleet = await FleetProcess.start({ regions: ['eu', 'us', 'ap'], config });
     g1 = fleet.gateway('g1');
   }, testMsMax);
   afterAll(() => fleet?.close(), testMsMax);

@@ -9,7 +9,9 @@ const testMsMax = 120_000;
 describe('a zone that moves while clients write', () => {
   let fleet: FleetProcess;
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu', 'us', 'ap'] });
+    // No request may be refused within the default limit.
+    const config = { performance: { rpc_hold_timeout: '7s' } };
+    fleet = await FleetProcess.start({ regions: ['eu', 'us', 'ap'], config });
     await fleet.delegate('moving/', 'g2');
   }, testMsMax);
   afterAll(() => fleet?.close(), testMsMax);

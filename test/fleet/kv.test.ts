@@ -143,7 +143,8 @@ describe('keys of several owners, through any gateway', () => {
           watch.on('error', reject);
           watch.on('change', (data: { Value: string } | undefined) => {
             const value = data?.Value ?? '';
-            if (value !== '') seen.push(value);
+            if (value === '') return;
+            seen.push(value);
             if (value === 'last') resolve();
             else void writer.kv.set('us/watched', value === '3' ? 'last' : `${Number(value) + 1}`);
           });

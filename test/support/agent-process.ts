@@ -74,7 +74,7 @@ export interface AgentProgram {
   readonly namePrefix: string;
   readonly startMsMax: number;
   /** Whether it serves, where its own node's health does not tell. */
-  readonly isServing?: (url: string, signal: AbortSignal) => Promise<boolean>;
+  readonly isServing?: (url: string, signal: AbortSignal, nodeName: string) => Promise<boolean>;
 }
 
 /** Starts the program and waits until it serves: a leader is known and its node's serfHealth is there. */
@@ -222,7 +222,7 @@ class RunningAgent implements AgentProcess {
       try {
         const { isServing } = this.#program;
         if (isServing !== undefined) {
-          if (await isServing(this.url, signal)) return;
+          if (await isServing(this.url, signal, this.nodeName)) return;
           await new Promise((resolve) => setTimeout(resolve, 50));
           continue;
         }

@@ -18,7 +18,13 @@ export function startGateway(options: AgentOptions = {}): Promise<GatewayProcess
       startMsMax: 30_000,
       // The catalog of one that migrates is the source's, which knows nothing of this node.
       ...(options.config !== undefined && 'migration' in options.config ? { isServing: isMigrating } : {}),
-      args: (configFile) => [...before, 'agent', '-server', '-bootstrap', `-config-file=${configFile}`],
+      args: (configFile) => [
+        ...before,
+        'agent',
+        '-server',
+        ...(options.config !== undefined && 'bootstrap' in options.config ? [] : ['-bootstrap']),
+        `-config-file=${configFile}`,
+      ],
       config: ({ ports, dataDir, nodeName }) => ({
         node_name: nodeName,
         data_dir: dataDir,

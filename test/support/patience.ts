@@ -21,3 +21,6 @@ export const patientMigrationConfig = isPatient
 export const patientFlags: readonly string[] = isPatient
   ? ['-skip=report-staleness', '-skip=report-tail-lag', '-reason=shared-machine']
   : [];
+
+/** For `swap -keep-node`. Consul waits 10 s for a silent member and not 4 s, so the machine's speed does not decide. The drill has the default. */
+export const patientConsulConfig = { gossip_lan: { suspicion_mult: 10 } };

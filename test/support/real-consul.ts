@@ -79,6 +79,7 @@ export async function startRealConsul(options: AgentOptions = {}): Promise<RealC
       command: binary,
       namePrefix: 'consul',
       startMsMax: 60_000,
+      isServing,
       args: (configFile) => ['agent', '-server', '-bootstrap', `-config-file=${configFile}`],
       config: ({ ports, dataDir, nodeName }) => ({
         node_name: nodeName,
@@ -109,6 +110,15 @@ export async function startRealConsul(options: AgentOptions = {}): Promise<RealC
         env: { CONSUL_HTTP_ADDR: agent.url, ...cliOptions.env },
       }),
   });
+}
+
+/** It avoids `/v1/health/node/`, because the gate `consul-servers` would count that read as a client that still asks Consul. */
+async function isServing(url: string, signal: AbortSignal, nodeName: string): Promise<boolean> {
+  const response = await fetch(`${url}/v1/internal/ui/node/${encodeURIComponent(nodeName)}`, { signal });
+  const text = await response.text();
+  if (!response.ok) return false;
+  const { Checks } = JSON.parse(text) as { Checks: { CheckID: string; Status: string }[] };
+  return Checks.some(({ CheckID, Status }) => CheckID === 'serfHealth' && Status === 'passing');
 }
 
 /**

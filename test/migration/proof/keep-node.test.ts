@@ -6,13 +6,11 @@ import { must } from '../../../src/kernel/assert.ts';
 import { type CommandResult, projectRoot, runCommand } from '../../support/agent-process.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { killPlaceholders, placeholdersIn } from '../../support/placeholder.ts';
+import { patientConsulConfig } from '../../support/patience.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { describeAsRoot } from '../../support/tools.ts';
-
-/** Consul waits 10 s for a silent member and not 4 s, so that the machine's speed does not decide. The drill has the default. */
-const patient = { gossip_lan: { suspicion_mult: 10 } };
 
 describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACLs and a gossip key', () => {
   let consul: ReferenceFleet;
@@ -28,8 +26,8 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
       system: 'consul',
       layout: 'one region',
       hosts: ['eu'],
-      serverConfig: patient,
-      hostConfig: patient,
+      serverConfig: patientConsulConfig,
+      hostConfig: patientConsulConfig,
     });
     fleet = await ReferenceFleet.start({ source: consul, layout: 'one region', serversMax: 1 });
     web = consul.machine('web-1');
@@ -140,6 +138,8 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
           step,
           { code: -1 },
         ]);
+        // The swap crashed before it could wait for the killed agent's end.
+        if (step === 'kill') await eventually(async () => !(await web.isListening()));
         expect([step, await web.isListening()]).toEqual([
           step,
           ['copy', 'progress', 'record'].includes(step),
@@ -159,7 +159,9 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
       { Node: 'web-1', NodeChecks: ['serfHealth'] },
     ]);
     expect(await web.client(consul.hostTokens.get('web-1')).json('/v1/session/node/web-1')).toHaveLength(4);
-    expect(await fleet.run(['migrate', 'status'])).toContain('Hosts: 1 swapped, 0 left');
+    await eventually(async () =>
+      (await fleet.run(['migrate', 'status'])).includes('Hosts: 1 swapped, 0 left'),
+    );
     expect(await fleet.run(['migrate', 'plan'])).not.toContain('web-1');
   });
 

@@ -88,7 +88,9 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
       made = await report();
       const { counts = {} } = made.subjects?.rows.find(({ name }) => name === host.name) ?? {};
       const answers = Object.entries(counts).filter(([key]) => key.startsWith('dns:'));
-      return answers.reduce((sum, [, count]) => sum + count, 0) >= requests;
+      return (
+        made.coverage?.absent?.length === 0 && answers.reduce((sum, [, count]) => sum + count, 0) >= requests
+      );
     }, 60_000);
     return made;
   }

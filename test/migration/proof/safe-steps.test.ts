@@ -278,10 +278,11 @@ describeRealConsul('a command that says yes harms no client', () => {
 
   test('status and a metric name a host that joins Consul after the cutover', async () => {
     const agent = await startHost();
+    let status = { code: 0, text: '' };
     await fleet.until('status names the host', async () =>
-      (await cli('status')).text.includes(must(host).consul.nodeName),
+      (status = await cli('status')).text.includes(must(host).consul.nodeName),
     );
-    expect((await cli('status')).code).toBe(3);
+    expect(status.code).toBe(3);
     await fleet.until('the copier counts it', async () => {
       const all = await Promise.all(fleet.gateways.map((each) => each.get('/v1/agent/metrics')));
       return all.some(({ text }) => /hosts\.late","Value":1/.test(text));
