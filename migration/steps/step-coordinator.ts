@@ -1,5 +1,5 @@
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import { finishedText, importedProblem, ruleText } from '../../src/state/migration/commands.ts';
+import { finishedText, importedProblem, isUnchanged, ruleText } from '../../src/state/migration/commands.ts';
 import {
   authorityOf,
   isRehearsalRule,
@@ -128,7 +128,7 @@ export class StepCoordinator {
     if (this.#busy !== undefined) return { refused: `a step is being made: ${this.#busy}`, status: 409 };
     const before = this.#before(of, prefix);
     const step = before.rule?.step ?? 0;
-    if (order.expectStep !== undefined && order.expectStep !== step) {
+    if (order.expectStep !== undefined && !isUnchanged(before.rule, order.expectStep)) {
       return {
         refused: `${what} is at step ${step} now, not at ${order.expectStep}: check the status`,
         status: 409,

@@ -281,6 +281,22 @@ describe('a step of a migration', () => {
     expect([...p.replica.takeTouched()]).toContain(topic.migration);
   });
 
+  test.each<[PhaseRule['of'], string, readonly Phase[], string]>([
+    ['kv', '', ['passthrough'], 'migration'],
+    ['catalog', '', ['passthrough'], 'migration'],
+    ['kv', '', ['passthrough', 'mirror', 'passthrough'], 'refused'],
+    ['kv', '', ['mirror', 'passthrough'], 'refused'],
+    ['kv', 'a/', ['passthrough'], 'refused'],
+  ])(
+    'that saw no rule is overtaken by any step but the first rule of a fleet: %s "%s" after %j',
+    (of, prefix, meanwhile, kind) => {
+      const [p] = fleet('p') as [Gateway];
+      for (const phase of meanwhile)
+        expect(step(p, phase, [p], { of, prefix })).toMatchObject({ kind: 'migration' });
+      expect(step(p, 'mirror', [p], { of, prefix, expectStep: 0 })).toMatchObject({ kind });
+    },
+  );
+
   test("that moves authority needs the heads of all gateways that were told, the owner's included, and their logs", () => {
     const [p, q] = fleet('p', 'q') as [Gateway, Gateway];
     walk(p, 'local-reads', [p, q]);

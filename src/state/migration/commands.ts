@@ -93,13 +93,21 @@ function makeStep(scope: WriteScope, context: MigrationContext, command: Migrati
   return { kind: 'migration', rule };
 }
 
+/**
+ * Whether a rule is as somebody saw it at `expectStep`. A fleet writes its first rules by itself, soon after its start. They only
+ * record that everything is in `passthrough`, so an operator's step that began before them is still valid.
+ */
+export function isUnchanged(held: PhaseRule | undefined, expectStep: number): boolean {
+  const isFirstRule = held?.prefix === '' && held.step === 1 && held.phase === 'passthrough';
+  return expectStep === (held?.step ?? 0) || (expectStep === 0 && isFirstRule);
+}
+
 function stale(
   { of, prefix, expectStep }: MigrationStep | MigrationForget,
   held: PhaseRule | undefined,
 ): Refusal | undefined {
-  const step = held?.step ?? 0;
-  if (step === expectStep) return undefined;
-  const now = held === undefined ? 'it is not there' : `it is in phase ${held.phase}, step ${step}`;
+  if (isUnchanged(held, expectStep)) return undefined;
+  const now = held === undefined ? 'it is not there' : `it is in phase ${held.phase}, step ${held.step}`;
   return refused(
     `${ruleText(of, prefix)} is not as it was when this was asked for (step ${expectStep}): ${now}`,
     409,

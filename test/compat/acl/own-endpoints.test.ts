@@ -172,10 +172,10 @@ describeRealConsul('during a migration', () => {
     client = new FleetClient(gateway.url, { token: root });
     await client.put('/v1/agent/token/default', '{"Token":""}');
     for (const kind of ['kv', 'catalog'])
-      await until(
-        async () =>
-          (await client.put(`${base}migration/step`, JSON.stringify({ prefix: '', kind, phase: 'mirror' })))
-            .status === 200,
+      expect(await client.json(`${base}migration/step`, { prefix: '', kind, phase: 'mirror' })).toMatchObject(
+        {
+          result: 'done',
+        },
       );
     await until(async () =>
       (await client.get(`${base}mirror/held?source=x&kind=check`)).text.includes(secrets.node),
@@ -230,7 +230,8 @@ describeRealConsul('during a migration', () => {
       ).map(({ status }) => status);
     expect(await statuses()).toEqual([403, 403, 403, 403, 403]);
     await client.json(`${base}migration/resume`, {});
-    await client.json(`${base}migration/step`, { prefix: '', phase: 'dual', override: true, reason: 'test' });
+    const toDual = { prefix: '', phase: 'dual', override: true, reason: 'test' };
+    expect(await client.json(`${base}migration/step`, toDual)).toMatchObject({ result: 'done' });
     expect(await statuses()).toEqual([403, 403, 403, 403, 403]);
     expect((await anonymous.put('/v1/txn', txn)).text).toContain('Permission denied');
     anonymous.close();
