@@ -1,7 +1,9 @@
+import { randomUUID } from 'node:crypto';
 import { afterAll, expect, test } from '@jest/globals';
 import type { SharingView } from '../../compat/routes/grapevine/sharing.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { FleetProcess, newKey } from '../support/fleet-process.ts';
+import { gatewayCommand } from '../support/gateway-process.ts';
 
 const fleets: FleetProcess[] = [];
 afterAll(() => Promise.all(fleets.map((fleet) => fleet.close())), 60_000);
@@ -60,4 +62,52 @@ test("a group's next leader goes on with its copies, and its followers go on wit
     'the copy is read-only',
     async () => (await survivor.put('/v1/kv/dc1/mine')).status === 409,
   );
+}, 400_000);
+
+test('a gateway whose clock is ahead serves a copy to a token that is valid by the time of its fleet', async () => {
+  const [encrypt, master] = [newKey(), randomUUID()];
+  const acl = {
+    enabled: true,
+    default_policy: 'deny',
+    tokens: { initial_management: master, default: master },
+  };
+  const one = await FleetProcess.start({
+    regions: ['a'],
+    namePrefix: 'a',
+    encrypt,
+    config: { acl },
+  });
+  fleets.push(one);
+  const config = {
+    retry_join_wan: [one.endpoint('a1', 'wan')],
+    primary_datacenter: 'dc1',
+    acl: { enabled: true },
+  };
+  const two = await FleetProcess.start({
+    regions: ['b', 'b'],
+    datacenter: 'dc2',
+    namePrefix: 'b',
+    encrypt,
+    config,
+  });
+  fleets.push(two);
+  const [node, ...program] = gatewayCommand();
+  const twoHoursAhead = '--import=data:text/javascript,Date.now=(now=>()=>now()+7200000)(Date.now)';
+  const ahead = await two.add({ name: 'b3', region: 'b', program: [node, twoHoursAhead, ...program] });
+  const [a1, b1] = [one.gateway('a1'), two.gateway('b1')];
+  await a1.putKey('global/colour', 'blue');
+  const { SecretID } = await a1.json<{ SecretID: string }>('/v1/acl/token', {
+    Policies: [{ Name: 'global-management' }],
+    ExpirationTTL: '1h',
+  });
+  await a1.json('/v1/grapevine/sharing/share', { Keys: ['global/'], ACL: true });
+  for (const feed of [{ ACL: true }, { Keys: ['global/'] }])
+    await two.until('dc1 is followed', () =>
+      b1.json(`/v1/grapevine/sharing/follow?token=${master}`, { Home: 'dc1', ...feed }).then(() => true),
+    );
+  const read = async (query: string): Promise<string> =>
+    (await ahead.get(`/v1/kv/global/colour?raw&token=${SecretID}${query}`)).text;
+  await two.until('the copy is complete', async () => (await read('')) === 'blue');
+  await one.close();
+  expect(await read('&dc=dc1&stale')).toBe('blue');
 }, 400_000);
