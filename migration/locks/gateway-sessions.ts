@@ -1,6 +1,6 @@
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { askingNode } from '../../compat/routes/asking-node.ts';
-import { decodeSession } from '../../compat/routes/session/decode.ts';
+import { decodeSession, sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { isJsonObject, renderJson } from '../../compat/wire/go-json.ts';
 import { nodeHeader, textType, type ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
@@ -25,8 +25,11 @@ const unregistered = /Missing (node|check)|is in critical state/;
 interface GatewaySession {
   readonly nodeName: string;
   readonly body: Uint8Array;
-  /** The client named neither a node nor a check of the agent, so Consul could also put it on a node of its own. */
-  readonly isImplicit: boolean;
+  /**
+   * Consul may put it on a server's node instead, because the client named neither a node nor a check of the agent. A host's
+   * session also needs a TTL for that, or its locks would outlive the host.
+   */
+  readonly mayUseServer: boolean;
 }
 
 /**
@@ -78,7 +81,7 @@ export class GatewaySessions {
     let reply = await attempt();
     if (isUnregistered(reply) && (await this.#register(session.nodeName))) reply = await attempt();
     const isRefused = reply.status === 403 || isUnregistered(reply);
-    return isRefused && session.isImplicit ? this.#proxy.pass(upstream, signal) : reply;
+    return isRefused && session.mayUseServer ? this.#proxy.pass(upstream, signal) : reply;
   }
 
   /** The session must end with this host, so it never goes to a server's node, or to that of another host with this name. */
@@ -154,7 +157,8 @@ export class GatewaySessions {
     const given = Object.entries(parsed?.ok === true && isJsonObject(parsed.value) ? parsed.value : {});
     const namesNode = given.some(([name, value]) => name.toLowerCase() === 'node' && value !== null);
     const nodeName = ownNodeName(decoded.value.node, gateway);
-    if (nodeName === undefined) return namesNode || !request.header(nodeHeader) ? undefined : 'unattached';
+    const isOfHost = Boolean(request.header(nodeHeader));
+    if (nodeName === undefined) return namesNode || !isOfHost ? undefined : 'unattached';
     const ownChecks = sessionCheckIds(decoded.value).filter((id) => !isMemberCheck(id));
     // A Consul agent may have the same node name. A check that this gateway does not know belongs to that agent.
     if (!ownChecks.every((id) => getCheck(gateway.view, nodeName, id) !== undefined)) return undefined;
@@ -170,8 +174,9 @@ export class GatewaySessions {
       Checks: ids,
       NodeChecks: ids,
     };
-    const isImplicit = ownChecks.length === 0 && !namesNode;
-    return { nodeName, isImplicit, body: Buffer.from(renderJson(renamed)) };
+    const outlivesHost = isOfHost && sessionTtlMs(decoded.value.ttl) === 0;
+    const mayUseServer = ownChecks.length === 0 && !namesNode && !outlivesHost;
+    return { nodeName, mayUseServer, body: Buffer.from(renderJson(renamed)) };
   }
 
   /** Registers a gateway's node at Consul now. From then on the export of the catalog keeps it up to date. */

@@ -10,6 +10,7 @@ import type { FleetClient } from '../../support/fleet-client.ts';
 import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
 import { startLightAgent } from '../../support/light-agent-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { AclCluster } from '../acl/acl-cluster.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 
@@ -261,5 +262,40 @@ describeRealConsul('a new host while Consul is slow', () => {
     for (const body of ['', '{"TTL":"15s"}', '{"Node":null}'])
       expect(await create(body)).toBe('Missing node registration');
     expect(await create(JSON.stringify({ Node: consul.nodeName }))).toContain('"ID"');
+  });
+});
+
+describeRealConsul('a host whose node the migration token may not write at Consul', () => {
+  const cluster = new AclCluster();
+  const started: AgentProcess[] = [];
+  beforeAll(async () => {
+    await cluster.start({ default_policy: 'allow' }, {});
+    const { secret } = await cluster.token('acl = "read" node_prefix "" { policy = "read" }');
+    const gateway = await startGateway({ config: { migration: { source: cluster.url(), token: secret } } });
+    started.push(gateway);
+    started.push(await startLightAgent([gateway.url], { config: { datacenter: 'prod' } }));
+  });
+  afterAll(async () => {
+    for (const each of started.toReversed()) await each.stop();
+    await cluster.stop();
+  });
+
+  test.each([
+    ['', 'Missing node registration'],
+    ['{"Node":null}', 'Missing node registration'],
+    ['{"TTL":"0s"}', 'Missing node registration'],
+    ['{"Checks":[]}', 'Missing node registration'],
+    ['{"TTL":"15s"}', '"ID"'],
+  ])(
+    "gets a session on a server's node only with a TTL, which ends it after the host: %s",
+    async (body, text) => {
+      const answer = await fetch(`${must(started[1]).url}/v1/session/create`, { method: 'PUT', body });
+      expect(await answer.text()).toContain(text);
+    },
+  );
+
+  test("leaves the gateway's own clients their sessions on a server's node, as a load balancer before Consul does", async () => {
+    const answer = await fetch(`${must(started[0]).url}/v1/session/create`, { method: 'PUT' });
+    expect(await answer.text()).toContain('"ID"');
   });
 });
