@@ -60,9 +60,16 @@ const spellingRows = meant.flatMap((key) => {
   return newer === undefined ? [] : [`| \`${key.name}\` | ${newer}${reloadMark(key.name)} |`];
 });
 
-const flagRows = agentOptions().map(
-  (option) => `| \`-${option.name()}\` | \`${flagKeys()[option.attributeName()] ?? ''}\` |`,
-);
+const flags = agentOptions().map((option) => ({
+  flag: option.name(),
+  key: flagKeys()[option.attributeName()] ?? '',
+}));
+const isNamedAsKey = ({ flag, key }: (typeof flags)[number]): boolean =>
+  flag.replaceAll('-', '_') === key.replaceAll('.', '_');
+const plainFlags = flags.filter(isNamedAsKey).map(({ flag }) => `\`-${flag}\``);
+const flagRows = flags
+  .filter((each) => !isNamedAsKey(each))
+  .map(({ flag, key }) => `| \`-${flag}\` | \`${key}\` |`);
 
 const text = `# Configuration
 
@@ -94,7 +101,7 @@ gateway, and names the keys that have no effect.
 - Gossip is encrypted, or stays on loopback. A gateway without a key that is to join others does not start, unless it has
   \`grapevine { allow_plaintext_gossip = true }\`. A gateway that has nobody to join works alone.
 - \`retry_join\` goes on after the first success: a gateway that finds itself alone later tries again.
-- \`acl.enabled = true\` has to stand at every gateway before the first token is made (docs/security.md).
+- \`acl.enabled = true\` must be set at every gateway before the first token is made (docs/security.md).
 - After SIGINT or SIGTERM the exit code is 0, where it is 1 for a server of Consul 1.8.7. A second signal ends the gateway at
   once, with 1.
 - A service with \`connect.sidecar_service\` is registered without the sidecar, with a warning.
@@ -166,7 +173,9 @@ light agents (\`verify_outgoing\`, \`verify_server_hostname\`).
 Flags may have one dash or two, and a space or \`=\` before the value. There are also \`-dev\`, \`-config-file\`, \`-config-dir\`,
 \`-config-format\` and \`-hcl\`. \`grapevine help agent\` describes each flag.
 
-| flag | key |
+These flags set the key of the same name, as \`-data-dir\` sets \`data_dir\`: ${plainFlags.join(', ')}.
+
+| other flags | key |
 | --- | --- |
 ${flagRows.join('\n')}
 `;

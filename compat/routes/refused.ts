@@ -266,13 +266,13 @@ const peeringRoutes: readonly Route[] = [
     'refused',
     '/v1/peering/token',
     { POST: noPeering },
-    'Gateways are to federate by gossip, not by peering: 501.',
+    'Gateways federate by gossip, not by peering: 501.',
   ),
   route(
     'refused',
     '/v1/peering/establish',
     { POST: noPeering },
-    'Gateways are to federate by gossip, not by peering: 501.',
+    'Gateways federate by gossip, not by peering: 501.',
   ),
   route(
     'refused',

@@ -46,5 +46,5 @@ export const consulTexts: MetricTexts = {
   'serf.member.join': counter('How often this gateway saw a member come.'),
   'serf.member.failed': counter('How often this gateway saw a member fail.'),
   'serf.member.left': counter('How often this gateway saw a member leave.'),
-  'memberlist.health.score': gauge("Lifeguard's score of this gateway; 0 is well."),
+  'memberlist.health.score': gauge("Lifeguard's score of this gateway; 0 is healthy."),
 };

@@ -50,7 +50,7 @@ export const fleetTexts: MetricTexts = {
   'grapevine.divergence.found': counter('Registers that differed from those of a peer.'),
   'grapevine.divergence.repaired': counter('Those of them that were repaired.'),
   'grapevine.gossip.health_score': gauge(
-    "Lifeguard's: 0 is well, up to 8 is a gateway that is too slow to judge others.",
+    "Lifeguard's: 0 is healthy, up to 8 is a gateway that is too slow to judge others.",
   ),
   'grapevine.gossip.queue_length': gauge('Messages that wait to be sent.', 'queue'),
   'grapevine.gossip.queue_dropped': counter('Messages that were dropped, and are fetched later.', 'queue'),
@@ -103,7 +103,7 @@ const machines: MetricTexts = {
   swim_coordinate_resets: counter('How often the coordinate began anew.'),
   swim_coordinates_rejected: counter('Coordinates of others that were no use.'),
   swim_queue: gauge('Updates of members that wait to be forwarded.'),
-  swim_health: gauge("Lifeguard's score: 0 is well."),
+  swim_health: gauge("Lifeguard's score: 0 is healthy."),
   replication_applied: counter('Log entries received that were new.'),
   replication_duplicates: counter('Log entries received once more.'),
   replication_deferred: counter('Log entries that had to wait for others.'),

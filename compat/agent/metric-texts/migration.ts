@@ -58,7 +58,7 @@ const texts: MetricTexts = {
   'tail.items': gauge('Keys that are followed.'),
   'tail.held_locks': gauge('Locks that are held at Consul.'),
   'reverse.written': counter('Keys replicated to Consul.'),
-  'reverse.removed': counter('Keys deleted there.'),
+  'reverse.removed': counter('Keys deleted at Consul.'),
   'reverse.batches': counter('Transactions with which that was done.'),
   'reverse.bypass_writes': counter('Keys that somebody had changed at Consul after the cutover.'),
   'reverse.source_lost': counter('Keys that Consul had lost, and got again.'),

@@ -252,7 +252,7 @@ export const operatorRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: 'Healthy (200, else 429) while all gateways live and the owner of the root zone can be reached.',
+    note: 'Healthy (200, else 429) while all gateways are alive and the owner of the root zone can be reached.',
   },
   {
     path: '/v1/operator/autopilot/state',
