@@ -7,7 +7,7 @@ import type { GatewayLink, Move } from '../light/gateway-link.ts';
 import { ownReadHeader } from '../light/protocol.ts';
 import { failure, nodeHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
-import { upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
+import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
@@ -88,7 +88,7 @@ export class GatewayProxy {
     if (from !== undefined)
       this.#options.client.leaveConnections(from, to === undefined ? outageMs : connectionSilenceMsMax);
     if (to === undefined || fault === undefined) return;
-    const writes = left.filter(({ isIdempotent }) => !isIdempotent);
+    const writes = left.filter((journey) => !journey.isIdempotent);
     for (const gateway of new Set(writes.map((write) => write.gateway))) {
       void this.#recovers(gateway, fault).then((recovers) => {
         if (recovers) return;
@@ -126,8 +126,7 @@ export class GatewayProxy {
     try {
       let { body } = given;
       if (body !== undefined && !(body instanceof Uint8Array)) {
-        const length =
-          request.header('content-length') ?? (request.header('transfer-encoding') ? undefined : '0');
+        const length = request.header('content-length');
         // The gateway can then refuse a body that is too large before it has come.
         if (length !== undefined) headers['content-length'] = length;
         if (Number(length) <= repeatableBytesMax) body = await buffer(body);
@@ -195,7 +194,7 @@ export class GatewayProxy {
   ): Promise<GatewayReply | string> {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
-    journey.isIdempotent = request.method === 'GET' || request.path.startsWith('/v1/session/renew/');
+    journey.isIdempotent = isIdempotent(request);
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
       if (gateway === undefined || journey.isCancelled) return noServers;

@@ -32,7 +32,7 @@ import { frontPage, notFoundPage, redirect } from './pages.ts';
 import { ParsingLimits, tooManyBodies } from './parsing-limits.ts';
 import { PlainRequest } from './plain-request.ts';
 import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
-import { readBody } from './request-body.ts';
+import { hasBody, readBody } from './request-body.ts';
 import { cleanPath } from './request-path.ts';
 import { ResultSender, type AfterWait } from './result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
@@ -175,7 +175,7 @@ export class Dispatcher {
       const problem = browserOriginProblem(req.headers, this.#options.pageHosts ?? []);
       if (problem !== undefined) return this.#sender.reply(exchange, failure(403, problem));
     }
-    const answer = (body: Uint8Array): void => {
+    const answer = (body: Uint8Array, stream?: HttpRequest): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
       const held = untilComplete(method, route, context);
       const identify = route.resolvesNoToken === true || isJudgedElsewhere ? () => nobody : this.#callerOf;
@@ -187,6 +187,7 @@ export class Dispatcher {
           rest,
           query,
           body,
+          stream,
           token,
           caller,
           identify,
@@ -196,7 +197,8 @@ export class Dispatcher {
       });
     };
     if (route === unknownRoute && method !== 'GET' && req instanceof PlainRequest) return answer(req.body);
-    if (method === 'GET' || route.streamsBody === true) return answer(noBody);
+    if (method === 'GET') return answer(noBody);
+    if (route.streamsBody === true) return answer(noBody, hasBody(req) ? req : undefined);
     const bytesMax = route.bodyBytesMax?.(context) ?? bodyBytesMaxDefault;
     readBody(req, bytesMax, (outcome) => {
       if (outcome.kind === 'body') {

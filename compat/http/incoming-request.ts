@@ -23,6 +23,7 @@ export class IncomingRequest implements ApiRequest {
   readonly rest: string;
   readonly query: Query;
   readonly body: Uint8Array;
+  readonly stream: AsyncIterable<Uint8Array> | undefined;
   readonly token: string;
   readonly caller: Caller;
   readonly #identify: (token: string) => Caller | Promise<Caller>;
@@ -34,6 +35,7 @@ export class IncomingRequest implements ApiRequest {
     rest: string,
     query: Query,
     body: Uint8Array,
+    stream: AsyncIterable<Uint8Array> | undefined,
     token: string,
     caller: Caller,
     identify: (token: string) => Caller | Promise<Caller>,
@@ -44,6 +46,7 @@ export class IncomingRequest implements ApiRequest {
     this.rest = rest;
     this.query = query;
     this.body = body;
+    this.stream = stream;
     this.token = token;
     this.caller = caller;
     this.#identify = identify;
@@ -51,10 +54,6 @@ export class IncomingRequest implements ApiRequest {
 
   callerNow(): Caller | Promise<Caller> {
     return this.#identify(this.token);
-  }
-
-  get stream(): AsyncIterable<Uint8Array> {
-    return this.#req;
   }
 
   get remoteAddress(): string {

@@ -27,6 +27,12 @@ const receiving = new ByteBudget(128 * 1024 * 1024);
 
 const none = new Uint8Array();
 
+export function hasBody(req: HttpRequest): boolean {
+  if (req instanceof PlainRequest) return req.body.length > 0;
+  const declared = req.headers['content-length'];
+  return declared === undefined ? req.headers['transfer-encoding'] !== undefined : declared !== '0';
+}
+
 /** Reads a body up to a limit. What exceeds the limit is never held in memory. */
 export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: BodyOutcome) => void): void {
   if (req instanceof PlainRequest) {
@@ -41,7 +47,7 @@ export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: Bod
     done({ kind: 'too-large', bytes: declaredBytes });
     return;
   }
-  if (declared === '0' || (declared === undefined && req.headers['transfer-encoding'] === undefined)) {
+  if (!hasBody(req)) {
     done({ kind: 'body', body: none });
     return;
   }

@@ -71,13 +71,14 @@ export function upstreamRequest(request: ApiRequest, highWater: number): Upstrea
     method,
     path: `${encodeKeyPath(request.path)}${raw === '' ? '' : `?${raw}`}`,
     headers,
-    body: body.length > 0 ? body : method === 'GET' ? undefined : streamOf(request),
+    body: body.length > 0 ? body : request.stream,
     blocksMs: method === 'GET' && !strip && blocks(request) ? blocksMs(query.get('wait')) : undefined,
   };
 }
 
-function streamOf(request: ApiRequest): AsyncIterable<Uint8Array> | undefined {
-  return request.header('content-length') === '0' ? undefined : request.stream;
+/** Whether a request may be sent again although it may have arrived: a read, or the renewal of a session. */
+export function isIdempotent({ method, path }: UpstreamRequest): boolean {
+  return method === 'GET' || path.startsWith('/v1/session/renew/');
 }
 
 function blocks(request: ApiRequest): boolean {

@@ -21,8 +21,8 @@ export interface ApiRequest {
   /** The value of a header, by lower-case name. Typed `this` makes it an error to detach the method. */
   header(this: ApiRequest, name: string): string | undefined;
   readonly body: Uint8Array;
-  /** For routes with `Route.streamsBody`: the body, which can be read once. `body` is then empty. */
-  readonly stream?: AsyncIterable<Uint8Array>;
+  /** For routes with `Route.streamsBody`: the body, if there is one. It can be read once, and `body` is then empty. */
+  readonly stream?: AsyncIterable<Uint8Array> | undefined;
   readonly remoteAddress: string;
   /** From ?token=, X-Consul-Token or Authorization: Bearer, in this order; empty when none. */
   readonly token: string;

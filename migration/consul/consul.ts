@@ -8,7 +8,7 @@
 //
 // Invariants:
 // C1. Only requests that a client waits for (`forClient`) bypass the budget. Their number follows the clients' traffic.
-// C2. A write is sent again only after Consul has refused it for its rate, or if it was unsent.
+// C2. A write is sent again only after Consul has refused it for its rate, or if it was unsent. A renewal counts as a read.
 
 import { connectionHint } from '../../compat/text/hints.ts';
 import { tooLarge } from '../../compat/proxy/bodies.ts';

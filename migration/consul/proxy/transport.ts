@@ -1,6 +1,5 @@
 import http from 'node:http';
 import https from 'node:https';
-import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { parseAddress } from '../http/address.ts';
@@ -9,7 +8,7 @@ import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { wholeBody } from '../../../compat/proxy/bodies.ts';
 import { neverConnected } from '../http/retry-policy.ts';
-import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { isIdempotent, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
@@ -158,15 +157,13 @@ export class Transport {
   }
 
   /**
-   * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read.
+   * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read or a renewal.
    */
   async send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
-    const isRead = request.method === 'GET';
-    const streamed = request.body !== undefined && !(request.body instanceof Uint8Array);
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
     const order = staysAtAddress ? [this.health.current] : this.health.order;
-    // Consul may have closed a kept connection just now. So a read tries the first address twice.
-    let open = isRead ? [...order.slice(0, 1), ...order] : order;
+    // Consul may have closed a connection just now. So the first address is tried twice.
+    let open = [...order.slice(0, 1), ...order];
     while (open.length > 0) {
       const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
       const turn = open.indexOf(at);
@@ -178,9 +175,9 @@ export class Transport {
         this.#answered(at);
         return outcome;
       }
-      last = outcome;
+      last = { ...outcome, unsent: last.unsent && outcome.unsent };
       if (signal.aborted || this.#stopping.aborted) return last;
-      if (outcome.code === tooLate || streamed || (!isRead && !outcome.unsent)) break;
+      if (outcome.code === tooLate || !(outcome.unsent || isIdempotent(request))) break;
       if (neverConnected(outcome.code)) this.health.failed(at);
       if (this.health.isInTrouble(at)) open = open.filter((each) => each !== at);
       if (open.length > 0) this.#countMoved();
@@ -207,7 +204,7 @@ export class Transport {
     const watched = this.health.watch(at, blocksMs !== undefined);
     // A write is given up only while Consul cannot have seen it.
     const giveUp = (): void => {
-      if (request.method === 'GET' || !isSent) endWith(movedOn);
+      if (isIdempotent(request) || !isSent) endWith(movedOn);
     };
     watched.signal?.addEventListener('abort', giveUp, { once: true });
     signal.addEventListener('abort', abort, { once: true });
@@ -229,7 +226,7 @@ export class Transport {
     } catch (error) {
       done();
       const code = why ?? codeOf(error);
-      return { kind: 'failed', unsent: !isSent || neverConnected(code), code };
+      return { kind: 'failed', unsent: !isSent, code };
     } finally {
       clearTimeout(timer);
       watched.end();
@@ -305,36 +302,44 @@ function begin(
   return request({ ...options, method, path: `${basePath}${path}`, headers: { ...headers, ...length } });
 }
 
-/** Sends the body, and resolves with the beginning of the response. */
+/** Sends the request once it has a connection, and resolves with the beginning of the response. */
 function answered(
   sent: http.ClientRequest,
   body: UpstreamRequest['body'],
-  /** Called when the connection is made: from then on Consul may see the request. */
-  onConnected: () => void = () => {},
+  /** Until it is called, Consul cannot see the request, and nothing of a streamed body has been read. */
+  onSending: () => void = () => {},
 ): Promise<http.IncomingMessage> {
   return new Promise((resolve, reject) => {
-    sent.once('socket', (socket) => {
-      if (!socket.connecting && !isHandshaking(socket)) onConnected();
-      else socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', onConnected);
-    });
     sent.once('response', resolve);
     // The listener stays after the response, because a later error would otherwise end the process.
     sent.on('error', reject);
-    if (body === undefined || body instanceof Uint8Array) sent.end(body);
-    else
-      Readable.from(body)
-        .on('error', (error) => sent.destroy(error))
-        .pipe(sent);
+    whenConnected(sent, () => {
+      onSending();
+      if (body === undefined || body instanceof Uint8Array) sent.end(body);
+      else
+        Readable.from(body)
+          .on('error', (error) => sent.destroy(error))
+          .pipe(sent);
+    });
+  });
+}
+
+/**
+ * Consul closes a TLS connection that brings no request within 5 s. After a stall, the handshake can still succeed on this side,
+ * with the end of the connection unread behind it. So the event loop first reads once more, which it does between two immediates.
+ */
+function whenConnected(request: http.ClientRequest, send: () => void): void {
+  if (request.reusedSocket) return send();
+  request.once('socket', (socket) => {
+    if (socket instanceof TLSSocket)
+      socket.once('secureConnect', () => setImmediate(() => setImmediate(() => socket.writable && send())));
+    else socket.once('connect', send);
   });
 }
 
 function closeIdle(agent: http.Agent): void {
   for (const sockets of Object.values(agent.freeSockets))
     for (const socket of sockets ?? []) socket.destroy();
-}
-
-function isHandshaking(socket: Socket): boolean {
-  return socket instanceof TLSSocket && [null, 'unknown'].includes(socket.getProtocol());
 }
 
 function targetOf(address: string, settings: SourceSettings): Target {

@@ -111,6 +111,7 @@ export class SourceLinks {
 
 /** As much of a request of `node:http` as the gateway uses. */
 class SimRequest extends EventEmitter {
+  readonly reusedSocket = true;
   readonly #options: http.RequestOptions;
   readonly #ask: AskSource;
   #leave = (): void => {};
@@ -123,7 +124,6 @@ class SimRequest extends EventEmitter {
 
   end(body?: Uint8Array): void {
     const { host, method, path, signal } = this.#options;
-    this.emit('socket', { connecting: false });
     this.#leave = this.#ask(
       String(host).slice(0, -domain.length),
       { method: method as Method, path: String(path), body },

@@ -1,5 +1,6 @@
 import { once } from 'node:events';
-import { createServer, type Socket } from 'node:net';
+import { connect, createServer, type Socket } from 'node:net';
+import { text as textOf } from 'node:stream/consumers';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../support/tcp-gates.ts';
@@ -108,6 +109,67 @@ test('a write that the source cannot have seen goes to another address', async (
   await other.close();
   for (const socket of sockets) socket.destroy();
   silent.close();
+});
+
+/** Sends a request as it is written, and returns the status. `rest` has further headers, the empty line and the body. */
+async function statusOf(request: string, rest = '\r\n'): Promise<string | undefined> {
+  const socket = connect(migrating.http.port, '127.0.0.1');
+  socket.write(`${request} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n${rest}`);
+  return (await textOf(socket)).split(' ')[1];
+}
+
+const renewal = 'PUT /v1/session/renew/00000000-0000-0000-0000-000000000001';
+const chunked = 'Transfer-Encoding: chunked\r\n\r\n';
+const emptyBodies = [
+  ['without a length', '\r\n'],
+  ['with the length 0', 'Content-Length: 0\r\n\r\n'],
+  ['in no chunks', `${chunked}0\r\n\r\n`],
+] as const;
+const writesWithoutBody = [
+  renewal,
+  'PUT /v1/session/destroy/00000000-0000-0000-0000-000000000001',
+  'PUT /v1/kv/empty',
+  'DELETE /v1/kv/gone',
+  'DELETE /v1/newer',
+];
+const bodiesAt = (n: number): readonly string[] =>
+  at(n).seen.flatMap(({ method, body }) => (method === 'GET' ? [] : [body]));
+
+test.each([
+  ...writesWithoutBody.flatMap((request) =>
+    emptyBodies.map(([how, rest]) => [request, how, rest, ''] as const),
+  ),
+  ['POST /v1/newer', 'with a streamed body', `${chunked}2\r\n{}\r\n0\r\n\r\n`, '{}'] as const,
+])('%s %s goes to another address if the first refuses the connection', async (request, _, rest, body) => {
+  await gates[0]?.close();
+  at(1).bend = () => ({ status: 200, body: '[]' });
+  expect([await statusOf(request, rest), bodiesAt(1)]).toEqual(['200', [body]]);
+});
+
+function breakFirstConnection(): void {
+  at(0).bend = (_seen, _res, socket) => {
+    if (bodiesAt(0).length !== 1) return { status: 200, body: '[]' };
+    socket.destroy();
+    return 'handled';
+  };
+  at(1).bend = () => ({ status: 200, body: '[]' });
+}
+
+test.each(emptyBodies)('a renewal %s is sent again after its connection broke', async (_, rest) => {
+  breakFirstConnection();
+  expect(await statusOf(renewal, rest)).toBe('200');
+});
+
+test.each(writesWithoutBody.slice(1))('%s is not sent again after its connection broke', async (request) => {
+  breakFirstConnection();
+  expect([await statusOf(request), bodiesAt(0), bodiesAt(1)]).toEqual(['500', [''], []]);
+});
+
+test('a renewal over a cut link is answered by another address', async () => {
+  await where();
+  gates[0]?.cut();
+  at(1).bend = () => ({ status: 200, body: '[]' });
+  expect([await statusOf(renewal), bodiesAt(1)]).toEqual(['200', ['']]);
 });
 
 test('a blocking query goes on at another address', async () => {
