@@ -78,8 +78,7 @@ export class GatewaySessions {
       const isScoped = reply.status === 403 && allows(request, session.nodeName, 'write');
       return isScoped ? this.#proxy.pass(this.#withOwnToken(renamed), signal) : reply;
     };
-    let reply = await attempt();
-    if (isUnregistered(reply) && (await this.#register(session.nodeName))) reply = await attempt();
+    const reply = await this.#withNode(session.nodeName, attempt);
     const isRefused = reply.status === 403 || isUnregistered(reply);
     return isRefused && session.mayUseServer ? this.#proxy.pass(upstream, signal) : reply;
   }
@@ -95,10 +94,7 @@ export class GatewaySessions {
     const found = wanted && (await consul.forClient.reader.node(nodeName).catch(() => undefined));
     const why = wanted && found?.node && otherOwner(wanted, found);
     if (why) return refusal(`no session can be created on node ${JSON.stringify(nodeName)}: ${why}`);
-    const reply = await this.#proxy.pass(upstream, signal);
-    return isUnregistered(reply) && (await this.#register(nodeName))
-      ? this.#proxy.pass(upstream, signal)
-      : reply;
+    return this.#withNode(nodeName, () => this.#proxy.pass(upstream, signal));
   }
 
   #ofNode(
@@ -179,24 +175,32 @@ export class GatewaySessions {
     return { nodeName, mayUseServer, body: Buffer.from(renderJson(renamed)) };
   }
 
-  /** Registers a gateway's node at Consul now. From then on the export of the catalog keeps it up to date. */
-  async #register(nodeName: string): Promise<boolean> {
+  /** Creates a session, and first registers its node if Consul lacks it. The export of the catalog then keeps that node up to date. */
+  async #withNode(nodeName: string, create: () => Promise<ProxiedReply>): Promise<ProxiedReply> {
+    const reply = await create();
+    if (!isUnregistered(reply)) return reply;
     const { gateway } = this.#context;
     const member = gateway.gateways().find((each) => each.nodeName === nodeName);
     const wanted =
       member === undefined ? lightAgentNode(gateway.view, nodeName) : gatewayNode(gateway.view, member);
-    if (wanted === undefined) return false;
+    if (wanted === undefined) return reply;
     this.#entries.forget();
+    let isAccepted: boolean;
     try {
-      await this.#entries.registerNode(wanted);
-      return true;
+      isAccepted = await this.#entries.registerNode(wanted);
     } catch (error) {
       gateway.log.warn(
         { why: String(error), node: wanted.name },
         'cannot register the node of a session at Consul',
       );
-      return false;
+      return reply;
     }
+    const again = await create();
+    if (isAccepted || !isUnregistered(again) || !textOf(again).includes('Missing node')) return again;
+    return refusal(
+      `${textOf(again).trim()}: Consul refuses to register the node ${JSON.stringify(wanted.name)}. ` +
+        'Check that the migration token has node:write on it',
+    );
   }
 
   #withOwnToken(upstream: UpstreamRequest): UpstreamRequest {

@@ -280,17 +280,18 @@ describeRealConsul('a host whose node the migration token may not write at Consu
     await cluster.stop();
   });
 
+  const refused = /Missing node registration: .* "grapevine-.*the migration token has node:write/;
   test.each([
-    ['', 'Missing node registration'],
-    ['{"Node":null}', 'Missing node registration'],
-    ['{"TTL":"0s"}', 'Missing node registration'],
-    ['{"Checks":[]}', 'Missing node registration'],
-    ['{"TTL":"15s"}', '"ID"'],
+    ['', refused],
+    ['{"Node":null}', refused],
+    ['{"TTL":"0s"}', refused],
+    ['{"Checks":[]}', refused],
+    ['{"TTL":"15s"}', /"ID"/],
   ])(
     "gets a session on a server's node only with a TTL, which ends it after the host: %s",
     async (body, text) => {
       const answer = await fetch(`${must(started[1]).url}/v1/session/create`, { method: 'PUT', body });
-      expect(await answer.text()).toContain(text);
+      expect(await answer.text()).toMatch(text);
     },
   );
 
