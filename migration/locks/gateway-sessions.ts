@@ -197,9 +197,11 @@ export class GatewaySessions {
     }
     const again = await create();
     if (isAccepted || !isUnregistered(again) || !textOf(again).includes('Missing node')) return again;
+    const remedy = isKeptNode(gateway.view, nodeName)
+      ? "the host's placeholder is a live member of Consul"
+      : 'the migration token has node:write on it';
     return refusal(
-      `${textOf(again).trim()}: Consul refuses to register the node ${JSON.stringify(wanted.name)}. ` +
-        'Check that the migration token has node:write on it',
+      `${textOf(again).trim()}: the node ${JSON.stringify(wanted.name)} cannot be registered at Consul. Check that ${remedy}`,
     );
   }
 
