@@ -25,7 +25,7 @@ import {
 import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../http/multiplex/frames.ts';
 import { ReceivedVersions } from '../http/multiplex/versions.ts';
 import { passedHeaders } from '../proxy/replies.ts';
-import type { UpstreamRequest } from '../proxy/upstream-request.ts';
+import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
@@ -140,9 +140,8 @@ export class GatewayClient implements GatewayCalls {
 
   /** Sends a request on an ordinary connection. */
   #send(gateway: string, request: UpstreamRequest, use: Use): Call {
-    const { method, path, headers, body } = request;
-    const length = body instanceof Uint8Array ? { 'content-length': body.length } : {};
-    const outgoing = this.#request(gateway, use, { method, path, headers: { ...headers, ...length } });
+    const { method, path, body } = request;
+    const outgoing = this.#request(gateway, use, { method, path, headers: framedHeaders(request) });
     if (use === 'clients') this.#carry(outgoing, gateway);
     let [isConnected, isCancelled] = [false, false];
     // No error is given: Node throws one that reaches a connection which is back in its pool.
@@ -150,10 +149,16 @@ export class GatewayClient implements GatewayCalls {
       isCancelled = true;
       outgoing.destroy();
     };
+    const isWhole = body === undefined || body instanceof Uint8Array;
+    // A stream is read only now, so that an unsent request can go to another gateway.
+    const connected = (): void => {
+      isConnected = true;
+      if (!isWhole) Readable.from(body).on('error', cancel).pipe(outgoing);
+    };
     const sent = new Promise<Sent>((resolve) => {
       outgoing.once('socket', (socket) => {
-        if (outgoing.reusedSocket) isConnected = true;
-        else socket.once(isTls(gateway) ? 'secureConnect' : 'connect', () => (isConnected = true));
+        if (outgoing.reusedSocket) connected();
+        else socket.once(isTls(gateway) ? 'secureConnect' : 'connect', connected);
       });
       outgoing.once('response', (stream) => {
         const reply = { status: stream.statusCode ?? 500, headers: passedHeaders(stream.rawHeaders) };
@@ -164,8 +169,7 @@ export class GatewayClient implements GatewayCalls {
         resolve({ kind: 'failed', unsent: !isConnected, why });
       });
     });
-    if (body === undefined || body instanceof Uint8Array) outgoing.end(body);
-    else Readable.from(body).on('error', cancel).pipe(outgoing);
+    if (isWhole) outgoing.end(body);
     return { sent, cancel };
   }
 

@@ -218,7 +218,7 @@ export class GatewayProxy {
       if (link.gateway === gateway) failures += 1;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.
       if (link.gateway === gateway && link.isAttached) await link.beat();
-      const isRepeatable = request.body === undefined || request.body instanceof Uint8Array;
+      const isRepeatable = sent.unsent || request.body === undefined || request.body instanceof Uint8Array;
       if (!journey.isIdempotent && !sent.unsent)
         return `rpc error making call: ${gateway}: ${sent.why}; the write may have been applied`;
       if (!isRepeatable || failures === attemptsMax)

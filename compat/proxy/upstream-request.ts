@@ -81,6 +81,17 @@ export function isIdempotent({ method, path }: UpstreamRequest): boolean {
   return method === 'GET' || path.startsWith('/v1/session/renew/');
 }
 
+/**
+ * The headers of a request, with one that says where its body ends. Node adds none to a DELETE, and the server would then read
+ * the body as a further request.
+ */
+export function framedHeaders({ headers, body }: UpstreamRequest): UpstreamRequest['headers'] {
+  if (body instanceof Uint8Array) return { ...headers, 'content-length': String(body.length) };
+  return body === undefined || 'content-length' in headers
+    ? headers
+    : { ...headers, 'transfer-encoding': 'chunked' };
+}
+
 function blocks(request: ApiRequest): boolean {
   return indexOf(request) > 0n || (request.query.has('hash') && request.path.startsWith('/v1/agent/'));
 }

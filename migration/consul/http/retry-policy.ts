@@ -48,8 +48,8 @@ const connectErrors: ReadonlySet<string> = new Set([
   'EACCES',
 ]);
 
-/** Whether a request that failed with this code cannot have reached Consul. Even a write may then be sent again. */
-export function neverConnected(code: string): boolean {
+/** Whether this code says that an address cannot be reached now. A request may still have arrived before that. */
+export function isUnreachable(code: string): boolean {
   return connectErrors.has(code);
 }
 

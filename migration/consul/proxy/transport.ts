@@ -7,8 +7,8 @@ import { ConnectionError } from '../http/connection.ts';
 import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
 import { wholeBody } from '../../../compat/proxy/bodies.ts';
-import { neverConnected } from '../http/retry-policy.ts';
-import { isIdempotent, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { isUnreachable } from '../http/retry-policy.ts';
+import { framedHeaders, isIdempotent, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
@@ -178,7 +178,7 @@ export class Transport {
       last = { ...outcome, unsent: last.unsent && outcome.unsent };
       if (signal.aborted || this.#stopping.aborted) return last;
       if (outcome.code === tooLate || !(outcome.unsent || isIdempotent(request))) break;
-      if (neverConnected(outcome.code)) this.health.failed(at);
+      if (isUnreachable(outcome.code)) this.health.failed(at);
       if (this.health.isInTrouble(at)) open = open.filter((each) => each !== at);
       if (open.length > 0) this.#countMoved();
     }
@@ -292,14 +292,9 @@ export class Transport {
  * Starts one request. It uses plain `node:http`, because a library would add a third to the time of forwarding, and headers that
  * the client did not send.
  */
-function begin(
-  { options, request, basePath }: Target,
-  { method, path, headers, body }: UpstreamRequest,
-): http.ClientRequest {
-  const sized =
-    body instanceof Uint8Array && !('content-length' in headers) && !('Content-Length' in headers);
-  const length = sized ? { 'Content-Length': body.length } : {};
-  return request({ ...options, method, path: `${basePath}${path}`, headers: { ...headers, ...length } });
+function begin({ options, request, basePath }: Target, upstream: UpstreamRequest): http.ClientRequest {
+  const { method, path } = upstream;
+  return request({ ...options, method, path: `${basePath}${path}`, headers: framedHeaders(upstream) });
 }
 
 /** Sends the request once it has a connection, and resolves with the beginning of the response. */

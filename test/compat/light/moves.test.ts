@@ -3,12 +3,17 @@ import { readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { afterAll, afterEach, expect, test } from '@jest/globals';
 import type { GatewayLink, Move } from '../../../compat/light/gateway-link.ts';
 import { GatewayClient } from '../../../compat/host/gateway-client.ts';
 import { GatewayProxy } from '../../../compat/host/gateway-proxy.ts';
-import type { ApiRequest } from '../../../compat/wire/http.ts';
+import type { ApiRequest, Method } from '../../../compat/wire/http.ts';
 import { Query } from '../../../compat/wire/query.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { apiRequest } from '../../support/state.ts';
+import { takePortBlock } from '../../support/port-block.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { until } from '../../support/until.ts';
 import { describeNeeding } from '../../support/tools.ts';
@@ -25,6 +30,17 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     const client = new GatewayClient({ ...unset, caFile: authority.caFile, minVersion: 'TLSv1.2' });
     closing.push(() => client.close());
     return client;
+  }
+
+  function newProxy(link: object): GatewayProxy {
+    return new GatewayProxy({
+      client: newClient(),
+      link: link as GatewayLink,
+      nodeName: 'host',
+      settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
+      usesCache: false,
+      responseHeaders: {},
+    });
   }
 
   /** Responds to the protocol with `answer`, if there is one, and holds the requests of clients. */
@@ -59,14 +75,7 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     async (_, fault, answer, status) => {
       const [from, to] = [await gatewayWith(answer), await gatewayWith({})];
       const link = { isAttached: true, gateway: from.url, beat: () => undefined };
-      const proxy = new GatewayProxy({
-        client: newClient(),
-        link: link as unknown as GatewayLink,
-        nodeName: 'host',
-        settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
-        usesCache: false,
-        responseHeaders: {},
-      });
+      const proxy = newProxy(link);
       const paths = ['/v1/kv/a', '/v1/session/renew/id'] as const;
       const request = {
         method: 'PUT',
@@ -88,4 +97,37 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
       expect([...to.held.keys()]).toEqual([paths[1]]);
     },
   );
+
+  /** Passes a body without a length on. Returns the client's status, and the body that the gateway has got. */
+  async function stream(method: string, body: string, first?: string): Promise<readonly unknown[]> {
+    const { url, held } = await gatewayWith({});
+    const link = { isAttached: true, gateway: first ?? url, beat: () => void (link.gateway = url) };
+    const request = {
+      ...apiRequest(method as Method, '/v1/kv/a'),
+      stream: Readable.from([Buffer.from(body)]),
+    };
+    let status = 0;
+    const replied = newProxy(link)
+      .pass(request)
+      .reply.then((reply) => (status = reply.status));
+    await until(() => held.size > 0 || status > 0);
+    const response = must(held.get('/v1/kv/a'), 'the request has reached the gateway');
+    const received = await text(response.req);
+    response.end();
+    return [await replied, received];
+  }
+
+  test.each(['PUT', 'POST', 'DELETE', 'OPTIONS'])(
+    'the streamed body of %s arrives as its body, also if it reads like a request',
+    async (method) => {
+      const body = 'PUT /v1/agent/leave HTTP/1.1\r\nHost: localhost\r\n\r\n';
+      expect(await stream(method, body)).toEqual([200, body]);
+    },
+  );
+
+  test('a streamed body goes whole to the next gateway if the first refuses the connection', async () => {
+    const block = await takePortBlock();
+    closing.push(() => void block.release());
+    expect(await stream('PUT', 'value', `https://127.0.0.1:${block.port(0)}`)).toEqual([200, 'value']);
+  });
 });

@@ -146,6 +146,19 @@ test.each([
   expect([await statusOf(request, rest), bodiesAt(1)]).toEqual(['200', [body]]);
 });
 
+test.each(['PUT', 'POST', 'DELETE'])(
+  'the streamed body of a %s arrives as its body, also if it reads like a request',
+  async (method) => {
+    const body = 'DELETE /v1/kv/where HTTP/1.1\r\nHost: localhost\r\n\r\n';
+    at(0).bend = () => ({ status: 200, body: '[]' });
+    const status = await statusOf(
+      `${method} /v1/newer`,
+      `${chunked}${body.length.toString(16)}\r\n${body}\r\n0\r\n\r\n`,
+    );
+    expect([status, bodiesAt(0)]).toEqual(['200', [body]]);
+  },
+);
+
 function breakFirstConnection(): void {
   at(0).bend = (_seen, _res, socket) => {
     if (bodiesAt(0).length !== 1) return { status: 200, body: '[]' };
