@@ -6,7 +6,7 @@ const ttlMs = 15_000;
 
 /**
  * Contends for a lock as Patroni does: it renews its session, reads the key, and takes it if it is free. It believes that
- * it holds the lock until it hears otherwise, or for one TTL after its last good round began.
+ * it holds the lock until it hears otherwise, or for one TTL after it sent the renewal of its last good round.
  */
 class Contender {
   /** 0 while it does not hold the lock. */
@@ -28,12 +28,12 @@ class Contender {
   }
 
   async round(): Promise<void> {
-    const beganMs = performance.now();
     // On a host the session also depends on the node's health. Elsewhere that node would be a server.
     const checks = this.#place.kind === 'host' ? {} : { Checks: [], NodeChecks: [] };
     const request = JSON.stringify({ Name: this.#place.name, TTL: `${ttlMs / 1000}s`, ...checks });
     const session = (this.#session ??= bodyOf(await this.#ask('PUT', 'session/create', request))?.ID);
     if (session === undefined) return;
+    const sentMs = performance.now();
     const renewed = await this.#ask('PUT', `session/renew/${session}`);
     if (renewed === undefined) return;
     if (renewed.status === 404) {
@@ -50,7 +50,7 @@ class Contender {
       return;
     }
     const taken = holder === undefined && (await this.#ask('PUT', `kv/${this.#key}?acquire=${session}`));
-    if (holder === session || (taken && taken.text.trim() === 'true')) this.believesUntilMs = beganMs + ttlMs;
+    if (holder === session || (taken && taken.text.trim() === 'true')) this.believesUntilMs = sentMs + ttlMs;
   }
 
   /** Releases the lock, and does not take it until the other contender has it. */
