@@ -164,6 +164,7 @@ export class Transport {
     const order = staysAtAddress ? [this.health.current] : this.health.order;
     // Consul may have closed a connection just now. So the first address is tried twice.
     let open = [...order.slice(0, 1), ...order];
+    const untilMs = this.#gateway.clock.monoMs() + this.#settings.timeoutMs + (request.blocksMs ?? 0);
     while (open.length > 0) {
       const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
       const turn = open.indexOf(at);
@@ -180,6 +181,9 @@ export class Transport {
       if (outcome.code === tooLate || !(outcome.unsent || isIdempotent(request))) break;
       if (isUnreachable(outcome.code)) this.health.failed(at);
       if (this.health.isInTrouble(at)) open = open.filter((each) => each !== at);
+      // The request was given up for an address that responds. That may be one that it has tried before.
+      const isMoved = outcome.code === movedOn && !staysAtAddress && this.#gateway.clock.monoMs() < untilMs;
+      if (isMoved && !open.includes(this.health.current)) open.push(this.health.current);
       if (open.length > 0) this.#countMoved();
     }
     if (last.code !== movedOn) this.#failed(last.code);

@@ -226,11 +226,22 @@ test('requests move from a server without a leader to one that has a leader', as
   expect(await where()).toBe('at 1');
 });
 
-test('when no address answers, requests wait for the first that answers again', async () => {
+test.each([0, 1])('when no address answers, requests wait for address %d if it answers first', async (n) => {
   await where();
   for (const gate of gates) gate.cut();
   const waiting = where();
   await inTrouble(2);
-  gates[1]?.heal();
-  expect(await waiting).toBe('at 1');
+  gates[n]?.heal();
+  expect(await waiting).toBe(`at ${n}`);
+});
+
+test('a read that every address breaks off fails at once', async () => {
+  for (const source of sources) {
+    source.bend = (_seen, _res, socket) => {
+      socket.destroy();
+      return 'handled';
+    };
+  }
+  expect(await statusOf('GET /v1/kv/where')).toBe('500');
+  expect([at(0).seen.length, at(1).seen.length]).toEqual([2, 1]);
 });
