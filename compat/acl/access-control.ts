@@ -22,9 +22,15 @@ export type Resolution =
   | { readonly kind: 'refused'; readonly message: string }
   /**
    * What the token may do cannot be known now: 500 with this message. Not 403: Terraform takes "ACL not found" for the end
-   * of what it manages. `standsAlone`: the trouble is not about this token, and the message says all.
+   * of what it manages. `standsAlone`: the trouble is not about this token, and the message says all. `isLasting`: a policy of
+   * the token cannot be used, so asking again does not help.
    */
-  | { readonly kind: 'unavailable'; readonly message: string; readonly standsAlone?: true };
+  | {
+      readonly kind: 'unavailable';
+      readonly message: string;
+      readonly standsAlone?: true;
+      readonly isLasting?: true;
+    };
 
 /** Tells what the token of a request allows. */
 export interface AccessControl {

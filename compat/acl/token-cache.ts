@@ -168,7 +168,8 @@ export class TokenCache {
     const keyListPolicy = this.#options.keyListPolicy || (await this.#options.store.keyListPolicy(secret));
     const untilMs = Math.min(...[...readRoles, ...policies].map((each) => each.untilMs));
     const rights = rightsOf(token, roles, new Map(known), { ...this.#options, keyListPolicy });
-    if (!rights.ok) return { resolution: { kind: 'unavailable', message: rights.error }, untilMs };
+    if (!rights.ok)
+      return { resolution: { kind: 'unavailable', message: rights.error, isLasting: true }, untilMs };
     const isAnonymous = secret === '' || token.accessorId === anonymousAccessorId;
     const caller = callerWith(rights.value, isAnonymous ? '' : token.accessorId, token.expiresMs);
     return { resolution: { kind: 'caller', caller }, untilMs };

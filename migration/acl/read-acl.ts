@@ -1,6 +1,6 @@
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
 import { readAgentSettings } from './agent-settings.ts';
-import { anonymousSecret, isServed, keyVerdicts, unnamed } from './ask-servers.ts';
+import { anonymousSecret, answerOf, isServed, keyVerdicts, unnamed } from './ask-servers.ts';
 import { namedIn } from './named-in-grants.ts';
 import { MissingRight, SourceTokens } from './source-tokens.ts';
 import type { Consul } from '../consul/consul.ts';
@@ -48,9 +48,8 @@ async function defaultShownBy(consul: Consul, secret: string): Promise<'allow' |
   return keysTell || operatorTells ? 'allow' : undefined;
 }
 
-/** Whether a token may read Consul's policies, without which nobody can tell what clients' tokens allow. */
+/** Whether a token may read Consul's policies, without which nobody can tell what clients' tokens allow. Rejects if Consul does not say. */
 export async function mayReadPolicies(consul: Consul): Promise<boolean> {
-  const answer = await consul.ask({ method: 'GET', path: '/v1/acl/policies' });
-  if (answer.kind !== 'answer') throw new Error(answer.why);
+  const answer = await answerOf(consul, { method: 'GET', path: '/v1/acl/policies' }, [200, 401, 403, 404]);
   return answer.status === 200;
 }

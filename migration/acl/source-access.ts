@@ -107,10 +107,10 @@ export class SourceAccess implements AccessControl {
     return this.#resolve(secret, this.#cached);
   }
 
-  /** Resolves as `resolve` does, by tokens and policies as they are now. */
+  /** Resolves by tokens and policies as they are now. Without a response a token is `unavailable`, whatever the down policy. */
   uncached(): AccessControl['resolve'] {
     let tokens: TokenCache | undefined;
-    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl)));
+    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl, 'extend-cache')));
   }
 
   #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
@@ -191,10 +191,11 @@ export class SourceAccess implements AccessControl {
     return this.#cache.tokens;
   };
 
-  #newCache(acl: DefaultPolicy): TokenCache {
+  #newCache(acl: DefaultPolicy, downPolicy = this.#options.acl.downPolicy): TokenCache {
     const { gateway, phases, acl: lasting } = this.#options;
     return new TokenCache({
       ...lasting,
+      downPolicy,
       store: this.#notingStore(),
       // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,

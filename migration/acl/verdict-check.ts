@@ -129,7 +129,7 @@ export class VerdictCheck {
       .values();
   }
 
-  /** Undefined: Consul does not know the token any more. */
+  /** Undefined: Consul does not know the token any more. Rejects if either side has no verdict now. */
   async #compare(
     secret: string,
     acl: SourceAcl,
@@ -143,6 +143,7 @@ export class VerdictCheck {
     }
     const { accessorId, verdicts, isPartial } = consul;
     const own = await resolve(secret);
+    if (own.kind === 'unavailable' && own.isLasting !== true) throw new Error(own.message);
     const isUnusedDefault = secret === '' && accessorId !== anonymousTokenId && !this.#hasTokenlessClients();
     const disagreements = verdicts
       .filter((each) => each.allowed !== (own.kind === 'caller' && allows(own.caller.rights, each)))

@@ -157,6 +157,47 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       });
     });
 
+    test.each([
+      ['extend-cache', false],
+      ['extend-cache', true],
+      ['deny', false],
+      ['allow', false],
+    ] as const)(
+      'is unknown whichever response is lost, with the down policy %s (through a peer: %s)',
+      async (downPolicy, viaPeer) => {
+        const { secret } = await cluster.token(readsKeys);
+        const states = new Set<string>();
+        for (let lost = 1; ; lost++) {
+          const gateway = cluster.gateway('server', { viaPeer, stored: 'deny', acl: { downPolicy } });
+          await gateway.rights(secret);
+          const ask = gateway.proxy.ask.bind(gateway.proxy);
+          let sent = 0;
+          gateway.proxy.ask = (question) =>
+            ++sent === lost ? Promise.resolve({ kind: 'unknown', why: 'ECONNRESET' }) : ask(question);
+          const { state } = await gateway.gate();
+          gateway.proxy.close();
+          if (sent < lost) break;
+          states.add(state);
+        }
+        expect([...states]).toEqual(['unknown']);
+      },
+    );
+
+    test('is red for a policy that the gateway cannot parse', async () => {
+      const { secret } = await cluster.token(readsKeys);
+      const gateway = cluster.gateway('server');
+      const ask = gateway.proxy.ask.bind(gateway.proxy);
+      gateway.proxy.ask = async (question) => {
+        const answer = await ask(question);
+        if (answer.kind !== 'answer' || !question.path.startsWith('/v1/acl/policy/')) return answer;
+        return { ...answer, body: Buffer.from(answer.body.toString().replace('}', '')) };
+      };
+      expect(await gateway.gate(secret)).toMatchObject({
+        state: 'red',
+        detail: expect.stringMatching(/gateway denies \(policy .*Rewrite the policy/),
+      });
+    });
+
     test('is unknown if the migration token may not read policies', async () => {
       const { secret } = await cluster.token(readsKeys);
       expect((await cluster.gateway('server', { token: secret }).gate(secret)).state).toBe('unknown');
