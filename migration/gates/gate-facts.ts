@@ -27,6 +27,7 @@ import { lostLocks } from '../locks/lost-locks.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { storedDatacenter } from '../consul/cluster/source-fit.ts';
 import type { Consul } from '../consul/consul.ts';
+import { isUnanswered } from '../consul/read/inventory.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { ask, askAll, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
@@ -134,8 +135,7 @@ export async function gatherGateFacts(
   const askConsul = async (own: ConsulContext): Promise<ConsulFacts> => {
     const { consul } = own;
     const index = await consul.index();
-    return {
-      sourceProblem: index.ok ? undefined : index.error,
+    const facts = {
       access: await readAccess(consul).catch(() => undefined),
       fit: isForward ? await readSourceFit(own) : undefined,
       unreadable: startsServing && of === 'catalog' ? await readUnreadable(own) : undefined,
@@ -144,6 +144,7 @@ export async function gatherGateFacts(
       leftBehind:
         isLeavingConsul && of === 'catalog' ? await readLeftBehind(own, own.gateway.view) : undefined,
     };
+    return { ...facts, sourceProblem: index.ok ? unansweredRead(facts) : index.error };
   };
   const withoutConsul: ConsulFacts = {
     sourceProblem: 'this gateway has no migration.source',
@@ -237,6 +238,13 @@ type ConsulFacts = Pick<
   GateFacts,
   'sourceProblem' | 'access' | 'fit' | 'unreadable' | 'missingRights' | 'federation' | 'leftBehind'
 >;
+
+/** The gates of these facts only warn of what they could not read. So a lost response must not let a cutover pass them. */
+function unansweredRead({ federation, leftBehind }: Omit<ConsulFacts, 'sourceProblem'>): string | undefined {
+  const results = [federation, leftBehind?.agents, leftBehind?.serverServices];
+  const errors = results.flatMap((result) => (result?.ok === false ? [result.error] : []));
+  return [...errors, ...(leftBehind?.mesh.unread ?? [])].find(isUnanswered);
+}
 
 async function readAccess(consul: Consul): Promise<AccessFact> {
   const acl = await readSourceAcl(consul);

@@ -16,7 +16,7 @@ export const stepGateTexts: Readonly<Record<StepGateName, GateText>> = {
       'Start the gateway, remove it with `force-leave`, or leave it out with `-without`. A forward step of the catalog leaves out only a gateway that has failed.',
   },
   'source-reachable': {
-    requires: 'Consul responds.',
+    requires: 'Consul responds. Before a cutover, it also responds to the reads of the other gates.',
     remedy: 'Check `migration.source`, the migration token, and that Consul has a leader.',
   },
   'source-datacenter': {

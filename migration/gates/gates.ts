@@ -318,6 +318,8 @@ export function notGreen(gates: readonly Gate[]): readonly string[] {
 
 const green = (detail: string): GateFinding => ({ state: 'green', detail });
 const red = (detail: string): GateFinding => ({ state: 'red', detail });
+/** For a failed request to Consul. `migrate run` waits long enough for an election there, and then stops. */
+const redForNow = (detail: string): GateFinding => ({ ...red(detail), waitMs: 15_000 });
 const unknown = (detail: string): GateFinding => ({ state: 'unknown', detail });
 
 function gatewaysGate({ gateways, step, of, from, to }: GateFacts): GateFinding {
@@ -351,7 +353,7 @@ function gatewaysGate({ gateways, step, of, from, to }: GateFacts): GateFinding 
 }
 
 function sourceGate({ sourceProblem }: GateFacts): GateFinding {
-  return sourceProblem === undefined ? green('Consul responds') : red(sourceProblem);
+  return sourceProblem === undefined ? green('Consul responds') : redForNow(sourceProblem);
 }
 
 /** A step must not open what Consul denies. */
@@ -448,7 +450,7 @@ function evidenceGates({ evidence }: GateFacts): readonly Gate[] {
 function wayBackGate({ reverse }: GateFacts): GateFinding {
   if (reverse === undefined) return unknown('reverse replication is not running');
   if (reverse.lost) return red('too many keys wait for reverse replication');
-  if (reverse.problem !== undefined) return red(reverse.problem);
+  if (reverse.problem !== undefined) return redForNow(reverse.problem);
   return green(`${reverse.pending} keys wait for reverse replication`);
 }
 

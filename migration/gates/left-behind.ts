@@ -1,16 +1,16 @@
 import { ok, type Result } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
-import { readAgents, readMesh, type Agents } from '../consul/read/inventory.ts';
+import { readAgents, readMesh, readServerServices, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import { judgeFederation, type Federation } from './federation.ts';
 import type { GateFinding } from './gate.ts';
-import { readServerServices } from './server-services.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import type { RowView } from '../../src/state/store.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
-// What cannot be read is a warning and blocks no step: `final` must be possible after Consul has died.
+// What cannot be read is a warning here, because `final` must be possible after Consul has died. Before a cutover, a read without
+// a response turns the gate `source-reachable` red.
 
 /** What stays at Consul of its catalog. */
 export interface LeftBehind {

@@ -39,6 +39,8 @@ export class NewerConsul {
   /** How often a rule refused a request, or cut an answer. */
   refused = 0;
   cut = 0;
+  /** A test may fail requests by their path: with a broken connection, or with a status and a text. */
+  fault: (path: string) => 'broken' | readonly [number, string] | undefined = () => undefined;
 
   constructor(upstream: string, rules: NewerRules) {
     this.#upstream = new URL(upstream);
@@ -66,7 +68,8 @@ export class NewerConsul {
 
   #answer(req: IncomingMessage, res: ServerResponse, body: Buffer): void {
     const path = new URL(req.url ?? '/', this.url).pathname;
-    const refusal = this.#refusalOf(req.method ?? 'GET', path, body);
+    const refusal = this.fault(path) ?? this.#refusalOf(req.method ?? 'GET', path, body);
+    if (refusal === 'broken') return void res.destroy();
     if (refusal !== undefined) {
       this.refused += 1;
       res.writeHead(refusal[0]).end(refusal[1]);

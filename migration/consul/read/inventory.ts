@@ -1,5 +1,7 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
+import { tooLarge } from '../../../compat/proxy/bodies.ts';
+import { isRateLimit } from '../http/retry-policy.ts';
 import { decodeInSlices } from './decode-in-slices.ts';
 import { decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
 import type { Consul } from '../consul.ts';
@@ -43,6 +45,13 @@ const configKinds = [
 /** How Consul says that it is too old for a feature, or has it turned off. */
 const lacksFeature = /invalid config entry kind|must be enabled/i;
 
+const unanswered = 'Consul does not respond';
+
+/** Whether a reader has failed for a reason that may pass: a lost response, an election, or a rate limit. */
+export function isUnanswered(error: string): boolean {
+  return error.includes(unanswered);
+}
+
 export async function readAgents(consul: Consul): Promise<Result<Agents, string>> {
   const members = await readList(consul, '/v1/agent/members');
   if (!members.ok) return members;
@@ -56,6 +65,23 @@ export async function readAgents(consul: Consul): Promise<Result<Agents, string>
   // A token that may read no node gets an empty list, although the agent that answered is a member.
   if (members.value.length === 0) return err('the migration token may not read nodes');
   return ok({ servers: named('consul'), clients: named('node') });
+}
+
+/** The services that are registered at the agents of Consul's servers, each as `NAME on NODE`. It reads only those nodes. */
+export async function readServerServices(
+  consul: Consul,
+  servers: readonly string[],
+): Promise<Result<readonly string[], string>> {
+  const found = new Set<string>();
+  for (const server of servers) {
+    const body = await read(consul, `/v1/catalog/node/${encodeURIComponent(server)}`);
+    const node = body.ok ? decodeObject(body.value.toString()) : body;
+    if (!node.ok) return node;
+    const services = node.value?.['Services'];
+    for (const [id, service] of Object.entries(isJsonObject(services) ? services : {}))
+      if (id !== 'consul' && isJsonObject(service)) found.add(`${stringOf(service, 'Service')} on ${server}`);
+  }
+  return ok([...found].toSorted());
 }
 
 /** The names of all members in lower case, also of those that have failed or left. */
@@ -134,9 +160,12 @@ async function readList(consul: Consul, path: string): Promise<Result<readonly J
 /** A feature that this Consul does not have is an empty list. */
 async function read(consul: Consul, path: string): Promise<Result<Buffer, string>> {
   const answer = await consul.ask({ method: 'GET', path });
-  if (answer.kind !== 'answer') return err(`Consul does not respond: ${answer.why}`);
+  if (answer.kind !== 'answer')
+    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${answer.why}`);
   if (answer.status === 200) return ok(answer.body);
   const text = answer.body.toString().slice(0, 200).trim();
+  if (isRateLimit(answer.status, text) || /no cluster leader/i.test(text))
+    return err(`${unanswered}: ${text}`);
   if (answer.status === 404 || lacksFeature.test(text)) return ok(Buffer.from('[]'));
   return err(
     answer.status === 403
