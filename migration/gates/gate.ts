@@ -18,7 +18,7 @@ export interface Gate {
   readonly passedBy?: 'skip' | 'nothing';
   /** The gate is red for something that has happened, and passes by this time (wall clock) unless it happens again. */
   readonly passesAtMs?: number;
-  /** The gate may pass by itself within this time, so `migrate run` waits that long once. */
+  /** The gate may pass by itself within this time, so `migrate run` waits that long each time that it turns red. */
   readonly waitMs?: number;
   /** Of `report-window`: the `-evidence` by which the report's gates were judged. Left out: none. */
   readonly evidence?: string;

@@ -221,12 +221,15 @@ export class StepRunner {
         if (!firstRedMs.has(name)) firstRedMs.set(name, performance.now());
         return performance.now() - (firstRedMs.get(name) ?? 0) < waitMs;
       };
+      // A gate that has passed meanwhile is waited for anew.
+      for (const name of firstRedMs.keys())
+        if (!blocking.some((gate) => gate.name === name)) firstRedMs.delete(name);
       const awaited = blocking.filter(isAwaited);
       const needs = (remedy: ReturnType<typeof remedyOf>): readonly Gate[] =>
         blocking.filter((gate) => (awaited.includes(gate) ? 'wait' : remedyOf(gate)) === remedy);
-      // A verification is valid for an hour, so it comes after all waiting.
-      const command =
-        needs('rehearse').length > 0 ? 'rehearse' : needs('wait').length > 0 ? undefined : 'verify';
+      // A rehearsal needs Consul. A verification is valid for an hour, so it comes after all waiting.
+      const mayRehearse = needs('rehearse').length > 0 && awaited.length === 0;
+      const command = mayRehearse ? 'rehearse' : needs('wait').length > 0 ? undefined : 'verify';
       if (needs('operator').length > 0) throw stopped(step, needs('operator'), 'Fix that');
       if (command !== undefined && !tried.has(command)) {
         tried.add(command);

@@ -2,6 +2,19 @@ import { expect, test } from '@jest/globals';
 import type { RuleAt } from '../../../migration/operators/run-steps.ts';
 import { StepRunner } from '../../../migration/operators/step-runner.ts';
 
+function runnerOf(respond: (path: string, body?: object) => unknown): StepRunner {
+  return new StepRunner(
+    {
+      request: <T>(_method: string, path: string, body?: object) => Promise.resolve(respond(path, body) as T),
+      say: () => undefined,
+      readLine: () => Promise.resolve(''),
+      renderRehearsal: () => '',
+      renderVerification: () => '',
+    },
+    {},
+  );
+}
+
 /** Runs to `mirror` at a gateway that refuses the step of all keys while `isRefused` says so. Returns the prefixes in the order of their steps. */
 async function run(isRefused: (rules: readonly RuleAt[]) => boolean): Promise<readonly string[]> {
   const zones = [{ Prefix: '', OwnerID: 'eu' }];
@@ -19,17 +32,7 @@ async function run(isRefused: (rules: readonly RuleAt[]) => boolean): Promise<re
     rules.push({ kind, prefix, phase });
     return { ...report, result: 'done' };
   };
-  const runner = new StepRunner(
-    {
-      request: <T>(_method: string, path: string, body?: object) => Promise.resolve(respond(path, body) as T),
-      say: () => undefined,
-      readLine: () => Promise.resolve(''),
-      renderRehearsal: () => '',
-      renderVerification: () => '',
-    },
-    {},
-  );
-  await runner.all([{ kind: 'kv', prefix: '' }], 'mirror');
+  await runnerOf(respond).all([{ kind: 'kv', prefix: '' }], 'mirror');
   return rules.map(({ prefix }) => prefix);
 }
 
@@ -39,4 +42,39 @@ test('a zone that is placed during a run gets its step first, and the run goes o
 
 test('a step that is refused three times ends the run', async () => {
   await expect(run(() => true)).rejects.toThrow('a zone lies below');
+});
+
+/** Waits for a cutover whose dry runs show these red gates in turn. Returns the last part of each path that was requested. */
+async function requestsFor(...rounds: readonly (readonly string[])[]): Promise<readonly string[]> {
+  const requested: string[] = [];
+  const left = [...rounds];
+  const respond = (path: string): unknown => {
+    requested.push(path.split('/').at(-1) ?? '');
+    if (path.endsWith('/rehearse')) return { ok: true };
+    const gates = (left.shift() ?? []).map((name) => ({
+      name,
+      state: 'red',
+      detail: '',
+      // It is over after two pauses between dry runs.
+      ...(name === 'source-reachable' && { waitMs: 1900 }),
+    }));
+    return { gates, overridden: [] };
+  };
+  await runnerOf(respond).untilGreen({ kind: 'kv', prefix: '', phase: 'cutover' });
+  return requested;
+}
+
+test('a second lost response during a long wait does not end the run', async () => {
+  const [lost, lag] = [['source-reachable'], ['mirror-lag']];
+  expect(await requestsFor(lost, lag, lost)).toHaveLength(4);
+});
+
+test('the rehearsal waits until Consul responds', async () => {
+  const rehearsal = 'rollback-rehearsed';
+  expect(await requestsFor(['source-reachable', rehearsal], [rehearsal])).toEqual([
+    'step',
+    'step',
+    'rehearse',
+    'step',
+  ]);
 });
