@@ -5,6 +5,7 @@ import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { askAll, liveGateways, olderAmong, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
+import { isUnanswered } from '../consul/read/inventory.ts';
 import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import type { GateFinding } from '../gates/gate.ts';
@@ -132,6 +133,7 @@ export async function readUnmovedHolders(
     unrenewed: older.length > 0 ? [] : renewed,
     doubts: doubts.filter((doubt) => doubt !== false),
     doubted: [...lasting.slice(0, shownMax), ...untold.slice(0, shownMax)].map(({ key }) => key),
+    ...(!hosts.ok && isUnanswered(hosts.error) && { isPending: true }),
   };
 }
 

@@ -1,7 +1,7 @@
 import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { tooLarge } from '../../../compat/proxy/bodies.ts';
-import { isRateLimit } from '../http/retry-policy.ts';
+import { judgeAttempt } from '../http/retry-policy.ts';
 import { decodeInSlices } from './decode-in-slices.ts';
 import { decodeNames, decodeObject, decodeObjects, stringOf } from './decode.ts';
 import type { Consul } from '../consul.ts';
@@ -47,7 +47,7 @@ const lacksFeature = /invalid config entry kind|must be enabled/i;
 
 const unanswered = 'Consul does not respond';
 
-/** Whether a reader has failed for a reason that may pass: a lost response, an election, or a rate limit. */
+/** Whether a reader has failed for a reason that may pass: a lost response, a rate limit, or an error of a server or proxy. */
 export function isUnanswered(error: string): boolean {
   return error.includes(unanswered);
 }
@@ -119,7 +119,9 @@ export async function readMesh(
   const unread = new Map<string, string>();
   for (const [at, [sort, , nameOf]] of lists.entries()) {
     const answer = answers[at];
-    if (answer?.ok === false) unread.set(sort, `${sort} (${answer.error})`);
+    // One error stands for all kinds of config entries, and one that may pass counts most.
+    if (answer?.ok === false && !isUnanswered(unread.get(sort) ?? ''))
+      unread.set(sort, `${sort} (${answer.error})`);
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
   }
@@ -161,12 +163,12 @@ async function readList(consul: Consul, path: string): Promise<Result<readonly J
 async function read(consul: Consul, path: string): Promise<Result<Buffer, string>> {
   const answer = await consul.ask({ method: 'GET', path });
   if (answer.kind !== 'answer')
-    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${answer.why}`);
+    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${path}: ${answer.why}`);
   if (answer.status === 200) return ok(answer.body);
   const text = answer.body.toString().slice(0, 200).trim();
-  if (isRateLimit(answer.status, text) || /no cluster leader/i.test(text))
-    return err(`${unanswered}: ${text}`);
   if (answer.status === 404 || lacksFeature.test(text)) return ok(Buffer.from('[]'));
+  const { retry } = judgeAttempt(answer);
+  if (retry && answer.status !== 501) return err(`${unanswered}: ${path}: ${answer.status} ${text}`);
   return err(
     answer.status === 403
       ? 'the migration token may not read them'

@@ -1,12 +1,13 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { runCommand } from '../../support/agent-process.ts';
+import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { NewerConsul } from '../../support/newer-consul.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 
-const faults = ['broken', [500, 'No cluster leader']] as const;
+const faults = ['broken', [500, 'No cluster leader'], [502, 'Bad Gateway']] as const;
 
 describeRealConsul('gates, while Consul fails some requests', () => {
   let consul: RealConsul;
@@ -19,16 +20,20 @@ describeRealConsul('gates, while Consul fails some requests', () => {
   const reachable = async (): Promise<string | undefined> =>
     (await step('cutover', { dryRun: true })).gates.find(({ name }) => name === 'source-reachable')?.state;
 
+  async function toLocalReads(subject: object): Promise<void> {
+    for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) {
+      const isMade = async (): Promise<boolean> =>
+        (await step(phase, { ...subject, override: true, reason: 'a test is short' })).result === 'done';
+      await fleet.until(phase, isMade);
+    }
+  }
+
   beforeAll(async () => {
     consul = await startRealConsul();
     front = await new NewerConsul(consul.url, {}).open();
     fleet = await FleetProcess.start({ regions: ['eu'], config: { migration: { source: front.url } } });
     gateway = fleet.gateway('g1');
-    for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) {
-      const isMade = async (): Promise<boolean> =>
-        (await step(phase, { override: true, reason: 'a test is short' })).result === 'done';
-      await fleet.until(phase, isMade);
-    }
+    await toLocalReads({});
   });
   afterEach(() => {
     front.fault = () => undefined;
@@ -53,7 +58,32 @@ describeRealConsul('gates, while Consul fails some requests', () => {
       front.fault = (path) => (path.startsWith(failing) ? fault : undefined);
       states.push(await reachable());
     }
-    expect(states).toEqual(['red', 'red', 'green']);
+    expect(states).toEqual(['red', 'red', 'red', 'green']);
+  });
+
+  test('a kind of config entries that is forbidden does not hide one without a response', async () => {
+    front.fault = (path) => {
+      if (!path.startsWith('/v1/config/')) return undefined;
+      return path.endsWith('/service-defaults') ? 'broken' : [403, 'Permission denied'];
+    };
+    expect(await reachable()).toBe('red');
+  });
+
+  test('a cutover of a locked key is blocked while Consul does not list its agents', async () => {
+    const direct = new FleetClient(consul.url);
+    const { ID } = await direct.json<{ ID: string }>('/v1/session/create', {});
+    await direct.put(`/v1/kv/locks/a?acquire=${ID}`, '');
+    direct.close();
+    const keys = { kind: 'kv', prefix: 'locks/' };
+    await toLocalReads(keys);
+    const locks = async (): Promise<string | undefined> =>
+      (await step('cutover', { ...keys, dryRun: true })).gates.find(({ name }) => name === 'no-held-locks')
+        ?.state;
+    await fleet.until('the lock is no obstacle', async () => (await locks()) === 'green');
+    for (const fault of faults) {
+      front.fault = (path) => (path === '/v1/agent/members' ? fault : undefined);
+      expect([fault, await locks()]).toEqual([fault, 'unknown']);
+    }
   });
 
   test.each(faults.map((fault, n) => [fault, `app-${n}/`] as const))(
