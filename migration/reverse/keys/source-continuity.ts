@@ -90,9 +90,13 @@ export class SourceContinuity {
     return mark !== undefined && index <= termKeyIndex && !wasCopied(mark, key, index);
   }
 
-  /** Whether Consul had given out this index before the cutover. */
+  /**
+   * Whether Consul had given out this index before the cutover. If the source is a gateway, its indexes are times, like the stamps
+   * of this fleet. The term key is set a moment after the cutover, so its index alone would also cover the first stamps.
+   */
   isBeforeCutover(index: number): boolean {
-    return index > 0 && index <= (this.#cutover?.termKeyIndex ?? 0);
+    const cutoverStamp = this.#options.rule.sinceMs * 1000;
+    return index > 0 && index <= (this.#cutover?.termKeyIndex ?? 0) && index < cutoverStamp;
   }
 
   /** Whether an entry with this index was written while a predecessor replicated. Only that gateway knew who wrote it. */

@@ -26,5 +26,8 @@ test("a rehearsal does not abort when the source's index passes the fleet's duri
   const [rehearsal] = await Promise.all([migrate('rehearse').finally(() => done.abort()), write()]);
   expect(Number(await (await fetch(`${source.url}/v1/kv/app/a?raw`)).text())).toBeGreaterThan(0);
   expect(gateway.output()).not.toMatch(/would start over|a gate was skipped/);
-  expect(rehearsal).toMatchObject({ code: 0 });
+  expect([rehearsal.code, rehearsal.stdout + rehearsal.stderr]).toEqual([
+    0,
+    expect.stringContaining('Went well'),
+  ]);
 });

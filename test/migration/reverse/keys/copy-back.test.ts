@@ -20,6 +20,7 @@ import {
   ruleOf,
   sourceSettings,
 } from '../../../support/live-gateway.ts';
+import { startGateway } from '../../../support/gateway-process.ts';
 import { putCatalog } from '../catalog/put-catalog.ts';
 import { until } from '../../../support/until.ts';
 
@@ -91,7 +92,8 @@ describeRealConsul('after a cutover', () => {
       onLost = resolve;
     });
     gateway = new LiveGateway();
-    phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: gateway.nodeId }));
+    const sinceMs = gateway.state.nowUs / 1000;
+    phases = new FakePhases(ruleOf('kv', prefix, 'cutover', { term: 1, byNode: gateway.nodeId, sinceMs }));
     proxy = new SourceProxy(gateway, sourceSettings(consul.url));
     await putThere('old', 'before');
     await putThere('gone', 'before');
@@ -113,6 +115,24 @@ describeRealConsul('after a cutover', () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect([await there('new'), bypassed]).toEqual(['after', []]);
+  });
+
+  test('a key that is created before the term key is set is copied to a source whose index is a clock', async () => {
+    // As in the demo without Consul.
+    const source = await startGateway();
+    try {
+      proxy.close();
+      proxy = new SourceProxy(gateway, sourceSettings(source.url));
+      part = open();
+      await put('new', 'after');
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      expect(part.contested(prefix, '', 10)).toEqual([]);
+      expect(await (await fetch(`${source.url}/v1/kv/${prefix}new?raw`)).text()).toBe('after');
+    } finally {
+      await part.stop();
+      await source.stop();
+    }
   });
 
   test('a key is not contested by a gateway that has stopped copying it, since the next owner writes it', async () => {
