@@ -237,9 +237,12 @@ export class StepRunner {
         continue;
       }
       const [text, nowMs] = [blocking.map(gateLine).join('\n'), performance.now()];
-      if (text !== last.text || awaited.length > 0) last = { text, sinceMs: nowMs };
+      // An awaited gate has its own limit. That it comes and goes is no progress of the others.
+      const others = blocking.filter((gate) => !awaited.includes(gate));
+      const othersText = others.map(gateLine).join('\n');
+      if (othersText !== last.text) last = { text: othersText, sinceMs: nowMs };
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
-      if (nowMs - last.sinceMs > patienceMs)
+      if (awaited.length === 0 && nowMs - last.sinceMs > patienceMs)
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
       // Such a gate counts down, which looks like progress. It is none if the cause comes back and the countdown restarts.
       const recurring = blocking.filter(({ name, passesAtMs }) => {

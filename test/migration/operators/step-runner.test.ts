@@ -1,8 +1,8 @@
 import { expect, test } from '@jest/globals';
 import type { RuleAt } from '../../../migration/operators/run-steps.ts';
-import { StepRunner } from '../../../migration/operators/step-runner.ts';
+import { StepRunner, type RunOptions } from '../../../migration/operators/step-runner.ts';
 
-function runnerOf(respond: (path: string, body?: object) => unknown): StepRunner {
+function runnerOf(respond: (path: string, body?: object) => unknown, options: RunOptions = {}): StepRunner {
   return new StepRunner(
     {
       request: <T>(_method: string, path: string, body?: object) => Promise.resolve(respond(path, body) as T),
@@ -11,7 +11,7 @@ function runnerOf(respond: (path: string, body?: object) => unknown): StepRunner
       renderRehearsal: () => '',
       renderVerification: () => '',
     },
-    {},
+    options,
   );
 }
 
@@ -45,7 +45,10 @@ test('a step that is refused three times ends the run', async () => {
 });
 
 /** Waits for a cutover whose dry runs show these red gates in turn. Returns the last part of each path that was requested. */
-async function requestsFor(...rounds: readonly (readonly string[])[]): Promise<readonly string[]> {
+async function requestsFor(
+  rounds: readonly (readonly string[])[],
+  options?: RunOptions,
+): Promise<readonly string[]> {
   const requested: string[] = [];
   const left = [...rounds];
   const respond = (path: string): unknown => {
@@ -60,18 +63,23 @@ async function requestsFor(...rounds: readonly (readonly string[])[]): Promise<r
     }));
     return { gates, overridden: [] };
   };
-  await runnerOf(respond).untilGreen({ kind: 'kv', prefix: '', phase: 'cutover' });
+  await runnerOf(respond, options).untilGreen({ kind: 'kv', prefix: '', phase: 'cutover' });
   return requested;
 }
 
 test('a second lost response during a long wait does not end the run', async () => {
   const [lost, lag] = [['source-reachable'], ['mirror-lag']];
-  expect(await requestsFor(lost, lag, lost)).toHaveLength(4);
+  expect(await requestsFor([lost, lag, lost])).toHaveLength(4);
+});
+
+test('lost responses are no progress of a gate that is stuck', async () => {
+  const [lag, both] = [['mirror-lag'], ['source-reachable', 'mirror-lag']];
+  await expect(requestsFor([lag, both, lag], { patience: 1500 })).rejects.toThrow('Nothing has changed');
 });
 
 test('the rehearsal waits until Consul responds', async () => {
   const rehearsal = 'rollback-rehearsed';
-  expect(await requestsFor(['source-reachable', rehearsal], [rehearsal])).toEqual([
+  expect(await requestsFor([['source-reachable', rehearsal], [rehearsal]])).toEqual([
     'step',
     'step',
     'rehearse',
