@@ -162,13 +162,15 @@ async function readList(consul: Consul, path: string): Promise<Result<readonly J
 /** A feature that this Consul does not have is an empty list. */
 async function read(consul: Consul, path: string): Promise<Result<Buffer, string>> {
   const answer = await consul.ask({ method: 'GET', path });
+  // Without the name of a node, which not every operator may read.
+  const endpoint = path.split('/', 4).join('/');
   if (answer.kind !== 'answer')
-    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${path}: ${answer.why}`);
+    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${endpoint}: ${answer.why}`);
   if (answer.status === 200) return ok(answer.body);
   const text = answer.body.toString().slice(0, 200).trim();
   if (answer.status === 404 || lacksFeature.test(text)) return ok(Buffer.from('[]'));
   const { retry } = judgeAttempt(answer);
-  if (retry && answer.status !== 501) return err(`${unanswered}: ${path}: ${answer.status} ${text}`);
+  if (retry && answer.status !== 501) return err(`${unanswered}: ${endpoint}: ${answer.status} ${text}`);
   return err(
     answer.status === 403
       ? 'the migration token may not read them'

@@ -61,6 +61,14 @@ describeRealConsul('gates, while Consul fails some requests', () => {
     expect(states).toEqual(['red', 'red', 'red', 'green']);
   });
 
+  test('a failed read of a node does not reveal its name', async () => {
+    front.fault = (path) => (path.startsWith('/v1/catalog/node/') ? 'broken' : undefined);
+    const { gates } = await step('cutover', { dryRun: true });
+    const shown = JSON.stringify(gates.filter(({ detail }) => detail.includes('/v1/catalog/node')));
+    expect(shown).toContain('source-reachable');
+    expect(shown).not.toContain(consul.nodeName);
+  });
+
   test('a kind of config entries that is forbidden does not hide one without a response', async () => {
     front.fault = (path) => {
       if (!path.startsWith('/v1/config/')) return undefined;
