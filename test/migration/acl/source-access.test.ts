@@ -3,6 +3,7 @@ import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
 import { callerOf } from '../../../compat/acl/rights.ts';
 import { aclOfPeers, someoneHasSource } from '../../../migration/acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../migration/acl/acl-origin.ts';
+import { mayReadPolicies } from '../../../migration/acl/read-acl.ts';
 import { SourceAccess } from '../../../migration/acl/source-access.ts';
 import type { Peer } from '../../../migration/fleet/peers.ts';
 import type { Phases } from '../../../migration/ports/parts.ts';
@@ -114,4 +115,16 @@ test('the recovery token needs no source that answers', async () => {
   const rules = inPhase('cutover');
   expect(await resolved(silent, { rules, secret: 'recover' })).toBe('caller');
   expect(await resolved(silent, { rules })).toBe('unavailable');
+});
+
+test('an election at Consul is not taken for a migration token without acl:read', async () => {
+  const answer = {
+    kind: 'answer',
+    status: 500,
+    header: () => undefined,
+    body: Buffer.from('No cluster leader'),
+  };
+  const electing = { ask: () => Promise.resolve(answer) } as unknown as SourceProxy;
+  await expect(mayReadPolicies(consulOver(electing))).rejects.toThrow('No cluster leader');
+  expect(await mayReadPolicies(consulOver(denying))).toBe(false);
 });

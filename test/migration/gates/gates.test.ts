@@ -147,6 +147,14 @@ describe('the gates of the way back', () => {
     expect(red({ ...back, reverse: undefined })).toEqual(['way-back']);
   });
 
+  test('are waited for after a failed request to Consul, but not after keys were lost', () => {
+    const awaited = (more: Partial<GateFacts>): readonly string[] =>
+      gatesOf({ ...allGreen, ...back, reverse, ...more }).flatMap(({ name, waitMs }) => (waitMs ? name : []));
+    expect(awaited({ reverse: { ...reverse, problem: 'ECONNRESET' } })).toEqual(['way-back']);
+    expect(awaited({ sourceProblem: 'ECONNRESET' })).toEqual(['source-reachable']);
+    expect(awaited({ reverse: { ...reverse, lost: true } })).toEqual([]);
+  });
+
   test('to passthrough from a phase in which the source decides is only that of the gateways', () => {
     for (const from of ['mirror', 'dual', 'shadow', 'local-reads'] as const) {
       const facts = { ...allGreen, from, to: 'passthrough' as const };
