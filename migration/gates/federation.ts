@@ -3,7 +3,7 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import { ok, type Result } from '../../src/kernel/result.ts';
 import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';
 import type { SourceContext } from '../ports/parts.ts';
-import { readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
+import { isUnanswered, readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
 import type { GateFinding } from './gate.ts';
 
 // The other datacenters of Consul's federation, and the steps that have to wait for them.
@@ -109,6 +109,9 @@ export function judgeFederation(federation: Federation | undefined, to: Phase): 
 export async function judgeAclReplication(context: SourceContext): Promise<GateFinding> {
   const { gateway, consul } = context;
   const federation = await readFederation(context);
+  // The import needs Consul anyway, and cannot be rolled back.
+  if (!federation.ok && isUnanswered(federation.error))
+    return { state: 'unknown', detail: `${federation.error}. Run this command again when Consul responds` };
   if (!federation.ok) return notChecked(federation);
   const early = federation.value.filter((each) => !isCutOver(each));
   const primaries = await Promise.all(early.map(({ name }) => readAclPrimary(consul, name)));

@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { TakeOverCheck } from '../../../migration/gates/take-over-check.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
@@ -59,6 +60,16 @@ describeRealConsul('gates, while Consul fails some requests', () => {
       states.push(await reachable());
     }
     expect(states).toEqual(['red', 'red', 'red', 'green']);
+  });
+
+  test('the import of the ACLs is blocked while Consul does not list its datacenters', async () => {
+    const states: (string | undefined)[] = [];
+    for (const fault of [...faults, undefined]) {
+      front.fault = (path) => (path === '/v1/catalog/datacenters' ? fault : undefined);
+      const { gates } = await gateway.json<TakeOverCheck>('/v1/grapevine/migration/acl-check');
+      states.push(gates.find(({ name }) => name === 'no-other-datacenters')?.state);
+    }
+    expect(states).toEqual(['unknown', 'unknown', 'unknown', 'green']);
   });
 
   test('a failed read of a node does not reveal its name', async () => {
