@@ -155,7 +155,9 @@ describeNeeding(['systemd-analyze'], 'the unit of systemd', () => {
       expect(checked.stderr.split('\n').filter((line) => line.includes(name))).toEqual([]);
     },
   );
+});
 
+describeNeeding(['systemd-analyze 250'], 'without a running unit', () => {
   test("systemd rates the exposure of the server's unit below 2 of 10", () => {
     const args = ['security', '--offline=true', '--threshold=20', join(deploy, 'systemd/grapevine.service')];
     const { status, stdout } = spawnSync('systemd-analyze', args, { encoding: 'utf8' });

@@ -50,9 +50,13 @@ export class TestAuthority {
   }
 }
 
+/** Arguments of `openssl req`. LibreSSL, as on macOS, would write the curve's parameters in place of its name, which TLS refuses. */
+export function newEcKey(curve: string): readonly string[] {
+  return ['-newkey', 'ec', '-pkeyopt', `ec_paramgen_curve:${curve}`, '-pkeyopt', 'ec_param_enc:named_curve'];
+}
+
 function newKey({ certFile, keyFile }: CertificatePair): readonly string[] {
-  const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
-  return [...curve, '-keyout', keyFile, '-out', certFile];
+  return [...newEcKey('prime256v1'), '-nodes', '-keyout', keyFile, '-out', certFile];
 }
 
 function openssl(...args: readonly string[]): void {

@@ -13,7 +13,8 @@ export function describeAsRoot(title: string, fn: () => void): void {
 
 /**
  * `describe` for tests that need `Linux`, `namespaces` that this user may make, an engine in `DOCKER_HOST`, or programs by their
- * names. Where one is missing they are left out, with the reason in the title. With GRAPEVINE_REQUIRE_CONSUL=1, as in CI, that is an error.
+ * names. `systemd-analyze 250` means that version or a later one. Where one is missing they are left out, with the reason in the
+ * title. With GRAPEVINE_REQUIRE_CONSUL=1, as in CI, that is an error.
  */
 export function describeNeeding(needs: readonly string[], title: string, fn: () => void): void {
   const missing = needs.filter((need) => !has(need)).join(', ');
@@ -26,7 +27,11 @@ function has(need: string): boolean {
   if (need === 'Linux') return process.platform === 'linux';
   if (need === 'DOCKER_HOST') return Boolean(process.env[need]);
   if (need === 'namespaces') return spawnSync('unshare', ['-rnm', 'true']).status === 0;
-  return spawnSync(need, ['--version']).error === undefined;
+  const [program = '', versionMin] = need.split(' ');
+  const { error, stdout } = spawnSync(program, ['--version'], { encoding: 'utf8' });
+  return (
+    error === undefined && (versionMin === undefined || Number(/\d+/.exec(stdout)?.[0]) >= Number(versionMin))
+  );
 }
 
 function describeIf(isThere: boolean, needed: string, title: string, fn: () => void): void {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { runCommand } from '../../support/agent-process.ts';
+import { newEcKey } from '../../support/certificates.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeNeeding } from '../../support/tools.ts';
 
@@ -21,10 +22,10 @@ function create(dc: string) {
 
 describeNeeding(['openssl'], 'a CA of OpenSSL', () => {
   test.each([
-    ['rsa', 'rsa:2048'],
-    ['p384', 'ec -pkeyopt ec_paramgen_curve:P-384'],
+    ['rsa', '-newkey rsa:2048'],
+    ['p384', newEcKey('secp384r1').join(' ')],
   ])('a CA that OpenSSL made with a key of %s signs certificates', async (name, key) => {
-    openssl(`req -x509 -nodes -subj /CN=own -keyout ca.key -out ca.pem -newkey ${key}`);
+    openssl(`req -x509 -nodes -subj /CN=own -keyout ca.key -out ca.pem ${key}`);
     expect(await create(name)).toMatchObject({ code: 0, stderr: '' });
     expect(openssl(`verify -CAfile ca.pem ${name}-client-consul-0.pem`)).toContain(': OK');
   });
