@@ -10,7 +10,7 @@ import { inflateRawSync } from 'node:zlib';
 export const consulVersion = '1.21.4';
 
 /** The SHA-256 of the archives, as HashiCorp's Homebrew formula for this version lists them. */
-export const pinnedSums: Readonly<Record<string, string>> = {
+const pinnedSums: Readonly<Record<string, string>> = {
   darwin_amd64: '3156e821b9d707fcb9dc85a26693e9c17b98e19585a3b0ed4df4e926abdee2ef',
   darwin_arm64: 'dae25622ac91a2643dfc57365951fb6ce88aab244998329316b2eb9b9c94bf30',
   linux_amd64: 'a641502dc2bd28e1ed72d3d48a0e8b98c83104d827cf33bee2aed198c0b849df',
@@ -45,8 +45,16 @@ const processors: Readonly<Record<string, string>> = {
 const sumsMsMax = 15_000;
 const archiveMsMax = 600_000;
 
-export function cacheDirectory(env: NodeJS.ProcessEnv): string {
-  return env['GRAPEVINE_CACHE_DIR'] || join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'grapevine');
+/** The options for this machine. */
+export function releaseOptions(env: NodeJS.ProcessEnv): Omit<ReleaseOptions, 'warn'> {
+  return {
+    releases: env['GRAPEVINE_CONSUL_RELEASES'] || 'https://releases.hashicorp.com',
+    cache:
+      env['GRAPEVINE_CACHE_DIR'] || join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'grapevine'),
+    platform: process.platform,
+    arch: process.arch,
+    pinnedSums,
+  };
 }
 
 /** Returns the path of the program. It is stored only if its archive has the right checksum. Rejects with the reason. */

@@ -2,7 +2,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { carryConnection } from '../../test/support/link-relay-tcp.ts';
 import { denyByDefault, untilTokensWork } from './access.ts';
-import { cacheDirectory, consulVersion, officialConsul, pinnedSums } from './official-consul.ts';
+import { consulVersion, officialConsul, releaseOptions } from './official-consul.ts';
 import { capture, grapevine, root, startAgent } from './processes.ts';
 import { askJson } from './requests.ts';
 import { say, type Waiting } from './terminal.ts';
@@ -23,29 +23,20 @@ export interface Source {
 export async function findConsul(
   waiting: Waiting,
 ): Promise<{ readonly path: string } | { readonly missing: readonly string[] }> {
-  const { env, platform, arch } = process;
+  const { env, platform } = process;
   if (platform === 'win32' && env['CONSUL_BIN']) return { path: env['CONSUL_BIN'] };
-  const own = await capture(['bash', join(root, 'scripts/real-consul.sh')]);
+  // The demo fetches the release itself, to show the progress, and because Windows may have no bash.
+  const own = await capture(['bash', join(root, 'scripts/real-consul.sh'), '--no-release']);
   if (own.code === 0) return { path: own.output.split('\n').at(-1) ?? '' };
   const reason = /^real-consul: (.*)/m.exec(own.output)?.[1] ?? 'there is no bash to look for one with';
   // Who names a binary wants no other.
   if (env['CONSUL_BIN']) throw new Error(reason);
-  const releases = env['GRAPEVINE_CONSUL_RELEASES'] || 'https://releases.hashicorp.com';
-  const what = `fetching Consul ${consulVersion} from ${releases}`;
+  const options = releaseOptions(env);
+  const what = `fetching Consul ${consulVersion} from ${options.releases}`;
   waiting(what);
   try {
     const onProgress = (share: number): void => waiting(what, share);
-    return {
-      path: await officialConsul({
-        releases,
-        cache: cacheDirectory(env),
-        platform,
-        arch,
-        pinnedSums,
-        warn: say,
-        onProgress,
-      }),
-    };
+    return { path: await officialConsul({ ...options, warn: say, onProgress }) };
   } catch (error) {
     return { missing: [reason, `HashiCorp's release: ${(error as Error).message}`] };
   }

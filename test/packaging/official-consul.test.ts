@@ -5,9 +5,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { officialConsul } from '../../scripts/demo/official-consul.ts';
-import { projectRoot } from '../support/agent-process.ts';
+import { type CommandResult, projectRoot, runCommand } from '../support/agent-process.ts';
+import { stepsOf } from './typed-page.ts';
 
 // A mock of the releases on loopback. Its archive, made with zip(1), has a licence and a script that prints a version.
 
@@ -30,9 +31,10 @@ const mock = createServer(({ url = '' }, response) => {
 });
 // On a busy machine the server would close an idle connection just as the client uses it again.
 mock.keepAliveTimeout = 0;
+const mockUrl = (): string => `http://127.0.0.1:${(mock.address() as AddressInfo).port}`;
 const fetchFor = (platform: NodeJS.Platform, arch: string): Promise<string> =>
   officialConsul({
-    releases: `http://127.0.0.1:${(mock.address() as AddressInfo).port}`,
+    releases: mockUrl(),
     cache,
     platform,
     arch,
@@ -105,4 +107,42 @@ test.each<[string, () => unknown, RegExp]>([
   spoil();
   await expect(fetchFor('linux', 'x64')).rejects.toThrow(reason);
   expect(readdirSync(cache)).toEqual([]);
+});
+
+describe("on a machine without Consul, whose mirror lacks Debian's package,", () => {
+  function typed(commands: string, env = {}): Promise<CommandResult> {
+    return runCommand('/bin/bash', ['-c', commands], {
+      cwd: projectRoot(),
+      env: {
+        // Hides a Consul on the PATH. Its directory may be /usr/bin, which the scripts need.
+        'BASH_FUNC_type%%': '() { false; }',
+        CONSUL_BIN: '',
+        GRAPEVINE_CACHE_DIR: cache,
+        GRAPEVINE_DEBIAN_MIRROR: `${mockUrl()}/debian`,
+        GRAPEVINE_CONSUL_RELEASES: mockUrl(),
+        no_proxy: '127.0.0.1',
+        ...env,
+      },
+    });
+  }
+
+  test("real-consul.sh fetches HashiCorp's release, and prints only its path", async () => {
+    // The mock's archive would be refused for a processor that has a pinned hash.
+    const NODE_OPTIONS = "--import=data:text/javascript,Object.defineProperty(process,'arch',{value:'ia32'})";
+    const name = `consul_1.21.4_${process.platform}_386.zip`;
+    files.set(name, archive).set('consul_1.21.4_SHA256SUMS', `${sum}  ${name}\n`);
+    expect(await typed('"$(scripts/real-consul.sh)"', { NODE_OPTIONS })).toMatchObject({
+      code: 0,
+      stdout: 'Consul v1.21.4\n',
+    });
+  });
+
+  test("the README's first step starts nothing if the release cannot be fetched either, and names both causes", async () => {
+    files.clear();
+    const step = stepsOf('README.md').find(({ commands }) => commands.includes('real-consul.sh'));
+    expect(await typed(`${step?.commands}echo "exit code $?, jobs: $(jobs)"`)).toMatchObject({
+      stdout: 'exit code 1, jobs: \n',
+      stderr: expect.stringMatching(/HashiCorp's release: .*status 404.*Debian's package: .*set CONSUL_BIN/s),
+    });
+  });
 });
