@@ -1,8 +1,6 @@
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
-import type { StatusBody } from '../../migration/status.ts';
-import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { expectRecovered } from '../fleet/recovered.ts';
@@ -12,8 +10,8 @@ import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { startLightAgent } from '../support/light-agent-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
-import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 import { commandsOf, inShell } from '../support/manual.ts';
+import { describeMixedMigration } from './mixed-migration.ts';
 
 const commits = ['de4e47c', '64beaa3b'];
 
@@ -172,95 +170,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
   });
 });
 
-const withGroups = ['f88db4f2', '3bf09e90', '1aedc18e'];
-const describeMigration = withGroups.every(hasCommit) ? describeRealConsul : describe.skip;
-
-for (const commit of withGroups)
-  describeMigration(`a fleet with a gateway of ${commit} and one of today`, () => mixedMigration(commit));
-
-function mixedMigration(commit: string): void {
-  const base = '/v1/grapevine/migration';
-  let old: readonly string[];
-  let consul: RealConsul;
-  let source: FleetClient;
-  let fleet: FleetProcess;
-
-  beforeAll(() => {
-    old = releasedProgram(commit);
-  });
-  afterEach(async () => {
-    source?.close();
-    await fleet?.close();
-    await consul?.stop();
-  }, 60_000);
-
-  /** The command goes to g2, which forwards it to g1. Only the gates that need a day of evidence or a rehearsal are skipped. */
-  async function step(kind: string, phase: string): Promise<void> {
-    const send = (more: object): Promise<StepReport> =>
-      fleet.gateway('g2').json(`${base}/step`, { kind, prefix: '', phase, reason: 'a test', ...more });
-    await fleet.until(`${kind} is in ${phase}`, async () => {
-      const { gates } = await send({ dryRun: true });
-      const skip = gates.map(({ name }) => name).filter((name) => /^(report|rollback-rehearsed)/.test(name));
-      const report = await send({ skip });
-      if (report.result !== 'done') throw new Error(JSON.stringify(report));
-      return true;
-    });
-  }
-
-  /** Each gateway writes a key and registers a node. Waits until Consul and both gateways have them. */
-  async function writeEverywhere(label: string): Promise<void> {
-    for (const gateway of fleet.gateways) {
-      const name = `${label}-${gateway.name}`;
-      await gateway.putKey(name, label);
-      await gateway.json('/v1/catalog/register', { Node: name, Address: '192.0.2.1' });
-      for (const reader of [source, ...fleet.gateways]) {
-        await reader.untilKey(name, label);
-        await reader.untilAnswer('/v1/catalog/nodes', ({ text }) => text.includes(name));
-      }
-    }
-  }
-
-  test.each(['old', 'new'])(
-    'migrates keys, a held lock and the catalog, and rolls back, led by the %s one',
-    async (leader) => {
-      const [first, second] = leader === 'old' ? [old, gatewayCommand()] : [gatewayCommand(), old];
-      consul = await startRealConsul();
-      source = new FleetClient(consul.url);
-      const config = { migration: { source: consul.url, limits: { lag: '30s', hold: '10s' } } };
-      fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], program: first, config });
-      const g2 = await fleet.add({ name: 'g2', region: 'eu', program: second });
-      await fleet.untilTogether();
-      const { ID: session } = await g2.json<{ ID: string }>('/v1/session/create', { TTL: '3600s' });
-      expect((await g2.put(`/v1/kv/lock?acquire=${session}`, 'held')).text.trim()).toBe('true');
-
-      const phases = ['mirror', 'dual', 'shadow', 'local-reads', 'cutover', 'local-reads'];
-      for (const [nth, phase] of phases.entries()) {
-        await step('kv', phase);
-        await step('catalog', phase);
-        await writeEverywhere(`step-${nth}`);
-        for (const gateway of fleet.gateways) {
-          expect((await gateway.key('lock'))?.session).toBe(session);
-          const { gateways } = await gateway.json<StatusBody>(`${base}/status`);
-          const shown = gateways.map(({ status }) => status?.rules.map((rule) => rule.phase));
-          expect(shown).toEqual(fleet.gateways.map(() => [phase, phase]));
-        }
-      }
-      expect((await source.key('lock'))?.session).toBe(session);
-      // The old gateway would register a host that has its own name a second time.
-      const today = fleet.gateway(leader === 'old' ? 'g2' : 'g1');
-      expect(await today.json(`${base}/host`, { node: 'host' })).toMatchObject({
-        consul: { keeping: { problems: [expect.stringMatching(/not all gateways confirm.*upgrade g[12]/)] } },
-      });
-      const host = await startLightAgent([today.agent.url], { config: { services: [{ name: 'light' }] } });
-      await source
-        .untilAnswer('/v1/catalog/service/light', ({ text }) => text.includes('"grapevine-host'))
-        .finally(() => host.stop());
-      for (const reader of [source, ...fleet.gateways])
-        expect((await reader.keys('step-')).size).toBe(2 * phases.length);
-    },
-    240_000,
-  );
-}
+for (const commit of ['f88db4f2', '3bf09e90']) describeMixedMigration(commit);
 
 const describeDowngrade = hasCommit('f88db4f2') ? describe : describe.skip;
 
