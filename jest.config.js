@@ -1,21 +1,21 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
-// Four parts: `npm test` runs `quick`. `npm run test:slow` runs the files that test/slow.json names.
-// `clients` builds clients with Go and Maven, and wants the machine for itself. `docker` needs an engine.
-// `npx jest <file>` runs a file of any part.
-const slow = JSON.parse(readFileSync(new URL('test/slow.json', import.meta.url), 'utf8'));
+// test/stages.json gives each slow file its stage and its seconds. Each stage is a project, and `npm test` runs `quick`, which also has
+// all files that are not listed. `npx jest <file>` runs a file of any stage.
+const slowStages = Object.entries(
+  JSON.parse(readFileSync(new URL('test/stages.json', import.meta.url), 'utf8')),
+)
+  .filter(([name]) => name !== 'quick')
+  .map(([name, seconds]) => ({ name, files: Object.keys(seconds) }));
 
 // As src/io/store/sqlite/open.ts does, which in a test reaches only a copy of the environment.
 process.env.SQLITE_USE_URI = '1';
 
-const clients = 'test/clients/programs/*.test.ts';
-const docker = 'test/packaging/docker.test.ts';
-if (process.env.npm_lifecycle_event === 'test') {
+if (process.env.npm_lifecycle_event === 'test')
   process.stderr.write(
-    'Left out: clients that need Go, Java and Maven. Run them with `npx jest -i --selectProjects clients`.\n',
+    'Left out: the slow tests, and those that need Go, Java, Docker or root. See CONTRIBUTING.md.\n',
   );
-}
 
 const shared = {
   testEnvironment: '<rootDir>/test/support/environment.js',
@@ -49,10 +49,15 @@ export default {
     {
       ...shared,
       displayName: 'quick',
-      testMatch: ['<rootDir>/test/**/*.test.ts', ...[...slow, clients, docker].map((file) => `!**/${file}`)],
+      testMatch: [
+        '<rootDir>/test/**/*.test.ts',
+        ...slowStages.flatMap(({ files }) => files.map((file) => `!**/${file}`)),
+      ],
     },
-    { ...shared, displayName: 'slow', testMatch: slow.map((file) => `<rootDir>/${file}`) },
-    { ...shared, displayName: 'clients', testMatch: [`<rootDir>/${clients}`] },
-    { ...shared, displayName: 'docker', testMatch: [`<rootDir>/${docker}`] },
+    ...slowStages.map(({ name, files }) => ({
+      ...shared,
+      displayName: name,
+      testMatch: files.map((file) => `<rootDir>/${file}`),
+    })),
   ],
 };

@@ -85,16 +85,7 @@ function brokenLinks(file: string, content: string, line: number): readonly Prob
     .map((target) => ({ file, line, message: `link to ${target}, which does not exist` }));
 }
 
-/** The slow tests are named one by one, so that a new test runs with the quick ones until somebody finds it slow. */
-function slowTestsThatAreGone(): readonly Problem[] {
-  const file = 'test/slow.json';
-  const named = JSON.parse(readFileSync(file, 'utf8')) as readonly string[];
-  return named
-    .filter((test) => !existsSync(test))
-    .map((test) => ({ file, message: `${test} does not exist: name the file as it is called now` }));
-}
-
-const problems = [...tracked().flatMap(problemsOf), ...slowTestsThatAreGone()];
+const problems = tracked().flatMap(problemsOf);
 for (const problem of problems) {
   console.error(`${problem.file}${problem.line === undefined ? '' : `:${problem.line}`}: ${problem.message}`);
 }

@@ -90,7 +90,7 @@ describeNeeding(['DOCKER_HOST'], 'docker-compose.yml', () => {
   );
 
   test(
-    'finishes the migration by the last commands of its head (a drill)',
+    'finishes the migration by the last commands of its head',
     async () => {
       // A write that `down` has cut short has no known origin, and would hold up the cutover until it leaves the report's window.
       await compose('exec', 'eu-1', 'grapevine', 'migrate', 'report', '-restart', '-reason=down and up');
