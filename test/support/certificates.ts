@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 
 /** A certificate and its key, as PEM files. */
 export interface CertificatePair {
@@ -17,7 +17,16 @@ export class TestAuthority {
   constructor() {
     this.directory = mkdtempSync(join(tmpdir(), 'grapevine-test-ca-'));
     this.#ca = this.#pair('ca');
-    openssl('req', '-x509', ...newKey(this.#ca), '-subj', '/CN=Test CA', '-days', '2');
+    // LibreSSL adds no key identifiers, so only their names tell two authorities apart.
+    openssl(
+      'req',
+      '-x509',
+      ...newKey(this.#ca),
+      '-subj',
+      `/CN=Test CA ${basename(this.directory)}`,
+      '-days',
+      '2',
+    );
   }
 
   get caFile(): string {
@@ -33,7 +42,7 @@ export class TestAuthority {
     openssl('req', ...newKey({ ...pair, certFile: request }), '-subj', `/CN=${name}`);
     openssl(
       ...['x509', '-req', '-in', request, '-out', pair.certFile, '-days', '2', '-extfile', extensions],
-      ...['-CA', this.#ca.certFile, '-CAkey', this.#ca.keyFile, '-CAcreateserial'],
+      ...['-CA', this.#ca.certFile, '-CAkey', this.#ca.keyFile, '-CAcreateserial', '-sha256'],
     );
     return pair;
   }
@@ -50,9 +59,20 @@ export class TestAuthority {
   }
 }
 
-/** Arguments of `openssl req`. LibreSSL, as on macOS, would write the curve's parameters in place of its name, which TLS refuses. */
+/**
+ * Arguments of `openssl req`. By default LibreSSL, as on macOS, writes the curve's parameters in place of its name, and signs with
+ * SHA-1. TLS refuses both.
+ */
 export function newEcKey(curve: string): readonly string[] {
-  return ['-newkey', 'ec', '-pkeyopt', `ec_paramgen_curve:${curve}`, '-pkeyopt', 'ec_param_enc:named_curve'];
+  return [
+    '-newkey',
+    'ec',
+    '-pkeyopt',
+    `ec_paramgen_curve:${curve}`,
+    '-pkeyopt',
+    'ec_param_enc:named_curve',
+    '-sha256',
+  ];
 }
 
 function newKey({ certFile, keyFile }: CertificatePair): readonly string[] {
