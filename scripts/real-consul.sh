@@ -18,7 +18,7 @@
 set -euo pipefail
 
 fail() {
-  [ $# = 0 ] || printf 'real-consul: %s\n' "$1" >&2
+  printf 'real-consul: %s\n' "$1" >&2
   printf 'real-consul: install Consul and put it on PATH, or set CONSUL_BIN to a consul binary.\n' >&2
   exit 1
 }
@@ -54,14 +54,16 @@ if why_not_debian=$("$BASH" "$scripts/debian-consul.sh" "$debian" 2>&1); then
   exit 0
 fi
 
-if [ "${1:-}" != --no-release ]; then
-  # The machine's own Node may be too old to run TypeScript.
-  node="$scripts/../node_modules/.bin/node"
-  if [ ! -x "$node" ]; then
-    echo "real-consul: HashiCorp's release: fetching it needs this project's Node, so run \"npm install\" first" >&2
-  elif NODE_USE_ENV_PROXY=1 "$node" "$scripts/fetch-consul.ts"; then
-    exit 0
-  fi
+# The machine's own Node may be too old to run TypeScript.
+node="$scripts/../node_modules/.bin/node"
+if [ "${1:-}" = --no-release ]; then
+  remedy="run scripts/real-consul.sh to fetch HashiCorp's release."
+elif [ ! -x "$node" ]; then
+  remedy="run \"npm install\" first, so that HashiCorp's release can be fetched."
+elif NODE_USE_ENV_PROXY=1 "$node" "$scripts/fetch-consul.ts"; then
+  exit 0
+else
+  remedy="GRAPEVINE_CONSUL_RELEASES can name a mirror of HashiCorp's releases."
 fi
 printf '%s\n' "$why_not_debian" >&2
-fail
+fail "$remedy"

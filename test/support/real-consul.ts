@@ -27,7 +27,8 @@ let found: { readonly path: string } | { readonly missing: string } | undefined;
 
 function look(): { readonly path: string } | { readonly missing: string } {
   try {
-    const stdout = execFileSync(join(projectRoot(), 'scripts/real-consul.sh'), {
+    // Every worker would download the release at once, and every file would try again after a failure.
+    const stdout = execFileSync(join(projectRoot(), 'scripts/real-consul.sh'), ['--no-release'], {
       encoding: 'utf8',
       stdio: ['ignore', 'pipe', 'pipe'],
     });
