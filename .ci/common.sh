@@ -1,5 +1,5 @@
 # Sourced by .ci/run and .ci/release: installs what tests need, runs them, and counts the results. It installs packages only on
-# Debian and as root. A test that lacks something here, a real Consul for instance, fails.
+# Debian and as root. A test that lacks Consul or one of those programs fails. Any other skipped test is named at the end.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
@@ -30,6 +30,7 @@ listed() { tests "$1" npx jest --selectProjects "$1" --testTimeout=900000 "${@:2
 # Ends the script with the line `N passed, N failed`.
 finish() {
   echo "--- all took $(duration $SECONDS)"
+  [ ! -e "$work/skipped" ] || cat "$work/skipped"
   node_modules/.bin/node scripts/ci-summary.ts "$work/results"
   exit
 }

@@ -63,6 +63,11 @@ jobs:
           "$RUNNER_TEMP/consul" version
           echo CONSUL_BIN=/runner/consul >> "$GITHUB_ENV"
 
+      # It installs Vault, Nomad and Prometheus.
+      - name: Get micromamba
+        if: matrix.command != '.ci/run'
+        run: docker cp "$(docker create mambaorg/micromamba:2):/bin/micromamba" "$RUNNER_TEMP/micromamba"
+
       # The scripts need Debian, root, and the Go of the test clients. Network namespaces and systemd-nspawn need --privileged.
       # The container's own files are an overlay, which cannot hold the overlays of systemd-nspawn and Docker. So /tmp is a volume.
       - name: Run ${{ matrix.command }}
@@ -72,4 +77,4 @@ jobs:
           go=$(sed -n 's/^go //p' test/clients/programs/go/go.mod)
           docker run --rm --init --privileged --shm-size=1g --volume /tmp --env CI --env CONSUL_BIN \
             --volume "$PWD:/grapevine" --volume "$RUNNER_TEMP:/runner:ro" --workdir /grapevine \
-            "golang:$go-bookworm" bash -c "git config --system --add safe.directory '*' && $COMMAND"
+            "golang:$go-bookworm" bash -c "git config --system --add safe.directory '*' && PATH=\$PATH:/runner $COMMAND"
