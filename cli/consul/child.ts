@@ -50,8 +50,9 @@ export async function startChild({ command, shell, env, stdin }: ChildOptions): 
 }
 
 function notStarted(program: string, { code, message }: NodeJS.ErrnoException): CommandFailure {
-  const why =
-    code === 'ENOENT' ? `exec: ${JSON.stringify(program)}: executable file not found in $PATH` : message;
+  // A search of the PATH ends with EACCES if this user may not read one of its directories.
+  const isMissing = code === 'ENOENT' || (code === 'EACCES' && !program.includes('/'));
+  const why = isMissing ? `exec: ${JSON.stringify(program)}: executable file not found in $PATH` : message;
   return new CommandFailure(`Error starting handler: ${why}`);
 }
 

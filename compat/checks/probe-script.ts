@@ -92,7 +92,8 @@ async function start(
 function startProblem(command: string, error: unknown): string {
   const code = (error as NodeJS.ErrnoException).code ?? '';
   const bare = command !== '' && !command.includes('/');
-  if (bare && code === 'ENOENT')
+  // The search ends with EACCES if it met a directory that this user may not read, or a file that is not executable.
+  if (bare && (code === 'ENOENT' || code === 'EACCES'))
     return `exec: ${JSON.stringify(command)}: executable file not found in $PATH`;
   if (code === 'ENOENT' || command === '') return `fork/exec ${command}: no such file or directory`;
   if (code === 'EACCES') return `fork/exec ${command}: permission denied`;
