@@ -4,7 +4,7 @@ import type { RouteContext } from '../../compat/routes/context.ts';
 import { HttpFixture } from '../compat/http/http-fixture.ts';
 import { runCommand } from '../support/agent-process.ts';
 import { FakeFleet, memberView, nodeIdOf, zoneView } from '../support/fleet.ts';
-import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
+import { consulBinary, consulIsAtLeast, describeRealConsul } from '../support/real-consul.ts';
 import { fleetAgent, StateFixture } from '../support/state.ts';
 
 // Consul's own command line against a gateway whose fleet is made up: what it prints of members and keys.
@@ -47,13 +47,14 @@ describeRealConsul('the consul command line and a fleet', () => {
   };
 
   test('members shows who is alive, failed and gone', async () => {
+    const partition = (cell: string): string[] => (consulIsAtLeast('1.11') ? [cell] : []);
     const rows = (await consul('members')).slice(2).split('\n');
     expect(rows.map((row) => row.split(/ {2,}/))).toEqual([
-      ['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', 'Segment'],
-      ['a', '10.0.0.97:8301', 'alive', 'server', '1.21.4', '2', 'dc1', '<all>'],
-      ['b', '10.0.0.98:8301', 'alive', 'server', '1.21.4', '2', 'dc1', '<all>'],
-      ['c', '10.0.0.99:8301', 'failed', 'server', '1.21.4', '2', 'dc1', '<all>'],
-      ['d', '10.0.0.100:8301', 'left', 'server', '1.21.4', '2', 'dc1', '<all>'],
+      ['Node', 'Address', 'Status', 'Type', 'Build', 'Protocol', 'DC', ...partition('Partition'), 'Segment'],
+      ['a', '10.0.0.97:8301', 'alive', 'server', '1.21.4', '2', 'dc1', ...partition('default'), '<all>'],
+      ['b', '10.0.0.98:8301', 'alive', 'server', '1.21.4', '2', 'dc1', ...partition('default'), '<all>'],
+      ['c', '10.0.0.99:8301', 'failed', 'server', '1.21.4', '2', 'dc1', ...partition('default'), '<all>'],
+      ['d', '10.0.0.100:8301', 'left', 'server', '1.21.4', '2', 'dc1', ...partition('default'), '<all>'],
     ]);
   });
 
@@ -111,8 +112,10 @@ describeRealConsul('the consul command line and a fleet', () => {
   test('operator raft shows the gateways, and the owner of the root zone as the leader', async () => {
     fleet.zoneList = [zoneView('', 'b')];
     const [head, ...rows] = (await consul('operator', 'raft', 'list-peers')).split('\n');
-    expect(head).toMatch(/^0 Node +ID +Address +State +Voter +RaftProtocol$/);
-    expect(rows.map((row) => row.split(/ {2,}/).filter((_, i) => i !== 1))).toEqual([
+    expect(head).toMatch(
+      /^0 Node +ID +Address +State +Voter +RaftProtocol( +Commit Index +Trails Leader By)?$/,
+    );
+    expect(rows.map((row) => row.split(/ {2,}/).filter((_, i) => i !== 1 && i <= 5))).toEqual([
       ['a', '10.0.0.97:8300', 'follower', 'true', '3'],
       ['b', '10.0.0.98:8300', 'leader', 'true', '3'],
       ['c', '10.0.0.99:8300', 'follower', 'true', '3'],

@@ -4,7 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand, startGateway, type GatewayProcess } from '../../support/gateway-process.ts';
-import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import {
+  consulIsAtLeast,
+  describeRealConsul,
+  startRealConsul,
+  type RealConsul,
+} from '../../support/real-consul.ts';
 
 describeRealConsul('archives of a gateway and a real Consul', () => {
   let consul: RealConsul;
@@ -25,12 +30,16 @@ describeRealConsul('archives of a gateway and a real Consul', () => {
     return (await fetch(`${url}/v1/kv/held?raw`)).text();
   }
 
-  test("Consul's command line saves and inspects a gateway's archive, and a Consul refuses to restore it", async () => {
+  test("Consul's command line saves a gateway's archive, inspects it only before 1.9, and a Consul refuses to restore it", async () => {
     const file = join(directory, 'gateway.tgz');
     const env = { CONSUL_HTTP_ADDR: gateway.url };
     expect(await consul.cli(['snapshot', 'save', file], { env })).toMatchObject({ code: 0 });
     const inspected = await consul.cli(['snapshot', 'inspect', file], { env });
-    expect(inspected).toMatchObject({ code: 0, stdout: expect.stringMatching(/Version +2/) });
+    expect(inspected).toMatchObject(
+      consulIsAtLeast('1.9')
+        ? { code: 1, stderr: expect.stringContaining('Error extracting snapshot data') }
+        : { code: 0, stdout: expect.stringMatching(/Version +2/) },
+    );
     const restored = await consul.cli(['snapshot', 'restore', file]);
     expect(restored.code).toBe(1);
     expect(restored.stderr).toContain('unsupported snapshot version 2');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { gatewayCommand, startGateway, type GatewayProcess } from '../../support/gateway-process.ts';
-import { consulBinary, describeRealConsul } from '../../support/real-consul.ts';
+import { consulBinary, consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 
 describeRealConsul('the consul command line against a gateway', () => {
   let gateway: GatewayProcess;
@@ -37,13 +37,15 @@ describeRealConsul('the consul command line against a gateway', () => {
 
   const keys = async (): Promise<unknown> => (await fetch(`${gateway.url}/v1/kv/?keys`)).json();
 
-  test("consul snapshot and grapevine snapshot save, inspect and restore a gateway's archive", async () => {
+  test("consul snapshot and grapevine snapshot save and restore a gateway's archive, which can be inspected", async () => {
     for (const cli of [consul, grapevine]) {
       await put('kept', '1');
       const saved = await cli('snapshot', 'save', 'state.tgz');
       expect(saved).toMatchObject({ code: 0, stderr: '' });
       expect(saved.stdout).toMatch(/^Saved and verified snapshot to index \d+\n$/);
-      const inspected = await cli('snapshot', 'inspect', 'state.tgz');
+      // archives-and-consul.test.ts shows that a newer Consul cannot inspect it.
+      const inspector = consulIsAtLeast('1.9') ? grapevine : cli;
+      const inspected = await inspector('snapshot', 'inspect', 'state.tgz');
       expect(inspected.code).toBe(0);
       expect(inspected.stdout).toMatch(/ID +1-\d+-\d+\nSize +\d+\nIndex +\d+\nTerm +1\nVersion +2/);
       await put('late', '1');

@@ -8,7 +8,7 @@ import { openSyslog } from '../../../src/io/host/syslog.ts';
 import type { LogLine } from '../../../src/kernel/log-line.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../../support/port-block.ts';
-import { consulBinary, describeRealConsul } from '../../support/real-consul.ts';
+import { consulBinary, consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { describeNeeding } from '../../support/tools.ts';
 
 /** Prints each datagram. */
@@ -90,15 +90,20 @@ describeNeeding(['namespaces', 'python3'], 'with a /dev/log of its own', () => {
         await startSyslog();
         const command = program === 'consul' ? [consulBinary()] : gatewayCommand();
         const [http, dns, server, lan, wan] = [0, 1, 2, 3, 4].map((i) => block.port(i));
-        const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} grpc = -1 }`;
+        const grpc = consulIsAtLeast('1.14') ? 'grpc = -1 grpc_tls = -1' : 'grpc = -1';
+        const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} ${grpc} }`;
         const config = `${ports} enable_syslog = true syslog_facility = "local3" log_level = "INFO"`;
         const agent = [...command, 'agent', '-dev', '-hcl', config];
         const place = ['--map-root-user', '--mount', 'sh', '-c', withDevLog, 'sh', dir];
         children.push(spawn('unshare', [...place, ...agent], { stdio: 'ignore' }));
         // Facility 19 is LOCAL3, and INFO is sent as notice (5).
         await heard('<157>');
-        expect(said.split('\n')[0]).toMatch(
-          /^<15[67]>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d consul\[\d+\]: \S+Z \[INFO\] {2}agent[a-z.]*: \S/,
+        const [, own] = /^<15[67]>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d consul\[\d+\]: (.*)/.exec(said) ?? [];
+        // A newer Consul leaves the time and the level to syslog.
+        expect(own).toMatch(
+          program === 'consul' && consulIsAtLeast('1.12')
+            ? /^agent[a-z.]*: \S/
+            : /^\S+Z \[INFO\] {2}agent[a-z.]*: \S/,
         );
       },
     );

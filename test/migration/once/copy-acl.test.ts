@@ -1,7 +1,12 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { MemoryTarget } from './memory-target.ts';
 import { HttpConsulReader } from '../../../migration/consul/read/http-consul-reader.ts';
-import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import {
+  consulIsAtLeast,
+  describeRealConsul,
+  startRealConsul,
+  type RealConsul,
+} from '../../support/real-consul.ts';
 import { ask, connect, copy, put, readerOf, register } from '../support.ts';
 
 // Real processes on a busy machine.
@@ -45,7 +50,10 @@ describeRealConsul('a copy from a real Consul with ACLs', () => {
     expect(target.liveKeys('kv')).toEqual(['app/a', 'app/b', 'other/c']);
     expect(target.liveKeys('node')).toEqual(nodes);
     expect(target.live('service', 'ext/web')).toBeDefined();
-    expect(summary.counts.kv).toMatchObject({ deleted: 0, withheld: 1, unchanged: 2 });
+    // Since 1.11 Consul marks a filtered list. The summary then names the prefix, and counts no single key.
+    const [code, withheld] = consulIsAtLeast('1.11') ? ['filtered-by-acl', 0] : ['delete-unproved', 1];
+    expect(summary.notices).toContainEqual(expect.objectContaining({ code, action: 'withheld' }));
+    expect(summary.counts.kv).toMatchObject({ deleted: 0, withheld, unchanged: 2 });
     expect(summary.counts.node).toMatchObject({ deleted: 0, withheld: nodes.length });
   });
 
