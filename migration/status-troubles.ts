@@ -1,6 +1,7 @@
 import { count, printable } from '../compat/text/table.ts';
 import { uncopiedText } from './consul/rules/uncopied-keys.ts';
 import type { RuleStatus, SettingsStatus, StatusBody } from './status.ts';
+import { settings as allSettings } from './consul/rules/settings-table.ts';
 
 // What needs attention in a migration. `grapevine status` and the UI's overview both add this list to `statusProblems`.
 
@@ -41,10 +42,11 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
 
 export function missingSettingsText(missing: SettingsStatus['missing']): string {
   const names = [...new Set(missing.flatMap(({ gateways }) => gateways))];
+  const cautions = missing.flatMap(({ key }) => allSettings.find((each) => each.key === key)?.caution ?? []);
   return (
     `Consul's servers depart from the default in ${missing.map(({ key }) => key).join(', ')}, which the configuration of ${some(names)} ` +
     "does not set. Set each key there, to Consul's value or to another one on purpose, and restart those gateways one at a time. " +
-    '`grapevine migrate plan` prints the block to paste'
+    ['`grapevine migrate plan` prints the block to paste', ...cautions].join('. ')
   );
 }
 

@@ -71,6 +71,8 @@ export interface SettingsStatus {
     readonly value: string;
     readonly gateways: readonly string[];
   }[];
+  /** The same for the keys that stop no step. */
+  readonly advised?: SettingsStatus['missing'];
   /** Why the comparison is incomplete. */
   readonly unchecked: readonly string[];
   /** Whether asking again may complete it. */

@@ -12,11 +12,20 @@ const hidden = 'hidden';
  * those that clients read although the feature does not exist here (`ConnectEnabled`, `GRPCPort`, …). Secrets are
  * hidden.
  */
-export function debugConfig(config: AgentConfig, gateway: GatewayFacts): JsonObject {
+export function debugConfig(
+  config: AgentConfig,
+  gateway: Pick<GatewayFacts, 'nodeId' | 'version'>,
+): JsonObject {
   return {
     ACLDefaultPolicy: config.fleetAcl.defaultPolicy,
     ACLDownPolicy: config.acl.downPolicy,
+    ACLEnableTokenPersistence: config.fleetAcl.persistsTokens,
+    ACLPolicyTTL: duration(config.acl.policyTtlMs),
+    ACLRoleTTL: duration(config.acl.roleTtlMs),
+    ACLTokenTTL: duration(config.acl.tokenTtlMs),
     ACLsEnabled: config.fleetAcl.enabled,
+    AdvertiseReconnectTimeout: config.given.advertise_reconnect_timeout ?? '0s',
+    AutoReloadConfig: config.given.auto_reload_config ?? false,
     ...identity(config, gateway),
     ...addresses(config),
     ...checksAndServices(config),
@@ -56,7 +65,7 @@ export function debugConfig(config: AgentConfig, gateway: GatewayFacts): JsonObj
   };
 }
 
-function identity(config: AgentConfig, gateway: GatewayFacts): JsonObject {
+function identity(config: AgentConfig, gateway: Pick<GatewayFacts, 'nodeId' | 'version'>): JsonObject {
   return {
     Bootstrap: config.bootstrap,
     BootstrapExpect: config.bootstrapExpect,
@@ -132,7 +141,7 @@ function checksAndServices(config: AgentConfig): JsonObject {
   };
 }
 
-function dns({ dns: config }: AgentConfig): JsonObject {
+function dns({ dns: config, given }: AgentConfig): JsonObject {
   return {
     DNSARecordLimit: config.aRecordLimit,
     DNSAllowStale: config.allowStale,
@@ -144,6 +153,7 @@ function dns({ dns: config }: AgentConfig): JsonObject {
     DNSNodeMetaTXT: config.nodeMetaTxt,
     DNSNodeTTL: duration(config.nodeTtlSeconds * 1000),
     DNSOnlyPassing: config.onlyPassing,
+    DNSRecursorStrategy: config.recursorStrategy,
     DNSRecursorTimeout: duration(config.recursorMsMax),
     DNSRecursors: config.recursors,
     DNSSOA: {
@@ -156,6 +166,7 @@ function dns({ dns: config }: AgentConfig): JsonObject {
       Object.entries(config.serviceTtlSeconds).map(([name, seconds]) => [name, duration(seconds * 1000)]),
     ),
     DNSUDPAnswerLimit: config.udpAnswerLimit,
+    DNSUseCache: given.dns_config?.use_cache ?? false,
   };
 }
 

@@ -154,12 +154,12 @@ export function migrationSettings({ acl, migration: config, given }: AgentConfig
   };
 }
 
-/** Whether the configuration sets a dotted key. An older spelling has an underscore for the dot, as in `acl_down_policy`. */
+/** Whether the configuration sets a dotted key. */
 export function isGiven(given: object, key: string): boolean {
   const value = key
     .split('.')
     .reduce<unknown>((block, name) => (block as Record<string, unknown> | undefined)?.[name], given);
-  return value !== undefined || key.replaceAll('.', '_') in given;
+  return value !== undefined;
 }
 
 /** The same settings with the token and the certificates that `present` has at each time. */

@@ -42,6 +42,7 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
         settings: {
           ...body.settings,
           missing: body.settings.missing.map((each) => ({ ...each, value: hidden })),
+          advised: body.settings.advised?.map((each) => ({ ...each, value: hidden })),
         },
       }),
     gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),

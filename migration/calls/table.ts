@@ -51,10 +51,14 @@ const waitMs = z.number().min(0).max(600_000);
 const marginMs = 2000;
 const waitAndMargin = (request: { readonly waitMs: number }): number => request.waitMs + marginMs;
 
+const departures = z.array(z.object({ key: label, value: z.string() })).readonly();
 const consulSettings = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('read'),
-    departures: z.array(z.object({ key: label, value: z.string() })).readonly(),
+    /** In the keys that release 0.6 knows. It would refuse any other key that it finds here. */
+    departures,
+    /** In all keys. Release 0.6 leaves it out. */
+    allDepartures: departures.optional(),
     hasDefaultToken: z.boolean(),
   }),
   /** `hidden`: asking again does not help. */
@@ -201,6 +205,8 @@ export const calls = {
     request: z.object({ ageMsMax: z.number().min(0), waitMs }),
     reply: z.object({
       setKeys: z.array(label).readonly(),
+      /** False for release 0.6, whose `setKeys` lack the keys that it does not compare. */
+      knowsAllKeys: z.boolean().default(false),
       /** Clients without a token have asked for data lately, and the gateway has no default token for them. */
       servesAnonymous: z.boolean(),
       consul: consulSettings.nullable(),

@@ -2,7 +2,7 @@ import { inTime } from '../../src/kernel/clock.ts';
 import { askAll, failuresOf, liveGateways, olderAmong, repliesOf, serve } from '../calls/calls.ts';
 import { calls, type ConsulSettings } from '../calls/table.ts';
 import { readConsulSettings } from '../consul/read/read-settings.ts';
-import { comparedKeys } from '../consul/rules/agent-settings.ts';
+import { setKeysOf, settingOf } from '../consul/rules/agent-settings.ts';
 import type { PartContext } from '../ports/parts.ts';
 import type { SettingsStatus } from '../status.ts';
 
@@ -16,7 +16,8 @@ export function serveSettings(
   let isReading = false;
   serve(gateway, calls.settings, async ({ ageMsMax, waitMs }) => {
     const own = {
-      setKeys: comparedKeys.filter((key) => settings.isSet(key)),
+      setKeys: setKeysOf(settings.isSet),
+      knowsAllKeys: true,
       servesAnonymous: settings.acl.defaultToken === '' && servesAnonymous(),
     };
     if (!copier.isHere || consul === undefined) return { ...own, consul: null };
@@ -34,7 +35,7 @@ export function serveSettings(
 
 /** The settings in which Consul departs from its default, and which the operator has not set at some gateway. */
 export async function compareSettings(
-  { gateway }: PartContext,
+  { gateway, phases }: PartContext,
   request: { readonly ageMsMax: number; readonly waitMs: number },
   without: readonly string[] = [],
 ): Promise<SettingsStatus> {
@@ -44,7 +45,9 @@ export async function compareSettings(
   const older = olderAmong(answers);
   const consul = told.flatMap(([, reply]) => reply.consul ?? [])[0];
   const silent = failuresOf(answers).filter(({ nodeName }) => !older.includes(nodeName));
+  const partial = told.filter(([, { knowsAllKeys }]) => !knowsAllKeys).map(([name]) => name);
   const unchecked = [
+    ...(partial.length > 0 ? [`${partial.join(', ')} run release 0.6, which compares fewer keys`] : []),
     ...(older.length > 0 ? [`${older.join(', ')} run an earlier release`] : []),
     ...silent.map(({ why }) => why),
     ...(consul === undefined && older.length === 0 ? ['no gateway has read them at Consul'] : []),
@@ -53,12 +56,21 @@ export async function compareSettings(
   const isPending =
     silent.length > 0 || (consul === undefined ? older.length === 0 : consul.kind === 'silent');
   if (consul?.kind !== 'read') return { missing: [], unchecked, isPending, lostDefaultToken: false };
-  const missing = consul.departures
+  const unset = (consul.allDepartures ?? consul.departures)
     .map((departure) => ({
       ...departure,
-      gateways: told.filter(([, { setKeys }]) => !setKeys.includes(departure.key)).map(([name]) => name),
+      gateways: told
+        .filter(([, { knowsAllKeys }]) => knowsAllKeys || settingOf(departure.key)?.isOfFirstList)
+        .filter(([, { setKeys }]) => !setKeys.includes(departure.key))
+        .map(([name]) => name),
     }))
     .filter(({ gateways }) => gateways.length > 0);
   const lostDefaultToken = consul.hasDefaultToken && told.some(([, { servesAnonymous }]) => servesAnonymous);
-  return { missing, unchecked, isPending, lostDefaultToken };
+  // An upgrade of the gateways must not stop a migration that is under way.
+  const missing = unset.filter(({ key }) => {
+    const setting = settingOf(key);
+    return setting?.refuses && (setting.isOfFirstList || phases.source?.comparesAllSettings);
+  });
+  const advised = unset.filter((each) => !missing.includes(each));
+  return { missing, advised, unchecked, isPending, lostDefaultToken };
 }

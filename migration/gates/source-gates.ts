@@ -94,13 +94,20 @@ export function judgeCatalogPermissions(unreadable: readonly string[] | undefine
 
 export function judgeSettings(settings: SettingsStatus | undefined): GateFinding {
   if (settings === undefined) return { state: 'unknown', detail: 'the settings were not compared' };
-  const { missing, unchecked, isPending } = settings;
+  const { missing, advised = [], unchecked, isPending } = settings;
   if (missing.length > 0) return { state: 'red', detail: missingSettingsText(missing) };
-  if (unchecked.length === 0)
+  const detail = [
+    ...(unchecked.length > 0
+      ? [
+          `the settings of Consul's servers were not compared with those of every gateway: ${unchecked.join('; ')}`,
+        ]
+      : []),
+    ...(advised.length > 0 ? [missingSettingsText(advised)] : []),
+  ].join('. ');
+  if (detail === '')
     return {
       state: 'green',
       detail: "the gateways set every key in which Consul's servers depart from the default",
     };
-  const detail = `the settings of Consul's servers were not compared with those of every gateway: ${unchecked.join('; ')}`;
   return isPending ? { state: 'unknown', detail } : { state: 'green', warns: true, detail };
 }

@@ -220,7 +220,7 @@ export async function planMigration(
         acl: self.aclsEnabled,
       })),
     ],
-    settings: settings.kind === 'read' ? settingsBlock(settings.departures) : [],
+    settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
     leftBehind: await leftBehindLines(context, federation),
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
@@ -280,8 +280,8 @@ function settingsNeeds(settings: ConsulSettings): NonNullable<Plan['needs']> {
 }
 
 /** The plan with only those settings that the gateways lack. */
-export function withMissingSettings(plan: Plan, { missing, unchecked }: SettingsStatus): Plan {
-  return unchecked.length > 0 ? plan : { ...plan, settings: settingsBlock(missing) };
+export function withMissingSettings(plan: Plan, { missing, advised = [], unchecked }: SettingsStatus): Plan {
+  return unchecked.length > 0 ? plan : { ...plan, settings: settingsBlock([...missing, ...advised]) };
 }
 
 /** What is to be done before a step, beside what its gates tell when it is there. */

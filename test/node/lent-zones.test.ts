@@ -379,7 +379,7 @@ describe('the source of a migration', () => {
     expect(set('s', 2)).toEqual({ kind: 'migration' });
     expect(set('s', 1)).toMatchObject({ kind: 'refused', status: 409 });
     expect(set('t', 2)).toMatchObject({ kind: 'refused', status: 409 });
-    expect(migrationSource(p.store)).toEqual({ id: 's', timeline: 2 });
+    expect(migrationSource(p.store)).toEqual({ id: 's', timeline: 2, comparesAllSettings: true });
     expect(relay(p, record('a/x', 7, 'old'))).toMatchObject({ kind: 'refused', status: 409 });
   });
 

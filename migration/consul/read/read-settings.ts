@@ -1,7 +1,7 @@
 import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import type { ConsulSettings } from '../../calls/table.ts';
 import type { Consul } from '../consul.ts';
-import { agentSelfOf } from '../rules/agent-settings.ts';
+import { agentSelfOf, settingOf } from '../rules/agent-settings.ts';
 
 /** The settings of the server that responds. Never rejects. */
 export async function readConsulSettings(consul: Consul): Promise<ConsulSettings> {
@@ -13,7 +13,12 @@ export async function readConsulSettings(consul: Consul): Promise<ConsulSettings
   if (self === undefined) return { kind: 'hidden', why: '/v1/agent/self does not show them' };
   if (!self.isServer)
     return { kind: 'hidden', why: `${consul.address} is a client agent, so name a server in its place` };
-  return { kind: 'read', departures: self.departures, hasDefaultToken: await hasDefaultToken(consul) };
+  return {
+    kind: 'read',
+    departures: self.departures.filter(({ key }) => settingOf(key)?.isOfFirstList),
+    allDepartures: self.departures,
+    hasDefaultToken: await hasDefaultToken(consul),
+  };
 }
 
 /** Consul's settings never show whether there is a default token. But a request without a token gets it. */

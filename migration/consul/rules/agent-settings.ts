@@ -1,8 +1,9 @@
 import { z } from 'zod';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
+import { settings, type Fields, type Setting } from './settings-table.ts';
 
-// The settings that a Consul agent shows in `/v1/agent/self`, as far as clients notice them and the gateways implement them. They
-// are compared and never adopted, so that an upgrade of the gateways changes no response.
+// Reads the settings of settings-table.ts from `/v1/agent/self`. They are compared and never adopted, so that an upgrade of the
+// gateways changes no response.
 
 /** A setting in which Consul departs from its own default. `value` is written as in HCL. */
 export interface Departure {
@@ -10,36 +11,17 @@ export interface Departure {
   readonly value: string;
 }
 
-/** The key of the configuration, the field of `DebugConfig`, and what Consul shows there by default. No row holds a secret. */
-const settings: readonly (readonly [key: string, field: string, byDefault: unknown])[] = [
-  ['domain', 'DNSDomain', 'consul.'],
-  ['alt_domain', 'DNSAltDomain', ''],
-  ['recursors', 'DNSRecursors', []],
-  ['session_ttl_min', 'SessionTTLMin', '0s'],
-  ['dns_config.only_passing', 'DNSOnlyPassing', false],
-  ['dns_config.allow_stale', 'DNSAllowStale', true],
-  ['dns_config.max_stale', 'DNSMaxStale', '87600h'],
-  ['dns_config.node_ttl', 'DNSNodeTTL', '0s'],
-  ['dns_config.service_ttl', 'DNSServiceTTL', {}],
-  ['dns_config.a_record_limit', 'DNSARecordLimit', 0],
-  ['dns_config.udp_answer_limit', 'DNSUDPAnswerLimit', 3],
-  ['dns_config.enable_truncate', 'DNSEnableTruncate', false],
-  ['dns_config.disable_compression', 'DNSDisableCompression', false],
-  ['dns_config.enable_additional_node_meta_txt', 'DNSNodeMetaTXT', true],
-  ['dns_config.recursor_strategy', 'DNSRecursorStrategy', 'sequential'],
-  ['dns_config.recursor_timeout', 'DNSRecursorTimeout', '2s'],
-  ['dns_config.soa.expire', 'DNSSOA.Expire', 86_400],
-  ['dns_config.soa.min_ttl', 'DNSSOA.Minttl', 0],
-  ['dns_config.soa.refresh', 'DNSSOA.Refresh', 3600],
-  ['dns_config.soa.retry', 'DNSSOA.Retry', 600],
-  ['limits.kv_max_value_size', 'KVMaxValueSize', 512 * 1024],
-  ['limits.txn_max_req_len', 'TxnMaxReqLen', 512 * 1024],
-  ['http_config.block_endpoints', 'HTTPBlockEndpoints', []],
-  ['http_config.allow_write_http_from', 'AllowWriteHTTPFrom', []],
-  ['acl.down_policy', 'ACLDownPolicy', 'extend-cache'],
-];
+const serverSettings = settings.filter(({ of }) => of !== 'hosts');
 
-export const comparedKeys: readonly string[] = settings.map(([key]) => key);
+/** Undefined: a later release has added the key. */
+export function settingOf(key: string): Setting | undefined {
+  return settings.find((each) => each.key === key);
+}
+
+/** The keys of Consul's servers that a configuration sets, under any of their names. */
+export function setKeysOf(isSet: (key: string) => boolean): readonly string[] {
+  return serverSettings.filter(({ key, aliases }) => [key, ...aliases].some(isSet)).map(({ key }) => key);
+}
 
 const fields = z.record(z.string(), z.unknown());
 const selfForm = z.object({
@@ -50,22 +32,42 @@ const selfForm = z.object({
 export interface AgentSelf {
   readonly node: string;
   readonly isServer: boolean;
+  /** In the settings that carry over from a server to the gateways. */
   readonly departures: readonly Departure[];
+  readonly fields: Fields;
 }
 
 /** Undefined: the text is not the response of a Consul agent. */
 export function agentSelfOf(text: string): AgentSelf | undefined {
   const self = parsed(text);
   if (self === undefined) return undefined;
-  // Consul 1.11 moved some settings of ACLs into a block.
-  const config = { ...self.DebugConfig, ...fields.safeParse(self.DebugConfig['ACLResolverSettings']).data };
-  const departures = settings.flatMap(([key, field, byDefault]) => {
-    const value = field
-      .split('.')
-      .reduce<unknown>((block, name) => fields.safeParse(block).data?.[name], config);
-    return isDefault(key, value, byDefault) ? [] : [{ key, value: hclOf(value) }];
-  });
-  return { node: self.Config.NodeName, isServer: self.Config.Server, departures };
+  const shown = fieldsOf(self.DebugConfig);
+  const departures = serverSettings.flatMap(({ key, read, byDefault }) =>
+    departure(key, read(shown), byDefault),
+  );
+  return { node: self.Config.NodeName, isServer: self.Config.Server, departures, fields: shown };
+}
+
+/** The settings of a host's agent that its successor would not have, with the agent's values. Both are a `DebugConfig`. */
+export function hostDifferences(
+  agent: object,
+  successor: object,
+): readonly (Departure & Pick<Setting, 'refuses'>)[] {
+  const [before, after] = [fieldsOf(agent), fieldsOf(successor)];
+  return settings
+    .filter(({ of }) => of !== 'servers')
+    .flatMap(({ key, read, byDefault, refuses }) =>
+      departure(key, read(before), read(after) ?? byDefault).map((each) => ({ ...each, refuses })),
+    );
+}
+
+/** What to know before these values are pasted, in sentences. */
+function cautionsOf(departures: readonly Departure[]): readonly string[] {
+  return departures.flatMap(({ key, value }) =>
+    value.includes('= "hidden"')
+      ? `Consul shows some values of ${key} as "hidden": copy those from its files`
+      : (settingOf(key)?.caution ?? []),
+  );
 }
 
 /** How many connections the agent allows one address. */
@@ -75,7 +77,11 @@ export function connectionLimitOf(text: string): number | undefined {
 }
 
 /** The settings as lines of HCL, to paste into a configuration file. */
-export function settingsBlock(departures: readonly Departure[], indent = ''): readonly string[] {
+export function settingsBlock(departures: readonly Departure[]): readonly string[] {
+  return [...cautionsOf(departures).map((caution) => `# ${caution}.`), ...blockLines(departures, '')];
+}
+
+function blockLines(departures: readonly Departure[], indent: string): readonly string[] {
   const heads = new Set(departures.map(({ key }) => key.split('.')[0]));
   return [...heads].flatMap((head) => {
     const plain = departures.find(({ key }) => key === head);
@@ -83,7 +89,7 @@ export function settingsBlock(departures: readonly Departure[], indent = ''): re
     const inner = departures
       .filter(({ key }) => key.startsWith(`${head}.`))
       .map(({ key, value }) => ({ key: key.slice(key.indexOf('.') + 1), value }));
-    return [`${indent}${head} {`, ...settingsBlock(inner, `${indent}  `), `${indent}}`];
+    return [`${indent}${head} {`, ...blockLines(inner, `${indent}  `), `${indent}}`];
   });
 }
 
@@ -95,16 +101,30 @@ function parsed(text: string): z.infer<typeof selfForm> | undefined {
   }
 }
 
-/** A field that this version of Consul lacks counts as the default. */
-function isDefault(key: string, value: unknown, byDefault: unknown): boolean {
-  if (value === undefined || value === null) return true;
-  // Consul shows 0 where its own minimum of ten seconds applies.
-  if (key === 'session_ttl_min' && value === '10s') return true;
-  return comparable(value) === comparable(byDefault);
+function fieldsOf(debugConfig: object): Fields {
+  // Consul 1.11 moved some settings of ACLs into a block.
+  const config = { ...debugConfig, ...(fieldOf(debugConfig, 'ACLResolverSettings') as object | undefined) };
+  return (...paths) =>
+    paths.map((path) => path.split('.').reduce(fieldOf, config)).find((value) => value !== undefined);
 }
 
-function comparable(value: unknown): string | number {
-  if (typeof value !== 'string') return JSON.stringify(value);
+function fieldOf(block: unknown, name: string): unknown {
+  return (block as Record<string, unknown> | undefined)?.[name] ?? undefined;
+}
+
+function departure(key: string, value: unknown, other: unknown): readonly Departure[] {
+  return value === undefined || comparable(value) === comparable(other) ? [] : [{ key, value: hclOf(value) }];
+}
+
+function comparable(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) {
+    // Consul hides the value of an entry that has such a name.
+    const entries = Object.entries(value).map(([name, each]) =>
+      JSON.stringify([name, /key|token|secret/i.test(name) || comparable(each)]),
+    );
+    return entries.toSorted().join();
+  }
+  if (typeof value !== 'string') return value;
   const duration = parseGoDuration(value);
   return duration.ok ? duration.value : value.toLowerCase().replace(/\.$/, '');
 }

@@ -302,7 +302,8 @@ function setSource(scope: WriteScope, { source }: MigrationSourceSet): Migration
   // A gateway that only reports a new timeline says nothing of ACLs and servers: what is known of them stands.
   const known = held?.id === source.id ? held : {};
   const { aclPause: _, ...told } = source;
-  scope.put(Kind.migration, sourceKey, encodeValue({ ...known, ...told }));
+  const began = (held === undefined || held.comparesAllSettings) && { comparesAllSettings: true };
+  scope.put(Kind.migration, sourceKey, encodeValue({ ...known, ...told, ...began }));
   return { kind: 'migration' };
 }
 
