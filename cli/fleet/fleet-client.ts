@@ -3,6 +3,7 @@ import { Api } from '../../compat/client/api.ts';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
 import { during, exitCodeOf } from '../../compat/client/failure.ts';
 import { boolFlag } from '../../compat/client/flags.ts';
+import { interruptible } from '../../compat/client/interrupt.ts';
 
 export interface JsonFlag {
   readonly json?: boolean;
@@ -16,8 +17,14 @@ export function withGateway(
   failed: string,
   work: (api: Api) => Promise<string>,
 ): Promise<number> {
+  const where = (): string =>
+    'Changes that were already sent stay in effect: "grapevine status" shows the state. Run this command again to continue.';
   return exitCodeOf(async () => {
-    const text = await during(failed, work(new Api(flags)));
+    const api = new Api(flags);
+    const text = await during(
+      failed,
+      interruptible(where, () => work(api)),
+    );
     if (text !== '') console.log(terminalText(text));
   });
 }

@@ -1,4 +1,4 @@
-import { createReadStream, createWriteStream } from 'node:fs';
+import { createReadStream, createWriteStream, rmSync } from 'node:fs';
 import { access, rename, rm } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -14,6 +14,7 @@ import { calledAsConsul } from '../../compat/client/program-name.ts';
 import type { InspectFlags } from './snapshot-inspect.ts';
 import { buffer } from 'node:stream/consumers';
 import { terminalText } from '../../compat/text/format.ts';
+import { interruptible, wholeStep } from '../../compat/client/interrupt.ts';
 
 /** `grapevine snapshot save|inspect|restore`, as `consul snapshot` has them. */
 export function registerSnapshot(program: Command): void {
@@ -94,7 +95,13 @@ export function registerSnapshot(program: Command): void {
     run: async ({ flags, operands, api }) => {
       const file = fileOf(operands);
       await checkExists(file);
-      const notes = await during('Error restoring snapshot', restore(api(), file));
+      const notes = await during(
+        'Error restoring snapshot',
+        interruptible(
+          () => 'No restore was completed.',
+          () => restore(api(), file),
+        ),
+      );
       return { text: withNotes('Restored snapshot', notes, flags), json: true };
     },
   });
@@ -152,10 +159,16 @@ async function save(api: Api, file: string): Promise<SnapshotMeta> {
   const archive = await api.stream('GET', snapshotPath());
   // Beside the target, so that the rename is one step; nobody takes a part for an archive.
   const partial = `${file}.partial`;
+  const discard = (): string => {
+    rmSync(partial, { force: true });
+    return `Nothing was saved to ${file}.`;
+  };
   try {
-    // Flushed: what is reported as saved is on disk.
-    await pipeline(archive, createWriteStream(partial, { mode: 0o600, flush: true }));
-    const meta = await verify(partial);
+    const meta = await interruptible(discard, async () => {
+      // Flushed: what is reported as saved is on disk.
+      await pipeline(archive, createWriteStream(partial, { mode: 0o600, flush: true }));
+      return verify(partial);
+    });
     await rename(partial, file);
     return meta;
   } catch (error) {
@@ -168,7 +181,9 @@ async function save(api: Api, file: string): Promise<SnapshotMeta> {
 /** Returns what was left out. */
 async function restore(api: Api, file: string): Promise<readonly string[]> {
   await verify(file);
-  const body = await buffer(await api.stream('PUT', snapshotPath(), { body: createReadStream(file) }));
+  const body = await wholeStep(async () =>
+    buffer(await api.stream('PUT', snapshotPath(), { body: createReadStream(file) })),
+  );
   return body.length === 0 ? [] : (jsonOf<{ readonly Notes?: readonly string[] } | null>(body)?.Notes ?? []);
 }
 

@@ -5,8 +5,8 @@ import { terminalText } from '../../compat/text/format.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { boolFlag, textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
-import { CommandFailure } from '../../compat/client/failure.ts';
-import type { Api } from '../../compat/client/api.ts';
+import { CommandFailure, exitCodeOf } from '../../compat/client/failure.ts';
+import { Api } from '../../compat/client/api.ts';
 import { migrationTroubles, unreadMigration } from '../../migration/status-troubles.ts';
 import { ofOwnRegion, type StatusView } from '../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from './render-status.ts';
@@ -78,7 +78,8 @@ async function read(api: Api, ownRegion = false): Promise<ReturnType<typeof rend
 
 async function watch(flags: StatusFlags): Promise<number> {
   const interval = parseGoDuration(flags.interval ?? '2s');
-  return withGateway(flags, 'Error reading the status', async (api) => {
+  return exitCodeOf(async () => {
+    const api = new Api(flags);
     if (!interval.ok || interval.value <= 0)
       throw new CommandFailure(`invalid -interval ${JSON.stringify(flags.interval)}`);
     const ended = new AbortController();
@@ -93,7 +94,6 @@ async function watch(flags: StatusFlags): Promise<number> {
       process.stdout.write(`${process.stdout.isTTY ? clearScreen : ''}${terminalText(text)}\n`);
       await setTimeout(interval.value / 1e6, undefined, { signal: ended.signal }).catch(() => undefined);
     }
-    return '';
   });
 }
 

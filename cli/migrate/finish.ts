@@ -7,6 +7,7 @@ import { runOn } from './run-on.ts';
 import { runSteps, type StepFlags } from './step-command.ts';
 import type { StepRunner } from '../../migration/operators/step-runner.ts';
 import { finish } from '../../migration/operators/finish.ts';
+import { wholeStep } from '../../compat/client/interrupt.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
@@ -40,7 +41,7 @@ export function registerFinish(migrate: Command): void {
   )
     .addHelpText(
       'after',
-      '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage.',
+      '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage; 130 interrupted.',
     )
     .action(async (flags: FinishFlags) => {
       const { importGates } = await import('../../migration/once/acl-gates.ts');
@@ -85,17 +86,20 @@ async function importAcls(
       for (const line of text.split('\n')) said.add(line);
     };
   await runOn((host) =>
-    aclCommand(
-      { ...set, dryRun, skip: skip.filter((name) => skippableGates.includes(name)) },
-      {
-        ...host,
-        print: once((text) => runner.say(text)),
-        complain: once(host.complain),
-        progress: { ...host.progress, line: once(host.progress.line) },
-      },
-      state,
+    wholeStep(() =>
+      aclCommand(
+        { ...set, dryRun, skip: skip.filter((name) => skippableGates.includes(name)) },
+        {
+          ...host,
+          print: once((text) => runner.say(text)),
+          complain: once(host.complain),
+          progress: { ...host.progress, line: once(host.progress.line) },
+        },
+        state,
+      ),
     ),
   );
+  if (process.exitCode === 130) throw new CommandFailure('Run this command again to continue.', 130);
   // With 1 the command has named what it leaves out, and imports the rest.
   const isRefused = process.exitCode === 2;
   process.exitCode = 0;

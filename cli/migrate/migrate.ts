@@ -131,7 +131,7 @@ function registerAcl(migrate: Command): void {
 Examples:
   $ grapevine migrate acl -from=http://10.0.0.1:8500 -to=http://10.0.0.2:8500 -from-token-file=management -dry-run
 
-Exit codes: 0 imported; 1 imported in part (the output says what is missing); 2 nothing was imported.`,
+Exit codes: 0 imported; 1 imported in part (the output says what is missing); 2 nothing was imported; 130 interrupted.`,
     )
     .action(async (flags: AclFlags) => {
       const { aclCommand } = await import('./once/acl-command.ts');

@@ -31,7 +31,7 @@ export async function runOn(command: (host: Host) => Promise<number>): Promise<v
       print: (text) => console.log(terminalText(text)),
       complain: (text) => console.error(terminalText(withFileProblemsInWords(text))),
       progress: progressDisplay({ isTTY: process.stderr.isTTY, stream: process.stderr }, systemClock),
-      ...(interactive ? { confirm } : {}),
+      ...(interactive ? { confirm: (question: string) => confirm(question, abort) } : {}),
       args: process.argv.slice(2),
       version: packageVersion(),
     });
@@ -41,10 +41,14 @@ export async function runOn(command: (host: Host) => Promise<number>): Promise<v
   }
 }
 
-async function confirm(question: string): Promise<boolean> {
+async function confirm(question: string, abort: AbortController): Promise<boolean> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
+  // At a prompt, Ctrl-C is a key and not a signal.
+  lines.on('SIGINT', () => abort.abort());
   try {
-    return /^y(es)?$/i.test((await lines.question(`${question} [y/N] `)).trim());
+    return /^y(es)?$/i.test(
+      (await lines.question(`${question} [y/N] `, { signal: abort.signal }).catch(() => '')).trim(),
+    );
   } finally {
     lines.close();
   }

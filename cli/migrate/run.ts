@@ -56,7 +56,7 @@ Examples:
   $ grapevine migrate run app/ web/ -to cutover -evidence 30m
   $ grapevine migrate run app/ -to local-reads     # roll back
 
-Exit codes: 0 everything is in the phase; 1 stopped, and the output says why; 2 usage.`,
+Exit codes: 0 everything is in the phase; 1 stopped, and the output says why; 2 usage; 130 interrupted.`,
     )
     .action((prefixes: readonly string[], flags: RunFlags) =>
       runSteps(flags, (runner) => runCommand(runner, prefixes, flags)),

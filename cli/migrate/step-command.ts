@@ -5,6 +5,8 @@ import { terminalText } from '../../compat/text/format.ts';
 import { StepRunner, type RunHost, type RunOptions } from '../../migration/operators/step-runner.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
 import { readLine } from '../read-line.ts';
+import { interruptible } from '../../compat/client/interrupt.ts';
+import { subjectText } from '../../migration/operators/run-steps.ts';
 
 export interface StepFlags extends ClientFlags, RunOptions {
   readonly json?: boolean;
@@ -28,8 +30,18 @@ export async function runSteps(
   command: (runner: StepRunner) => Promise<void>,
 ): Promise<void> {
   let runner: StepRunner | undefined;
-  const code = await exitCodeOf(() => command((runner = new StepRunner(hostOf(flags), flags))));
-  if (flags.json === true)
-    console.log(JSON.stringify({ done: code === 0, steps: runner?.steps ?? [] }, null, 2));
+  const printJson = (done: boolean): void => {
+    if (flags.json === true) console.log(JSON.stringify({ done, steps: runner?.steps ?? [] }, null, 2));
+  };
+  const where = (): string => {
+    printJson(false);
+    const last = runner?.steps.at(-1);
+    const made = last ? `The last step took ${subjectText(last)} to ${last.to}` : 'No phase was changed';
+    return `${made}. Run this command again to continue.`;
+  };
+  const code = await interruptible(where, () =>
+    exitCodeOf(() => command((runner = new StepRunner(hostOf(flags), flags)))),
+  );
+  printJson(code === 0);
   process.exitCode = code;
 }

@@ -9,6 +9,7 @@ import { readLine } from '../read-line.ts';
 import { archivedKeys, type ArchivedKeys } from './archived-keys.ts';
 import { plan, verbOf, type Change } from './plan.ts';
 import { followedPrefixes, presentKeys, writeChanges } from './requests.ts';
+import { interruptible } from '../../compat/client/interrupt.ts';
 
 export interface UndoFlags extends ApiFlags {
   readonly from?: string;
@@ -48,12 +49,15 @@ export async function undo({ flags, operands, api: open, say }: Call<UndoFlags>)
   }
 
   let made = 0;
+  const where = (): string => `Made ${made} of ${count(changes.length, 'change')}. A second run continues.`;
   await during(
     'The undo is incomplete, and a second run continues it',
-    writeChanges(api, changes, ({ key }, problem) => {
-      if (problem === undefined) made += 1;
-      else console.error(terminalText(`left alone ${printable(key)} (${problem})`));
-    }),
+    interruptible(where, () =>
+      writeChanges(api, changes, ({ key }, problem) => {
+        if (problem === undefined) made += 1;
+        else console.error(terminalText(`left alone ${printable(key)} (${problem})`));
+      }),
+    ),
   );
   const text = `Made ${made} of ${count(changes.length, 'change')}.`;
   if (made < changes.length) throw new CommandFailure(text);

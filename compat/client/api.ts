@@ -6,6 +6,7 @@ import { CommandFailure } from './failure.ts';
 import type { ClientFlags } from './client-flags.ts';
 import { noteHint } from './hints.ts';
 import { hintOfAnswer, openClient, type GatewayClient } from './http-client.ts';
+import { wholeStep } from './interrupt.ts';
 
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;
@@ -58,12 +59,8 @@ export class Api {
       request.body === undefined || Buffer.isBuffer(request.body)
         ? request.body
         : Buffer.from(renderJson(request.body));
-    const answer = await this.client.request(
-      method,
-      this.#target(method, path, request),
-      body,
-      request.signal,
-    );
+    const send = () => this.client.request(method, this.#target(method, path, request), body, request.signal);
+    const answer = await (method === 'GET' ? send() : wholeStep(send));
     if (!answer.ok) throw new CommandFailure(answer.error);
     return answer.value;
   }
@@ -110,7 +107,8 @@ export class Api {
   }
 
   async #own(method: string, path: string, body?: object): Promise<Buffer> {
-    const answer = await this.client.request(method, path, body && JSON.stringify(body));
+    const send = () => this.client.request(method, path, body && JSON.stringify(body));
+    const answer = await (onlyReads(method, path, body) ? send() : wholeStep(send));
     if (!answer.ok) throw new CommandFailure(answer.error);
     const { status, body: bytes } = answer.value;
     if (status === 200) return bytes;
@@ -140,6 +138,12 @@ export class Api {
     }
     return query.size === 0 ? path : `${path}?${query.toString()}`;
   }
+}
+
+/** Dry runs and comparisons are sent with PUT. They can take minutes, and an interrupt need not wait for them. */
+function onlyReads(method: string, path: string, body: object = {}): boolean {
+  const isDryRun = Object.entries(body).some(([name, value]) => /^dryRun$/i.test(name) && value === true);
+  return method === 'GET' || isDryRun || path === '/v1/grapevine/migration/verify';
 }
 
 /** The failure of a request that got this answer. */

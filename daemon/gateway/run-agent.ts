@@ -12,12 +12,19 @@ import { packageVersion } from '../package-version.ts';
 import type { GatewayOptions, RunningAgent } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';
 
-/** Runs the gateway until it is told to stop, and ends the process: 0 after a stop, 1 after a failure. */
-export async function runAgent(config: AgentConfig, start = startByConfig): Promise<never> {
+/**
+ * Runs the gateway until it is told to stop, and ends the process: 0 after a stop, 1 after a failure. With `starting`, the first
+ * signal during the start aborts that controller instead. The start then fails, or the agent runs on.
+ */
+export async function runAgent(
+  config: AgentConfig,
+  start = startByConfig,
+  starting?: AbortController,
+): Promise<never> {
   // An agent's timers do not keep Node running. Before its ports are open, as during a swap, nothing else may either.
   setInterval(() => undefined, 3_600_000);
   // Whatever still has a timer or a file open then must not hold up the end.
-  process.exit(await run(config, start));
+  process.exit(await run(config, start, starting));
 }
 
 /** A light agent loads none of a gateway's code. */
@@ -27,7 +34,11 @@ async function startByConfig(options: GatewayOptions): Promise<RunningAgent> {
     : (await import('./gateway.ts')).startGateway(options);
 }
 
-async function run(config: AgentConfig, start: typeof startByConfig): Promise<number> {
+async function run(
+  config: AgentConfig,
+  start: typeof startByConfig,
+  starting?: AbortController,
+): Promise<number> {
   let logging: Logging;
   try {
     logging = await Logging.open(config.log);
@@ -60,6 +71,11 @@ async function run(config: AgentConfig, start: typeof startByConfig): Promise<nu
   let restarts = false;
   const stop = (why: string): void => {
     const isSignal = why !== leaveRequested;
+    if (isSignal && gateway === undefined && starting?.signal.aborted === false) {
+      starting.abort(why);
+      // After a restart the host has an agent again.
+      if (why !== 'SIGALRM') return undefined;
+    }
     // Service managers call `consul leave` and signal the process at once: it says goodbye first all the same.
     if (stopping === leaveRequested && !(isSignal && wasSignalled)) {
       wasSignalled ||= isSignal;

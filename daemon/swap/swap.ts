@@ -16,6 +16,7 @@ import { undo, undoFindings } from '../../migration/swap/undo.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
 import { openLightAgent, startLightAgent } from '../light/light-agent.ts';
 import { missingNodeText, plainSwapText, reconnectText } from '../../migration/swap/swap-order.ts';
+import { interruptible, wholeStep } from '../../compat/client/interrupt.ts';
 
 export interface SwapOptions extends TokenFlags {
   readonly dryRun?: boolean;
@@ -67,7 +68,11 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   if (options.undo === true) {
     if (isConsulRunning) return done("Consul's agent runs on this host: there is nothing to undo.");
     if (!passes(await undoFindings(sides, isLight), isForced)) return 1;
-    return done(dryRun ? 'The swap can be undone.' : (await undo(sides, isLight, timeoutMs)).join('\n'));
+    if (dryRun) return done('The swap can be undone.');
+    return interruptible(
+      () => 'This host may have no agent: run "grapevine swap -undo" again.',
+      () => wholeStep(async () => done((await undo(sides, isLight, timeoutMs)).join('\n'))),
+    );
   }
   if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   const placeholder = new Placeholder(config);
@@ -110,15 +115,24 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
   // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
   setInterval(() => undefined, 60_000);
-  return runAgent(config, (started) =>
-    takeOver(() => openLightAgent(started, placeholder), started.logging.log.child({ name: 'agent.swap' }), {
-      ...sides,
-      inspection,
-      placeholder,
-      isConsulRunning,
-      isForced,
-      timeoutMs,
-    }),
+  const starting = new AbortController();
+  return runAgent(
+    config,
+    (started) =>
+      takeOver(
+        () => openLightAgent(started, placeholder),
+        started.logging.log.child({ name: 'agent.swap' }),
+        {
+          ...sides,
+          inspection,
+          placeholder,
+          isConsulRunning,
+          isForced,
+          timeoutMs,
+          interrupted: starting.signal,
+        },
+      ),
+    isConsulRunning ? starting : undefined,
   );
 }
 

@@ -215,3 +215,14 @@ export async function answerTo(
     throw new Error(`${side.address}${request.path}: above ${answerBytesMax} bytes`);
   return { status: answer.status, text: answer.body.toString('utf8') };
 }
+
+/** The same side, whose requests fail once the signal has aborted. */
+export function abortedBy(signal: AbortSignal, side: Requester): Requester {
+  return {
+    address: side.address,
+    request: async (request) => {
+      signal.throwIfAborted();
+      return side.request({ ...request, signal });
+    },
+  };
+}

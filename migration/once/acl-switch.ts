@@ -14,6 +14,7 @@ import {
   type ListChanges,
   type Lists,
   type Reading,
+  abortedBy,
 } from './acl-lists.ts';
 
 // The switch from Consul's ACLs to the gateways' own. The command sends all lists while clients still change them. Then the gateways
@@ -21,6 +22,8 @@ import {
 
 export interface Switch {
   readonly gateway: Requester;
+  /** Abandons the import, unless its last part was sent. */
+  readonly signal: AbortSignal;
   readonly read: () => Promise<Reading>;
   readonly clock: Clock;
   readonly skip: readonly string[];
@@ -50,10 +53,11 @@ const pauseOverText = 'has ended before their import';
 const restMs = 2000;
 
 export async function switchAcls(how: Switch, first: Reading): Promise<Switched> {
-  const { gateway, read, clock, say } = how;
-  await sendAll(gateway, first.lists);
+  const { gateway, signal, read, clock, say } = how;
+  await sendAll(abortedBy(signal, gateway), first.lists);
   let sent = first;
   for (let attempt = 1; ; attempt++) {
+    signal.throwIfAborted();
     const startMs = clock.monoMs();
     const pause = await askPause(how, false);
     if (pause === undefined) return { reading: await switchWhenQuiet(how, sent), pausedMs: undefined };
@@ -61,7 +65,7 @@ export async function switchAcls(how: Switch, first: Reading): Promise<Switched>
       const last = await read();
       await sendChanges(gateway, changesOf(sent.lists, last.lists), { Pause: pause });
       sent = last;
-      await sendLast(gateway, {
+      await sendLast(how, {
         Pause: pause,
         Total: tables.reduce((sum, name) => sum + last.lists[name].length, 0),
       });
@@ -71,7 +75,7 @@ export async function switchAcls(how: Switch, first: Reading): Promise<Switched>
       await put(gateway, pausePath, { end: pause }).catch(() => undefined);
       if (!errorText(error).includes(pauseOverText) || attempt === attemptsMax) throw error;
       say('The import took longer than the 30 s for which writes of ACLs may wait. Trying again');
-      await clock.sleep(restMs);
+      await clock.sleep(restMs, signal);
     }
   }
 }
@@ -104,7 +108,8 @@ async function isMigrating(gateway: Requester): Promise<boolean> {
 }
 
 /** Without a pause, the lists are put in force once two readings agree. Earlier releases take only whole lists. */
-async function switchWhenQuiet({ gateway, read }: Switch, first: Reading): Promise<Reading> {
+async function switchWhenQuiet(how: Switch, first: Reading): Promise<Reading> {
+  const { gateway, signal, read } = how;
   for (let attempt = 1, sent = first; ; attempt++) {
     const again = await read();
     if (
@@ -112,12 +117,12 @@ async function switchWhenQuiet({ gateway, read }: Switch, first: Reading): Promi
         ({ changed, removed }) => changed.length + removed.length === 0,
       )
     ) {
-      await sendLast(gateway, {});
+      await sendLast(how, {});
       return sent;
     }
     if (attempt === attemptsMax)
       throw new Error("Consul's ACLs keep changing: stop what changes them, and run the command again");
-    await sendAll(gateway, again.lists);
+    await sendAll(abortedBy(signal, gateway), again.lists);
     sent = again;
   }
 }
@@ -169,7 +174,8 @@ async function sendChanges(
   for (const { name, changed } of changes) await inParts(name, changed);
 }
 
-async function sendLast(gateway: Requester, part: JsonObject): Promise<void> {
+async function sendLast({ gateway, signal }: Switch, part: JsonObject): Promise<void> {
+  signal.throwIfAborted();
   const { status, text } = await put(gateway, takeOverPath, { ...part, Last: true }).catch(
     (error: unknown) => {
       throw new SwitchInDoubt(errorText(error));

@@ -54,6 +54,8 @@ export interface TakeOverOptions extends Sides {
   readonly placeholder: Placeholder;
   readonly isConsulRunning: boolean;
   readonly isForced: boolean;
+  /** Withdraws the swap before step 3. Its reason is the name of a signal. */
+  readonly interrupted: AbortSignal;
   /** For step 2, and again for the ports. */
   readonly timeoutMs: number;
 }
@@ -85,6 +87,7 @@ export async function takeOver<Agent extends NewAgent>(
   const follower = new AgentFileFollower(config, light.local);
   try {
     await follower.begin(inspection.results);
+    checkNotInterrupted(options);
     if (inspection.consul !== undefined) await replaceConsul(inspection.consul.pid, options, log);
     else if (!placeholder.isKept) {
       light.attach();
@@ -109,7 +112,15 @@ export async function takeOver<Agent extends NewAgent>(
     throw error;
   }
   log.info('this host is swapped');
+  if (options.interrupted.aborted && options.interrupted.reason !== 'SIGALRM')
+    log.warn(
+      "the signal came after Consul's agent was ended, so the light agent keeps running. Another signal stops it",
+    );
   return light;
+}
+
+function checkNotInterrupted({ interrupted }: TakeOverOptions): void {
+  if (interrupted.aborted) throw new StartupError(`it was interrupted by ${String(interrupted.reason)}`);
 }
 
 /** It throws only while Consul's agent runs. */
@@ -158,26 +169,19 @@ async function untilPublished(
     return session?.text ?? unshown(light, publication.blocked, facts.value);
   };
 
-  let signal: string | undefined;
-  const interrupt = (name: string): void => void (signal = name);
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt).on('SIGALRM', interrupt);
-  try {
-    for (let last = '', dueMs = performance.now() + timeoutMs; ; await delay(followMs)) {
-      await follower.follow();
-      const why = await obstacle();
-      if (signal !== undefined) throw new StartupError(`it was interrupted by ${signal}`);
-      if (why === undefined) return;
-      if (why !== last) log.info({ for: why }, 'waiting');
-      last = why;
-      if (performance.now() < dueMs) continue;
-      // After the cutover, withdrawing would remove the host from the catalog that counts.
-      const counts =
-        phase !== null && authorityOf(phase) === 'here' && (await light.published()).kind === 'published';
-      if (!counts) throw new StartupError(`after ${timeoutMs / 1000} s, ${why}`);
-      return log.warn({ why }, 'going on, because the gateways own the catalog');
-    }
-  } finally {
-    process.off('SIGINT', interrupt).off('SIGTERM', interrupt).off('SIGALRM', interrupt);
+  for (let last = '', dueMs = performance.now() + timeoutMs; ; await delay(followMs)) {
+    await follower.follow();
+    const why = await obstacle();
+    checkNotInterrupted(options);
+    if (why === undefined) return;
+    if (why !== last) log.info({ for: why }, 'waiting');
+    last = why;
+    if (performance.now() < dueMs) continue;
+    // After the cutover, withdrawing would remove the host from the catalog that counts.
+    const counts =
+      phase !== null && authorityOf(phase) === 'here' && (await light.published()).kind === 'published';
+    if (!counts) throw new StartupError(`after ${timeoutMs / 1000} s, ${why}`);
+    return log.warn({ why }, 'going on, because the gateways own the catalog');
   }
 }
 

@@ -1,6 +1,7 @@
 import { runCommand, startAgent, type AgentProcess, type CommandResult } from './agent-process.ts';
 import { gatewayCommand } from './gateway-process.ts';
 import { consulBinary, withoutGrpc } from './real-consul.ts';
+import { RunningCommand } from '../clients/support/running-command.ts';
 
 /** A host with a real Consul client agent, which can be swapped for a light agent and back. */
 export interface ConsulHost {
@@ -10,6 +11,8 @@ export interface ConsulHost {
   run(...args: readonly string[]): Promise<CommandResult>;
   /** Starts `grapevine swap`, and resolves when it runs as the light agent. */
   swap(...args: readonly string[]): Promise<AgentProcess>;
+  /** Starts `grapevine swap`. The caller ends it. */
+  beginSwap(): RunningCommand;
   stop(): Promise<void>;
 }
 
@@ -44,6 +47,7 @@ export async function startConsulHost(
   return {
     consul,
     run: (...args) => runCommand(command, [...swapArgs, ...args]),
+    beginSwap: () => new RunningCommand(command, swapArgs, {}, startMsMax),
     swap: async (...args) => {
       const light = await startAgent({
         command,

@@ -7,6 +7,7 @@ import { textFlag } from '../../../compat/client/flags.ts';
 import { addConsulCommand } from '../command.ts';
 import { readDataSource } from '../data-source.ts';
 import { writeKey } from './entry.ts';
+import { interruptible } from '../../../compat/client/interrupt.ts';
 
 export function addKvImport(parent: Command): void {
   addConsulCommand<{ readonly prefix?: string }>(parent, 'import', {
@@ -25,7 +26,8 @@ export function addKvImport(parent: Command): void {
       if (operands[0] === '') throw new Misuse('Error! Empty DATA argument');
       const api = open();
       const written: string[] = [];
-      for (const entry of entriesIn(readDataSource(operands[0] ?? '', 'Error! ').toString())) {
+      const entries = entriesIn(readDataSource(operands[0] ?? '', 'Error! ').toString());
+      const write = async (entry: GoFields): Promise<void> => {
         const key = keyBelow(flags.prefix ?? '', entry.string('key'));
         const value = decodeGoBase64(entry.string('value'));
         if (!value.ok)
@@ -46,7 +48,13 @@ export function addKvImport(parent: Command): void {
         if (!isWritten) throw new CommandFailure(`Error! Did not write to ${key}`);
         written.push(key);
         say(`Imported: ${key}`);
-      }
+      };
+      await interruptible(
+        () => `Imported the first ${written.length} of ${entries.length} keys.`,
+        async () => {
+          for (const entry of entries) await write(entry);
+        },
+      );
       return { json: written };
     },
   });

@@ -103,6 +103,7 @@ async function runLocked(lock: Lock, { command, flags, waitMsMax, say }: Run): P
 
   let exitCode = 0;
   try {
+    if (ended.signal.aborted) throw new CommandFailure('Shutdown triggered during lock acquisition');
     say('Starting handler');
     child = await startChild({
       command,

@@ -17,6 +17,7 @@ import {
   type Reading,
   readLists,
   tables,
+  abortedBy,
 } from '../../../migration/once/acl-lists.ts';
 import { aclWarnings } from '../../../migration/once/acl-warnings.ts';
 import { followPrimary, untilPrimaryMigrated } from '../../../migration/once/acl-primary.ts';
@@ -58,7 +59,12 @@ export async function aclCommand(
   const { sourceToken, targetToken } = settings.value;
   // The gateways accept Consul's tokens for as long as they enforce Consul's ACLs.
   const tokens = { ...settings.value, targetToken: targetToken || sourceToken };
-  const sides = openSides(tokens, host.clock, host.signal, (_side, text) => host.progress.line(text));
+  const { signal } = host;
+  // An interrupt ends the requests of `sides`. Those of `lasting` end a write pause, or complete the import.
+  const lasting = openSides(tokens, host.clock, new AbortController().signal, (_side, text) =>
+    host.progress.line(text),
+  );
+  const sides = { source: abortedBy(signal, lasting.source), target: abortedBy(signal, lasting.target) };
   try {
     const said = JSON.parse(await sendPart(sides.target, { DryRun: true })) as {
       Datacenter?: string;
@@ -67,7 +73,15 @@ export async function aclCommand(
     const target = { datacenter: said.Datacenter ?? '', keyListPolicy: said.KeyListPolicy === true };
     const read = (): Promise<Reading> => readLists(sides.source, target, state.known);
     const say = (line: string): void => host.progress.line(line);
-    const how = { gateway: sides.target, read, clock: host.clock, skip, without: state.without, say };
+    const how = {
+      gateway: lasting.target,
+      signal,
+      read,
+      clock: host.clock,
+      skip,
+      without: state.without,
+      say,
+    };
     let reading = await read();
     const following =
       reading.primary === undefined
@@ -84,7 +98,7 @@ export async function aclCommand(
     const { lines, unchecked } = await passAclGates(sides, target, skip);
     for (const line of lines) host.progress.line(line);
     passAuthMethods(reading, skip);
-    await askPause(how, true);
+    await askPause({ ...how, gateway: sides.target }, true);
     if (flags.dryRun !== true) {
       for (const each of reading.left) host.progress.line(`Will not import ${each}`);
       host.progress.line(noWayBack(reading.lists));
@@ -93,7 +107,10 @@ export async function aclCommand(
       ({ reading } = switched);
       if (switched.pausedMs !== undefined)
         say(`Writes of ACLs were paused for ${Math.round(switched.pausedMs)} ms`);
-      state.directChanges = await directChanges(how, reading);
+      state.directChanges = await directChanges(
+        { ...how, read: () => readLists(lasting.source, target, state.known) },
+        reading,
+      );
     }
     host.progress.end();
     const isDryRun = flags.dryRun === true;
@@ -105,11 +122,15 @@ export async function aclCommand(
     return reading.left.length + direct.length > 0 ? 1 : 0;
   } catch (error) {
     host.progress.end();
+    if (signal.aborted && !(error instanceof SwitchInDoubt)) {
+      host.complain("Interrupted. Nothing was imported, and Consul's ACLs stay in force.");
+      return 130;
+    }
     host.complain(withTokenHint(errorText(error), tokens));
     host.complain(error instanceof SwitchInDoubt ? unknownEnd : 'Nothing was imported.');
     return 2;
   } finally {
-    sides.close();
+    lasting.close();
   }
 }
 
