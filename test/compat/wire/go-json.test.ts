@@ -173,3 +173,10 @@ describe('fields of a Go struct', () => {
     );
   });
 });
+
+test.each(['N', ' N', '[N]', '[0,N]', '[0,\nN]', '{"a":N}', '{"a":\t-N}'])(
+  'keeps all digits of a long number in %j',
+  (form) => {
+    expect(renderJson(parsed(form.replace('N', '9007199254740993')))).toContain('9007199254740993');
+  },
+);
