@@ -308,3 +308,26 @@ test('the TTL of a moved session starts only when a gateway that is cut off cann
     expect([session().ttlStoppedBy, migration.source.endedMs.has(id)]).toEqual([undefined, true]);
     expect([entryAt(owner, key)?.session, lock.isKept()]).toEqual([id, true]);
   }));
+
+test('a cutover wakes the watchers of many locks in few transactions, also beside a lock that is released meanwhile', async () => {
+  await play(async (scene) => {
+    const { source } = scene.fleet.migration;
+    const holder = lockOf(scene).sessionAtConsul();
+    const keys = Array.from({ length: 100 }, (_, n) => `${prefix}jobs/${100 + n}`);
+    for (const each of keys) source.ask('PUT', `/v1/kv/${each}?acquire=${holder}&flags=7`, each);
+    await scene.pass(3000);
+    const released = must(keys.pop());
+    const wokenAt = new Map<string, number>();
+    source.onChange = (changed) => {
+      if (!keys.includes(changed) || source.holder(changed) !== holder) return;
+      if (wokenAt.set(changed, source.index).size === 1)
+        scene.fleet.queue.after(0, () => source.ask('PUT', `/v1/kv/${released}?release=${holder}`));
+    };
+    await scene.cutOver();
+    expect(wokenAt.size).toBe(keys.length);
+    // Six transactions of 16, and the other three locks of the last one.
+    expect(new Set(wokenAt.values()).size).toBe(9);
+    expect(keys.filter((each) => source.get(each) !== each)).toEqual([]);
+    expect(source.holder(released)).toBeNull();
+  });
+});
