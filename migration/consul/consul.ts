@@ -140,7 +140,7 @@ export class Consul implements Requester {
     if (priority === 'client') return link.ask(question);
     for (let attempt = 1; ; attempt += 1) {
       if (before !== undefined) await before();
-      await this.#turn(question.blocksMs === undefined ? priority : 'background', signal);
+      await this.#turn(priority, signal);
       onSend?.();
       question.watch?.onSend();
       const answer = await link.ask({ ...question, isOwn: true, staysAtAddress });

@@ -3,14 +3,15 @@ import type { Clock } from '../../src/kernel/clock.ts';
 
 /**
  * - `step`: a step of the migration waits for the request, possibly while writes are paused;
- * - `replication`: any other short request;
- * - `background`: blocking queries, and comparisons for the report.
+ * - `replication`: any other request of the migration itself, blocking queries included;
+ * - `background`: comparisons for the report.
  */
 export type BudgetQueue = 'step' | 'replication' | 'background';
 
 /** Unused requests are saved for this long, which makes up for timers that fire late. */
 const savedSeconds = 0.05;
 const burstMin = 2;
+const replicationTurns = 3;
 
 /** The gap between requests while Consul limits its rate: it doubles with each refusal, and halves after each calm period. */
 const [gapMsMin, gapMsMax, calmMs] = [25, 1000, 30_000];
@@ -18,8 +19,8 @@ const [gapMsMin, gapMsMax, calmMs] = [25, 1000, 30_000];
 const sameRefusalMs = 250;
 
 /**
- * Enforces `migration.limits.requests_per_second`. Requests of steps go first. The other two queues take turns, so that neither
- * starves the other.
+ * Enforces `migration.limits.requests_per_second`. Requests of steps go first. While both other queues wait, comparisons get
+ * every fourth request: they must end, but clients read what replication has stored.
  */
 export class RequestBudget {
   readonly perSecond: number;
@@ -30,7 +31,8 @@ export class RequestBudget {
     replication: new Set(),
     background: new Set(),
   };
-  #turn: readonly BudgetQueue[] = ['replication', 'background'];
+  /** The waiting requests of replication that were granted since the last one of a comparison. */
+  #sinceComparison = 0;
   #isServing = false;
   #refused = { atMs: -Infinity, gapMs: 0 };
   #nextTurnMs = 0;
@@ -84,15 +86,18 @@ export class RequestBudget {
   async #serve(): Promise<void> {
     this.#isServing = true;
     for (;;) {
-      const queue = (['step', ...this.#turn] as const).find((name) => this.#queues[name].size > 0);
+      const next = this.#sinceComparison < replicationTurns ? 'replication' : 'background';
+      const queue = (['step', next, 'replication', 'background'] as const).find(
+        (name) => this.#queues[name].size > 0,
+      );
       if (queue === undefined) break;
       if (!this.#bucket.tryTake(1, this.#clock.monoMs())) {
         await this.#clock.sleep(this.#bucket.waitMs(this.#clock.monoMs()));
         continue;
       }
-      if (queue === this.#turn[0]) this.#turn = this.#turn.toReversed();
-      const [next] = this.#queues[queue];
-      next?.();
+      if (queue !== 'step') this.#sinceComparison = queue === 'background' ? 0 : this.#sinceComparison + 1;
+      const [grant] = this.#queues[queue];
+      grant?.();
     }
     this.#isServing = false;
   }

@@ -24,13 +24,12 @@ test('all queues together get the limit, and a burst of two', async () => {
   expect(order).toHaveLength(120);
 });
 
-test('a step overtakes all waiting requests, and the other queues take turns', async () => {
-  const order = await granted([...many(4, 'replication'), ...many(2, 'background'), 'step']);
-  expect(order.slice(2).map(({ queue }) => queue)).toEqual([
-    'step',
-    'replication',
-    'background',
-    'replication',
-    'background',
-  ]);
+test('a step overtakes all waiting requests, and comparisons get every fourth of the others', async () => {
+  const order = await granted([...many(9, 'replication'), ...many(4, 'background'), 'step']);
+  expect(
+    order
+      .slice(2)
+      .map(({ queue }) => queue[0])
+      .join(''),
+  ).toBe('srrrbrrrbrbb');
 });
