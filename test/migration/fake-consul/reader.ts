@@ -45,6 +45,8 @@ export class FakeReader extends FakeConsul implements ConsulReader {
     const meta = this.metaAt(this.index);
     return { node: null, services: new Map(), checks: new Map(), servicesMeta: meta, checksMeta: meta };
   };
+  readonly serviceNames = this.nodes;
+  readonly catalogList: ConsulReader['catalogList'] = () => Promise.reject(new Error('it has no catalog'));
   readonly sessions: ConsulReader['sessions'] = async () => [];
   readonly self: ConsulReader['self'] = async () => this.selfAnswer;
   readonly servers: ConsulReader['servers'] = async () => [{ id: 'server-1', node: 's1' }];
