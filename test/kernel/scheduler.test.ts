@@ -1,12 +1,15 @@
 import { expect, test } from '@jest/globals';
-import { Scheduler } from '../../src/kernel/scheduler.ts';
+import { Scheduler, type SchedulerOptions } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
 
 /** A scheduler whose clock only the tasks move. `rounds` gets what they did in each round of the event loop. */
-function clocked() {
+function clocked(options?: SchedulerOptions) {
   let nowMs = 0;
   let done = '';
-  const scheduler = new Scheduler({ monoMs: () => nowMs, defer: (callback) => setImmediate(callback) });
+  const scheduler = new Scheduler(
+    { monoMs: () => nowMs, defer: (callback) => setImmediate(callback) },
+    options,
+  );
   const work = (name: string, ms: number): void => {
     nowMs += ms;
     done += name;
@@ -92,3 +95,21 @@ test('each later slice is observed under the name of its task', async () => {
   await scheduler.run('counting', steps('a', 5));
   expect(names).toEqual(['counting', 'counting']);
 });
+
+test.each([
+  [0, 2],
+  [10, 10],
+  [100, 25],
+])(
+  'with `sliceMsMax`, beside %i ms of other work in each round, a slice lasts %i ms',
+  async (othersMs, ms) => {
+    const { scheduler, work, steps, rounds } = clocked({ sliceMsMax: 25 });
+    let next = setImmediate(function others() {
+      work('', othersMs);
+      next = setImmediate(others);
+    });
+    const seen = await rounds(() => [scheduler.run('', steps('a', 200))]);
+    clearImmediate(next);
+    expect(new Set(seen.slice(2, -1).map(({ length }) => length))).toEqual(new Set([ms]));
+  },
+);

@@ -7,7 +7,7 @@ import { Scheduler } from '../../src/kernel/scheduler.ts';
 export function countingScheduler(sliceSteps?: number, beforeSlice?: () => void): Scheduler {
   const scheduler = new Scheduler(
     { monoMs: () => 0, defer: (callback) => setImmediate(callback) },
-    sliceSteps,
+    { sliceSteps },
   );
   scheduler.observe = (_, slice) => {
     beforeSlice?.();

@@ -2,7 +2,7 @@ import { atOnce } from '../../../src/kernel/steps.ts';
 import { getNode, livePartsOfNode } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
-import { someAtOnce } from '../../ports/some-at-once.ts';
+import { inParallel } from '../in-parallel.ts';
 import type { TailDeps } from '../deps.ts';
 import { provenIndex } from '../follow/part.ts';
 import type { CatalogItem, TailReader } from '../reader/tail-reader.ts';
@@ -94,7 +94,7 @@ async function readOnce(
   const hiddenBefore = await findHidden();
   const index = doubted.length === 0 ? null : await catalogIndex(reader, signal);
   const readings: { node: string; items: readonly CatalogItem[]; isFiltered: boolean }[] = [];
-  await someAtOnce([...earlier.keys()], async (node) => {
+  await inParallel([...earlier.keys()], async (node) => {
     signal.throwIfAborted();
     const { items, meta } = await reader.node(node);
     provenIndex(meta, `the node ${node}`);
@@ -104,7 +104,7 @@ async function readOnce(
 
   const verdicts: NodeVerdict[] = [];
   const copied = copiedEntries(deps.gateway);
-  await someAtOnce(
+  await inParallel(
     readings,
     async ({ node, items: all, isFiltered }) => {
       if (!copied.hasNode(node)) return;

@@ -25,7 +25,10 @@ class Gateway {
   readonly #round: (() => void)[] = [];
 
   constructor(memoBytesMax = 1024 * 1024, pagesBytesMax = 1024 * 1024, directory = tmpdir()) {
-    const scheduler = new Scheduler({ monoMs: () => 0, defer: (callback) => this.#round.push(callback) }, 2);
+    const scheduler = new Scheduler(
+      { monoMs: () => 0, defer: (callback) => this.#round.push(callback) },
+      { sliceSteps: 2 },
+    );
     this.bodies = new BodyStore({ directory, scheduler, memoryBytesMax: bodyBytesMax, shortBytesMax: 100 });
     const storeBody = this.bodies.store;
     this.live = liveQueriesOf(this.machine.store, { memoBytesMax, pagesBytesMax, scheduler, storeBody });
