@@ -40,6 +40,18 @@ export const groupFaults: readonly PlantedFault[] = [
     caughtBy: ['node/lent-zones', 'newer values over older ones'],
   },
   {
+    name: 'rollback: a late deletion of an unchanged key is not checked',
+    file: 'migration/replication/keys/key-copier.ts',
+    change: ['row.stamp <= this.#earlierIndexMax', 'false'],
+    caughtBy: ['sim/rollback-keeps-rows', 'unchanged keys'],
+  },
+  {
+    name: 'rollback: the next copier trusts leaves with unchanged keys',
+    file: 'migration/replication/keys/key-replication.ts',
+    change: ['!this.copier.hasEarlierCopies', 'true'],
+    caughtBy: ['sim/rollback-keeps-rows', 'unchanged keys'],
+  },
+  {
     name: "a region believes another region's rumour of its own server",
     file: 'src/swim/core.ts',
     change: ['this.#isRumour(update, current, sender)', 'false'],

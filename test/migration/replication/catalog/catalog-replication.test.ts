@@ -130,7 +130,8 @@ describe('the tail of the catalog', () => {
     });
     digests.mockRestore();
     expect(perTurn.reduce((sum, count) => sum + count)).toBeGreaterThanOrEqual(1_800);
-    expect(Math.max(...perTurn)).toBeLessThan(50);
+    // Replication's longest slice has 25 of these milliseconds, and an entry takes two calls.
+    expect(Math.max(...perTurn)).toBeLessThan(100);
   });
 
   test('deletes nothing after one reading', async () => {
