@@ -17,6 +17,8 @@ RUN npm run build
 
 FROM node:26-slim
 ENV NODE_ENV=production
+# As in deploy/systemd/grapevine.service.
+ENV NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576
 # Health checks that were written for Consul's image call curl.
 RUN if command -v apt-get > /dev/null; then \
     apt-get update && apt-get install -y --no-install-recommends ca-certificates curl && rm -rf /var/lib/apt/lists/*; \
