@@ -30,8 +30,9 @@ const rate = (usage: Usage | undefined): string =>
   usage === undefined
     ? '-'
     : `${megabytes(usage.bytes / usage.seconds)} MB/s, ${Math.round(usage.requests / usage.seconds)} requests/s`;
-const p95 = (all: readonly number[]): string =>
-  `${Math.round(all.toSorted((a, b) => a - b)[Math.ceil(0.95 * all.length) - 1] ?? Number.NaN)} ms`;
+const percentile = (share: number, all: readonly number[]): string =>
+  `${Math.round(all.toSorted((a, b) => a - b)[Math.ceil(share * all.length) - 1] ?? Number.NaN)} ms`;
+const p95 = (all: readonly number[]): string => percentile(0.95, all);
 
 function print({ usage, lagsMs, ...figures }: DayFigures): void {
   const { before, copy, busy, idle } = usage;
@@ -45,6 +46,11 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
       'initial copy',
       `${Math.round(copy?.seconds ?? 0)} s, ${megabytes(copy?.bytes ?? 0)} MB read for ${megabytes(figures.dataBytes)} MB of data`,
     ],
+    ...figures.stages.map(({ name, seconds: took, lagMsMax, copyingSeconds, latenciesMs }) => [
+      `${name}: time; lag; clients' p99`,
+      `${Math.round(took)} s; up to ${(lagMsMax / 1000).toFixed(1)} s; ${percentile(0.99, latenciesMs)}` +
+        (copyingSeconds > 0 ? ` (no lag is known for ${Math.round(copyingSeconds)} s of copying)` : ''),
+    ]),
     ['writes at Consul for 30 changed checks', String(figures.reverseWrites || '-')],
     [
       "Consul's CPU before; initial copy; steady; idle",
