@@ -8,13 +8,14 @@ import { isLive } from './member-status.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
-import { watchedCalls } from './watched-calls.ts';
+import { silentText, watchedCalls } from './watched-calls.ts';
 
 /** What a request takes there beside its wait, and the way there and back. */
 const answerMsDefault = 10_000;
 /** Consul's longest wait of a blocking query with its jitter, and its default. */
 const waitMsMax = 640_000;
 const waitMsDefault = 320_000;
+const nextGatewayMs = 500;
 
 /** Blocking queries leave room for other calls, of which a pool allows 50,000 in all. */
 const blockingQueries = new Slots(40_000);
@@ -98,6 +99,30 @@ export async function handOn(
     }
   }
   throw new Error(problem);
+}
+
+/** Makes a repeatable call of a migration. While the nearest gateway is silent, the next two are called too. */
+export async function callDatacenter(
+  fleet: GossipFleet,
+  datacenter: string,
+  body: Uint8Array,
+  waitMs: number,
+): Promise<Uint8Array> {
+  const answered = new AbortController();
+  let problem = `no gateway in ${datacenter} is reachable`;
+  const members = watchedCalls(fleet, 'wan').ordered(gatewaysIn(fleet, datacenter)).slice(0, 3);
+  const attempts = members.map(async ({ facts }, at) => {
+    await fleet.clock.sleep(at * nextGatewayMs, answered.signal);
+    answered.signal.throwIfAborted();
+    const result = await fleet.call(facts.id, 'migration', body, waitMs, 'wan');
+    if (result.ok) return result.body;
+    // A gateway that refuses says more than one that is silent.
+    if (result.error !== silentText) problem = `${facts.name}: ${result.error}`;
+    throw new Error(problem);
+  });
+  return Promise.any(attempts)
+    .catch(() => Promise.reject(new Error(problem)))
+    .finally(() => answered.abort());
 }
 
 /** Fetches four parts at a time. */

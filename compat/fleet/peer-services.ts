@@ -3,6 +3,7 @@ import type { Effect } from '../../src/node/machine-port.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { KeyringAnswer, KeyringOperation } from './fleet-port.ts';
+import { decode } from '../../src/kernel/codec.ts';
 
 // Calls between gateways that do not concern replicated state: changes of keyrings, user events, renewals of
 // sessions, forwarded requests, and messages of a migration. Rare and small bodies are JSON.
@@ -60,6 +61,9 @@ const eventForm = z.object({
 
 const grantForm = z.object({ prefix: z.string(), term: z.number() });
 export type GrantName = Readonly<z.infer<typeof grantForm>>;
+
+/** The calls of a migration that other datacenters may make. */
+const wanCallForm = z.object({ topic: z.string().check(z.startsWith('wan-')) });
 
 const sessionForm = z.object({ id: text(64) });
 const renewedForm = z.object({ renewed: z.boolean() });
@@ -143,7 +147,8 @@ export class PeerServices {
       case 'migration': {
         const { migration } = this.#options;
         if (migration === undefined) throw new Error('it does not serve migrations yet');
-        if (pool !== 'lan') throw new Error('a migration is a matter of one datacenter');
+        if (pool !== 'lan' && !wanCallForm.safeParse(decode(body)).success)
+          throw new Error('a migration is a matter of one datacenter');
         return migration(body, from);
       }
     }

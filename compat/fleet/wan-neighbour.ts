@@ -30,7 +30,7 @@ type Request =
   | {
       readonly kind: 'call';
       readonly to: string;
-      readonly service: 'http' | 'share';
+      readonly service: 'http' | 'share' | 'migration';
       readonly body: Uint8Array;
       readonly waitMs: number;
     };
@@ -41,7 +41,7 @@ const requestSchema = union<Request>({
     2,
     struct({
       to: text(64),
-      service: oneOf('http', 'share'),
+      service: oneOf('http', 'share', 'migration'),
       body: bytes(16 * 1024 * 1024),
       waitMs: uint(24 * 3600 * 1000),
     }),
@@ -106,7 +106,7 @@ export class WanNeighbour {
   /** Calls a gateway of another datacenter. */
   async call(to: string, service: CallService, body: Uint8Array, waitMs: number): Promise<CallResult> {
     const neighbour = this.#neighbour;
-    if (neighbour === undefined || (service !== 'http' && service !== 'share')) {
+    if (neighbour === undefined || (service !== 'http' && service !== 'share' && service !== 'migration')) {
       return { ok: false, error: 'no gateway of this datacenter that is in the WAN pool is reachable' };
     }
     const request = toBytes(requestSchema, { kind: 'call', to, service, body, waitMs: Math.ceil(waitMs) });

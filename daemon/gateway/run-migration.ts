@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { decode, encode } from '@msgpack/msgpack';
 import type { Metrics } from '../../compat/agent/metrics.ts';
 import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
-import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
+import { askDatacenter, callDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import { isLive } from '../../compat/fleet/member-status.ts';
 import type { GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
@@ -128,6 +128,8 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     wan: {
       datacenters: () => knownDatacenters(gateway.datacenter, port).slice(1),
       ask: (datacenter, token) => askDatacenter(port, datacenter, { token }),
+      call: async (datacenter, topic, body, waitMs) =>
+        decode(await callDatacenter(port, datacenter, encode({ topic, body }), waitMs), decodeBounds),
     },
     call: async (nodeName, topic, body, waitMs) => {
       if (nodeName === gateway.nodeName) {

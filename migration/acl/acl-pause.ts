@@ -29,14 +29,24 @@ export const aclPauseOrder = z.strictObject({
   dryRun: z.boolean().default(false),
   /** Names of gateways that are not waited for. */
   without: z.array(z.string().max(256)).max(1000).default([]),
+  /** Goes on although secondary datacenters have not confirmed the pause. */
+  skipsSecondaries: z.boolean().default(false),
 });
+
+/** See ../routing/global-acl-writes.ts. */
+interface Secondaries {
+  confirm(without: readonly string[], waitMs: number): Promise<readonly string[]>;
+}
 
 /** How long the gateways get to receive the pause, and to finish the writes that are under way. */
 const confirmMs = 10_000;
+/** The same for the secondaries. A silent one that is skipped takes this much of the pause, and the margins of two calls. */
+const confirmAbroadMs = 3000;
 const retryMs = 1000;
 
 export class AclPause {
   readonly #gateway: GatewayPort;
+  readonly #secondaries: Secondaries;
   readonly #task: Task;
   /** The pause that this replica has. */
   #held:
@@ -50,7 +60,8 @@ export class AclPause {
   #forwarding = 0;
   #stop = (): void => undefined;
 
-  constructor(gateway: GatewayPort) {
+  constructor(gateway: GatewayPort, secondaries: Secondaries) {
+    this.#secondaries = secondaries;
     this.#gateway = gateway;
     this.#task = new Task(gateway.clock, { round: () => this.#endOverdue(), retryMs });
     serve(gateway, calls.aclsPaused, async ({ id, waitMs }) => {
@@ -96,16 +107,29 @@ export class AclPause {
   }
 
   /** Responds with the id of a new pause once all gateways hold writes, or with null if they forward none anyway. */
-  async order({ end, dryRun, without }: z.infer<typeof aclPauseOrder>): Promise<MigrationAnswer> {
+  async order({
+    end,
+    dryRun,
+    without,
+    skipsSecondaries,
+  }: z.infer<typeof aclPauseOrder>): Promise<MigrationAnswer> {
     const gateway = this.#gateway;
     const none = { status: 200, body: { id: null } };
     if (end !== undefined) return (await this.#propose(end, false)) ?? none;
     if (phaseRules(gateway.view).length === 0 || migrationSource(gateway.view) === undefined) return none;
+    const confirmAbroad = async (): Promise<MigrationAnswer | undefined> => {
+      const unconfirmed = await this.#secondaries.confirm(without, confirmAbroadMs);
+      return unconfirmed.length === 0 || skipsSecondaries
+        ? undefined
+        : { status: 409, body: { unconfirmed } };
+    };
     // An earlier release could not decode the command, so the gateways are asked before it.
-    const unable = await this.#confirm('', without);
+    const unable =
+      (await this.#confirm('', without)) ?? (skipsSecondaries ? undefined : await confirmAbroad());
     if (unable !== undefined || dryRun) return unable ?? none;
     const id = `${gateway.nodeId}:${gateway.clock.fleetMs()}:${gateway.random()}`;
-    const problem = (await this.#propose(id, true)) ?? (await this.#confirm(id, without));
+    const problem =
+      (await this.#propose(id, true)) ?? (await this.#confirm(id, without)) ?? (await confirmAbroad());
     if (problem === undefined) return { status: 200, body: { id } };
     await this.#propose(id, false);
     return problem;

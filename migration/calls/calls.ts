@@ -58,6 +58,23 @@ export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
   return call.reply.parse(reply);
 }
 
+/** As `ask`, at any gateway of another datacenter. Only topics that begin with `wan-` are served there. */
+export async function askAbroad<Request extends z.ZodType, Reply extends z.ZodType>(
+  gateway: CallingGateway & Pick<GatewayPort, 'wan'>,
+  datacenter: string,
+  call: Call<Request, Reply>,
+  request: z.input<Request>,
+): Promise<z.output<Reply>> {
+  return call.reply.parse(
+    await gateway.wan?.call(datacenter, call.topic, request, call.limitMs(request, gateway)),
+  );
+}
+
+/** Whether `askAbroad` has failed at a gateway of 0.6 or earlier, which serves no call of another datacenter. */
+export function isOlderAbroad(error: unknown): boolean {
+  return errorText(error).includes('a migration is a matter of one datacenter');
+}
+
 /**
  * Calls several gateways at once, and returns a response for each, in their order. Never rejects. A failed gateway is not called,
  * because every status and report would then wait for the time limit.

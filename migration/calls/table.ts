@@ -22,6 +22,7 @@ import {
 import type { Exchange } from './shared-value.ts';
 import type { GatewayStatus } from '../status.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { datacenterProgressForm } from '../ports/heard-datacenters.ts';
 
 // Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
 // one, and give each new field a default.
@@ -311,6 +312,34 @@ export const calls = {
   aclsPaused: call({
     topic: 'acls-paused',
     request: z.object({ id: pauseId, waitMs }),
+    reply: nothing,
+    limitMs: waitAndMargin,
+  }),
+
+  // Federation. Other datacenters may call the topics that begin with `wan-`.
+
+  datacenterProgress: call({
+    topic: 'wan-progress',
+    request: datacenterProgressForm,
+    reply: datacenterProgressForm,
+    limitMs: () => 3000,
+  }),
+  heardDatacenters: exchange('heard-datacenters', 3000, z.array(datacenterProgressForm).max(1000).readonly()),
+  /** Makes the next call at all gateways of a secondary. Replies with the reasons of those that failed. */
+  holdGlobalAcls: call({
+    topic: 'wan-hold-acls',
+    request: z.object({
+      primary: datacenterProgressForm,
+      without: z.array(label).max(1000).readonly(),
+      waitMs,
+    }),
+    reply: z.array(z.string()),
+    limitMs: (request) => waitAndMargin(request) + marginMs,
+  }),
+  /** Replies once the gateway has stored the primary's write pause, and forwards no write of global ACLs. */
+  globalAclsHeld: call({
+    topic: 'global-acls-held',
+    request: z.object({ primary: datacenterProgressForm, waitMs }),
     reply: nothing,
     limitMs: waitAndMargin,
   }),

@@ -42,6 +42,7 @@ export interface Switched {
 /** The last part was sent, and nobody knows whether it has arrived. */
 export class SwitchInDoubt extends Error {}
 
+const secondariesGate = 'no-other-datacenters';
 const takeOverPath = '/v1/grapevine/acl/take-over';
 const pausePath = '/v1/grapevine/migration/acl-pause';
 /** Entries that go to the gateway at once. */
@@ -82,11 +83,24 @@ export async function switchAcls(how: Switch, first: Reading): Promise<Switched>
 
 /** The id of a new write pause. Undefined: no gateway forwards writes to Consul, or the operator has skipped the gate. */
 export async function askPause(
-  { gateway, skip, without }: Switch,
+  { gateway, skip, without, say }: Switch,
   dryRun: boolean,
 ): Promise<string | undefined> {
   if (skip.includes(writePauseGate)) return undefined;
-  const { status, text } = await put(gateway, pausePath, { dryRun, without });
+  let { status, text } = await put(gateway, pausePath, { dryRun, without });
+  if (status === 409 && text.startsWith('{')) {
+    const { unconfirmed } = z.object({ unconfirmed: z.array(z.string()) }).parse(JSON.parse(text));
+    const risk = `${unconfirmed.join(', ')} cannot hold writes of global ACLs, so a token that is revoked there before its own import could become valid again`;
+    if (!skip.includes(secondariesGate)) {
+      throw new Error(
+        `the gate ${secondariesGate} is red: ${risk}. Start or upgrade those gateways, or give "grapevine migrate finish" one that is down with ` +
+          `-without NODE.DATACENTER. To continue anyway, if nothing changes global ACLs there meanwhile: -skip ${secondariesGate}`,
+      );
+    }
+    say(`${secondariesGate} (skipped): ${risk}`);
+    // Gateways of 0.6 refuse this field, and never ask for it.
+    ({ status, text } = await put(gateway, pausePath, { dryRun, without, skipsSecondaries: true }));
+  }
   if (status === 200) return z.object({ id: z.string().nullable() }).parse(JSON.parse(text)).id ?? undefined;
   const isOlder = status === 404 || status === 501;
   if (isOlder && !(await isMigrating(gateway))) return undefined;

@@ -5,6 +5,9 @@ import type { PartContext } from '../ports/parts.ts';
 import { isBehindSource } from '../consul/read/source-datacenters.ts';
 import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
+import { cutOverDatacenters } from '../ports/heard-datacenters.ts';
+import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
+import { noPathToDatacenter } from '../../compat/routes/datacenter.ts';
 
 /** Keeps the datacenters that are still Consul's reachable. Their phases are their own, so this one's do not count. */
 export class DatacenterRouter {
@@ -19,21 +22,27 @@ export class DatacenterRouter {
   /** Routes a request with `?dc=` that no gateway of that datacenter has taken. */
   route(asked: RoutedRequest): Routed {
     const { gateway, proxy } = this.#context;
-    if (!isBehindSource(gateway, asked.request.query.get('dc'))) return undefined;
+    if (!isBehindSource(gateway, asked.request.query.get('dc'))) {
+      // Before the import, this gateway's own route would say that ACLs are disabled.
+      return asked.route.family === 'acl' ? noPathToDatacenter : undefined;
+    }
     return proxy === undefined ? this.#source.passUnruled(asked) : this.#source.pass(asked);
   }
 
   /** Routes `/v1/catalog/datacenters`: those with gateways first, then those that only Consul knows. */
   list(asked: RoutedRequest): Routed {
     const { gateway, phases, datacenters } = this.#context;
-    const joined = gateway.wan?.datacenters() ?? [];
+    const joined = [
+      ...knownDatacenters(gateway.datacenter, asked.context.agent.fleet, gateway.view).slice(1),
+      ...cutOverDatacenters(gateway.view),
+    ];
     const { catalog } = phases;
     const readsConsul =
       catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
     if (readsConsul && joined.length === 0) return this.#source.pass(asked);
-    if (datacenters === undefined) return undefined;
+    if (datacenters === undefined && joined.length === 0) return undefined;
     const { query } = asked.request;
-    const reply = datacenters.names().then((names): Reply => {
+    const reply = Promise.resolve(datacenters?.names() ?? []).then((names): Reply => {
       const all = json([...new Set([gateway.datacenter, ...joined, ...names])], query.has('pretty'));
       return query.has('cached') ? { ...all, headers: { 'X-Cache': 'MISS' } } : all;
     });

@@ -48,6 +48,9 @@ import { GroupPeers } from './group-peers.ts';
 import { LockedKeys } from '../locks/locked-keys.ts';
 import { newerAtConsul } from './newer-at-consul.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
+import { OtherDatacenters } from '../fleet/other-datacenters.ts';
+import { GlobalAclWrites } from './global-acl-writes.ts';
+import { isBehindSource } from '../consul/read/source-datacenters.ts';
 
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -78,6 +81,8 @@ export class PhaseInterceptor implements Interceptor {
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
   readonly #datacenters: DatacenterRouter;
+  readonly #others: OtherDatacenters;
+  readonly #globalAcls: GlobalAclWrites;
   /** When a client last asked for data without a token, by the monotonic clock. */
   lastTokenlessMs = -Infinity;
   #stopSource = (): void => undefined;
@@ -89,7 +94,9 @@ export class PhaseInterceptor implements Interceptor {
     const source = new SourcePass(context, underWay);
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
-    this.aclPause = new AclPause(context.gateway);
+    this.#others = new OtherDatacenters(context);
+    this.#globalAcls = new GlobalAclWrites(context, this.#others);
+    this.aclPause = new AclPause(context.gateway, this.#globalAcls);
     this.#renewals = new ForwardedRenewals(context.gateway);
     const peers = (this.#peers = new GroupPeers(context));
     this.#locked = new LockedKeys(context.gateway);
@@ -109,6 +116,7 @@ export class PhaseInterceptor implements Interceptor {
 
   start(): void {
     this.aclPause.start();
+    this.#others.start();
     this.#peers.start();
     this.#locked.start();
     this.keys.start();
@@ -117,6 +125,7 @@ export class PhaseInterceptor implements Interceptor {
 
   stop(): void {
     void this.aclPause.stop();
+    this.#others.stop();
     this.#peers.stop();
     this.#locked.stop();
     this.keys.stop();
@@ -177,7 +186,12 @@ export class PhaseInterceptor implements Interceptor {
     if (request.token === '' && family !== 'rest')
       this.lastTokenlessMs = this.#context.gateway.clock.monoMs();
     if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
-    if (isOtherDatacenter(request, context)) return this.#datacenters.route(asked);
+    if (isOtherDatacenter(request, context)) {
+      const writesAcls = family === 'acl' && request.method !== 'GET';
+      return writesAcls && isBehindSource(this.#context.gateway, request.query.get('dc'))
+        ? this.#unlessLost(asked, () => this.#source.pass(asked))
+        : this.#datacenters.route(asked);
+    }
     switch (family) {
       case 'kv':
         return request.method === 'GET' ? this.keys.read(asked) : this.keys.write(asked);
@@ -226,7 +240,18 @@ export class PhaseInterceptor implements Interceptor {
     const acl = this.#context.phases.source?.acl;
     if (acl !== 'allow' && acl !== 'deny') return this.#source.passUnruled(asked);
     if (asked.request.method === 'GET') return this.#source.pass(asked);
-    const paused = this.aclPause.wait();
+    return this.#globalAcls.isFederated
+      ? this.#unlessLost(asked, () => this.#aclWrite(asked))
+      : this.#aclWrite(asked);
+  }
+
+  /** Holds or refuses a write of global ACLs that the primary datacenter's import would lack. */
+  #unlessLost(asked: RoutedRequest, route: () => Routed): Routed {
+    return { kind: 'deferred', reply: this.#globalAcls.forward(asked, () => this.#answer(asked, route())) };
+  }
+
+  #aclWrite(asked: RoutedRequest): Routed {
+    const paused = asked.context.acl?.isOn === true ? Promise.resolve(true) : this.aclPause.wait();
     if (paused !== undefined) return { kind: 'deferred', reply: this.#afterAclPause(asked, paused) };
     const passed = this.#source.pass(asked);
     // The request goes on when its client leaves. Consul might otherwise apply it after a pause has been confirmed.
@@ -287,9 +312,9 @@ export class PhaseInterceptor implements Interceptor {
     return family === 'catalog' && catalog !== undefined ? [catalog] : [];
   }
 
-  /** Routes a request from the beginning, and answers it. */
-  async #answer(asked: RoutedRequest): Promise<Reply> {
-    const routed = this.#route(asked) ?? serveLocally(asked);
+  /** Answers a request. By default it is routed from the beginning. */
+  async #answer(asked: RoutedRequest, route = this.#route(asked)): Promise<Reply> {
+    const routed = route ?? serveLocally(asked);
     switch (routed.kind) {
       case 'reply':
         return routed;

@@ -174,7 +174,7 @@ function reportText({ lists, left, primary, others }: Reading, isDryRun: boolean
     ...(isDryRun || others.length === 0
       ? []
       : [
-          `Next, run "grapevine migrate finish" in ${others.join(', ')}: until then, changes of these ACLs do not reach them.`,
+          `Next, run "grapevine migrate finish" in ${others.join(', ')}: until then, changes of these ACLs do not reach them, and their gateways refuse writes of global ACLs.`,
         ]),
   ].join('\n');
 }

@@ -42,9 +42,23 @@ export async function writtenAtHome(
 }
 
 /** Undefined: it names a token that is not here. */
-function writesGlobal({ path, rest, body, token: secret }: ApiRequest, view: ReadView): boolean | undefined {
+function writesGlobal(request: ApiRequest, view: ReadView): boolean | undefined {
+  const scope = aclWriteScope(request);
+  if (typeof scope === 'string') return scope === 'global';
+  const { accessorId } = scope;
+  if (accessorId === undefined) return findAcl(view, 'token', request.token)?.value.local === false;
+  const held = uuidProblem(accessorId) === undefined ? getAcl(view, 'token', accessorId) : undefined;
+  return held && !held.value.local;
+}
+
+/** Whether a write concerns all datacenters, or the token on which that depends. Without an id it is the caller's own. */
+export function aclWriteScope({
+  path,
+  rest,
+  body,
+}: ApiRequest): 'global' | 'local' | { readonly accessorId?: string } {
   const [, , area, what] = path.split('/');
-  if (area !== 'acl') return false;
+  if (area !== 'acl') return 'local';
   switch (what) {
     case 'policy':
     case 'role':
@@ -52,19 +66,16 @@ function writesGlobal({ path, rest, body, token: secret }: ApiRequest, view: Rea
     case 'update':
     case 'clone':
     case 'destroy':
-      return true;
+      return 'global';
     case 'logout':
-      return findAcl(view, 'token', secret)?.value.local === false;
+      return {};
     case 'token': {
-      const [id = ''] = rest.split('/');
-      if (id !== '') {
-        const held = uuidProblem(id) === undefined ? getAcl(view, 'token', id) : undefined;
-        return held && !held.value.local;
-      }
+      const [accessorId = ''] = rest.split('/');
+      if (accessorId !== '') return { accessorId };
       const decoded = decodeJsonBody(body);
-      return decoded.ok && !new GoFields(decoded.value, 'ACLToken').bool('Local');
+      return decoded.ok && !new GoFields(decoded.value, 'ACLToken').bool('Local') ? 'global' : 'local';
     }
     default:
-      return false;
+      return 'local';
   }
 }

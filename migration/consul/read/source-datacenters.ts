@@ -6,6 +6,7 @@ import { decodeNames } from './decode.ts';
 import { defaultBounds } from './http-consul-reader.ts';
 import type { Consul } from '../consul.ts';
 import { inTime } from '../../../src/kernel/clock.ts';
+import { cutOverDatacenters, isConsulRetired } from '../../ports/heard-datacenters.ts';
 
 /** How long the list of datacenters is cached. Guess: it seldom changes. */
 const keptMs = 30_000;
@@ -13,14 +14,17 @@ const keptMs = 30_000;
 /** How long the first list may take. */
 const firstMsMax = 1000;
 
-type Gateway = Pick<GatewayPort, 'datacenter' | 'clock' | 'wan'>;
+type Gateway = Pick<GatewayPort, 'datacenter' | 'clock' | 'wan' | 'view'>;
 
 /**
  * Whether requests for a datacenter go through Consul. A datacenter that has gateways is reached only through them, even while
- * they are down. Its Consul may be abandoned, and would acknowledge writes that nobody reads.
+ * they are down, and so is one that has cut over. Its Consul may be abandoned, and would acknowledge writes that nobody reads.
  */
-export function isBehindSource({ wan }: Pick<GatewayPort, 'wan'>, datacenter: string): boolean {
-  return wan?.datacenters().includes(datacenter) !== true;
+export function isBehindSource(
+  { wan, view }: Pick<GatewayPort, 'wan' | 'view'>,
+  datacenter: string,
+): boolean {
+  return wan?.datacenters().includes(datacenter) !== true && !isConsulRetired(view, datacenter);
 }
 
 /** The other datacenters as Consul reaches them: their servers may still be Consul's. */
@@ -63,7 +67,9 @@ export class SourceDatacenters {
   /** Reads the catalog of a datacenter by path. One that Consul does not know has an empty catalog. */
   catalogOf(datacenter: string, token: string): (path: string) => Promise<Reply> {
     return async (path) => {
-      const isKnown = (await this.names()).includes(datacenter);
+      const isKnown =
+        cutOverDatacenters(this.#gateway.view).includes(datacenter) ||
+        (await this.names()).includes(datacenter);
       const { status, body } = isKnown
         ? await this.ask(datacenter, path, token)
         : { status: 200, body: '[]' };

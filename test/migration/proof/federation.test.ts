@@ -119,4 +119,32 @@ describeRealConsul('the migration of two federated datacenters', () => {
     expect(await one.ask('PUT', '/v1/kv/stranded?dc=dc2', 'x')).toMatchObject({ status: 500 });
     expect(await far.key('stranded')).toBeUndefined();
   });
+
+  test("a gateway that restarts during the cut sends nothing to that datacenter's Consul", async () => {
+    await one.restart();
+    await one.untilAnswer('/v1/catalog/nodes', ({ status }) => status === 200);
+    const writes = {
+      'kv/stranded?dc=dc2': {},
+      'txn?dc=dc2': [{ KV: { Verb: 'set', Key: 'stranded' } }],
+      'catalog/register': { Datacenter: 'dc2', Node: 'stranded', Address: '127.0.0.8' },
+      'acl/token?dc=dc2&token=root': {},
+    };
+    for (const [path, body] of Object.entries(writes))
+      expect([path, (await one.put(`/v1/${path}`, JSON.stringify(body))).status]).toEqual([path, 500]);
+    expect(await one.json('/v1/query/db/execute')).toMatchObject({ Nodes: [] });
+    const resolver = new Resolver();
+    resolver.setServers([`127.0.0.1:${one.agent.ports.dns}`]);
+    await expect(resolver.resolve4('db.service.dc2.consul')).rejects.toThrow('ESERVFAIL');
+  });
+
+  test('a datacenter that has rolled back and removed its gateways is reached through Consul again', async () => {
+    const two = fleets[1]!.gateway('dc2-g1');
+    await two.restart();
+    await one.cli('join', '-wan', fleets[1]!.endpoint(two.name, 'wan'));
+    await step(two, 'local-reads');
+    expect(await two.cli('leave')).toMatchObject({ code: 0 });
+    await one.restart();
+    await one.untilAnswer('/v1/catalog/nodes', ({ status }) => status === 200);
+    await expectReachable('local-reads');
+  });
 });

@@ -10,6 +10,7 @@ import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { describeWithTool } from '../../support/tools.ts';
+import { AclLedger } from './acl-ledger.ts';
 
 const names = ['dc1', 'dc2', 'dc3'];
 /** Debian's Prometheus is built without the discovery through Consul. */
@@ -27,6 +28,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
   let fleet: ReferenceFleet;
   let advice = '';
   const sessions = new Map<string, string>();
+  const ledgers = new Map<string, AclLedger>();
   const started: RunningCommand[] = [];
   const hostOf = (name: string): Machine => consul.machine(name.replace('dc', 'web-'));
   const migrate = (name: string, ...args: string[]) => fleet.run(['migrate', ...args], firstOf(fleet, name));
@@ -46,7 +48,24 @@ describeRealConsul('a federation with a group and a light agent in each of three
     expect((await api.get('/v1/kv/app/db?raw')).text).toBe(`db.${name}`);
     expect(await api.json('/v1/kv/app/leader')).toMatchObject([{ Session: sessions.get(name) }]);
   };
+  /** Restarts a gateway of dc3 while those of the other datacenters are silent, and runs `work` there. */
+  const restartedInCut = async (work: (server: Machine) => Promise<void>): Promise<void> => {
+    const server = must(serversOf(fleet, 'dc3')[2]);
+    const others = [...serversOf(fleet, 'dc1'), ...serversOf(fleet, 'dc2')];
+    await server.terminate();
+    for (const each of others) each.signal('SIGSTOP');
+    try {
+      await server.restart();
+      await eventually(async () => (await server.api.get('/v1/kv/app/db')).status === 200);
+      await work(server);
+    } finally {
+      for (const each of others) each.signal('SIGCONT');
+    }
+    await fleet.untilWhole();
+    await eventually(async () => (await server.api.get('/v1/kv/app/db?dc=dc1')).status === 200);
+  };
   afterAll(async () => {
+    await Promise.all([...ledgers.values()].map((ledger) => ledger.stop()));
     await Promise.all(started.map((command) => command.end()));
     await fleet?.close();
     await consul?.close();
@@ -62,6 +81,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
           async () => (await hostOf('dc1').api.put(`/v1/kv/app/db?dc=${name}`, `db.${name}`)).text === 'true',
         );
       fleet = await ReferenceFleet.start({ source: consul, layout });
+      for (const name of names) ledgers.set(name, new AclLedger(must(serversOf(fleet, name)[1]).api, name));
       hostOf('dc1').write('z-stale.json', '{ "discovery_max_stale": "1h" }');
       await Promise.all(names.map((name) => migrate(name, 'run', '-to=local-reads')));
       await untilStatus('dc2', /^dc2 +local-reads .* 1 +no\s+dc1 +local-reads .* 1 +no\s+dc3 +local-reads /m);
@@ -78,9 +98,34 @@ describeRealConsul('a federation with a group and a light agent in each of three
         expect(advice).toContain(
           name === 'dc3' ? 'Delete the migration token now' : 'Keep the migration token',
         );
+        if (name !== 'dc1') continue;
+        await restartedInCut(async ({ api }) => {
+          for (const path of ['kv/lost?dc=dc1', 'kv/lost?dc=dc2', 'acl/token'])
+            expect([path, (await api.put(`/v1/${path}`, '{}')).status]).toEqual([path, 500]);
+        });
       }
       await Promise.all(consul.servers.map((server) => server.kill()));
       await untilStatus('dc1', /(^dc\d +final .* yes +finished$\n?){3}/m);
+    },
+    stepMsMax,
+  );
+
+  test(
+    'has every acknowledged change of tokens and policies in every datacenter, with all Consuls off',
+    async () => {
+      await restartedInCut(async ({ api }) =>
+        expect((await api.json<string[]>('/v1/catalog/datacenters')).toSorted()).toEqual(names),
+      );
+      await Promise.all([...ledgers.values()].map((ledger) => ledger.stop()));
+      for (const [name, ledger] of ledgers) {
+        for (const entries of Object.values(ledger.entries))
+          expect([...entries.values()]).toEqual(expect.arrayContaining(['changed', null]));
+        await eventually(async () => {
+          expect(await ledger.broken('local', hostOf(name).api)).toEqual([]);
+          for (const other of names) expect(await ledger.broken('global', hostOf(other).api)).toEqual([]);
+          return true;
+        });
+      }
     },
     stepMsMax,
   );
