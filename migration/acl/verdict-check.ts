@@ -90,7 +90,10 @@ export class VerdictCheck {
       for (const secret of due) {
         if (this.#monoMs() - startMs > (ageMsMax === 0 ? checkMsMax : refreshMsMax)) return;
         try {
-          const result = await this.#compare(secret, acl, resolve);
+          // A comparison takes several requests. A token that ends or changes between them fails it, so a second one decides.
+          const first = await this.#compare(secret, acl, resolve).catch(() => null);
+          const isSettled = first !== null && (first?.disagreements.length ?? 0) === 0;
+          const result = isSettled ? first : await this.#compare(secret, acl, this.#access.uncached());
           if (result === undefined) tokens.delete(secret);
           else this.#results.set(secret, result);
         } catch (error) {

@@ -63,6 +63,25 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
     });
   });
 
+  test('a token that logs out before any one request of its comparison is no difference', async () => {
+    for (let nth = 1, isRevoked = true; isRevoked; nth++) {
+      const [gateway, token] = [cluster.gateway('server'), await cluster.token(readsKeys)];
+      await gateway.rights(token.secret);
+      const ask = gateway.proxy.ask.bind(gateway.proxy);
+      let left = nth;
+      jest.spyOn(gateway.proxy, 'ask').mockImplementation(async (question) => {
+        if (question.token === token.secret && --left === 0)
+          await fetch(`${cluster.url('server')}/v1/acl/token/${token.accessor}?token=${root}`, {
+            method: 'DELETE',
+          });
+        return ask(question);
+      });
+      expect([nth, await gateway.gate()]).toMatchObject([nth, green]);
+      isRevoked = left <= 0;
+      expect(isRevoked || nth > 3).toBe(true);
+    }
+  });
+
   test('a gateway whose source has no ACLs lets nobody in, and names the remedy', async () => {
     const { access } = cluster.gateway('a client without ACLs', { stored: 'off' });
     expect(await access.resolve('')).toEqual({
