@@ -193,7 +193,7 @@ export const calls = {
     limitMs: () => 2 * marginMs,
   }),
 
-  /** For each session: how long ago the gateway forwarded a renewal that Consul accepted. Null: it has not. */
+  /** For each session: how long ago the gateway created or renewed it at Consul. Null: it has not. */
   renewals: call({
     topic: 'renewals',
     request: z.array(z.string().max(64)).readonly(),

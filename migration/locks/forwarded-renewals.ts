@@ -3,11 +3,14 @@ import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import { serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
+import type { ProxiedReply } from '../../compat/http/interceptor.ts';
+import type { ApiRequest } from '../../compat/wire/http.ts';
+import { createdId } from './source-sessions.ts';
 
 /** The sessions that were renewed longest ago are forgotten first. */
 const sessionsMax = 100_000;
 
-/** The sessions whose renewals this gateway has forwarded to Consul. Their clients evidently use a gateway. */
+/** The sessions that this gateway has created or renewed at Consul for a client. Their clients evidently use a gateway. */
 export class ForwardedRenewals {
   readonly #monoMs: () => number;
   readonly #lastMs = new Map<string, number>();
@@ -22,8 +25,15 @@ export class ForwardedRenewals {
     );
   }
 
-  /** To be called when Consul has accepted a renewal. */
-  note(given: string): void {
+  /** To be called with Consul's response to each request about sessions. */
+  note({ path, rest }: ApiRequest, { status, body }: ProxiedReply): void {
+    const given =
+      path === '/v1/session/create'
+        ? createdId(body)
+        : path.startsWith('/v1/session/renew/')
+          ? rest
+          : undefined;
+    if (status !== 200 || given === undefined) return;
     const id = flat(canonicalSessionId(given));
     this.#lastMs.delete(id);
     this.#lastMs.set(id, this.#monoMs());

@@ -29,7 +29,7 @@ import { movedSession } from './rules/moved-session.ts';
 import { sessionModeOf, type SessionMode } from './rules/session-mode.ts';
 import { GatewaySessions } from './gateway-sessions.ts';
 import { movingFacts } from './moving-facts.ts';
-import { SourceSessions, type SourceSession } from './source-sessions.ts';
+import { createdId, SourceSessions, type SourceSession } from './source-sessions.ts';
 import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
 import type { PartsStatus } from '../status.ts';
@@ -223,9 +223,7 @@ class Pairs implements SessionPairs {
 
   /** Creates the twin of a session before the client gets the response, since the client may use the session for a lock at once. */
   async #created(reply: ProxiedReply): Promise<void> {
-    if (!(reply.body instanceof Uint8Array)) return;
-    const text = Buffer.from(reply.body).toString('utf8');
-    const id = /"ID"\s*:\s*"([0-9a-fA-F-]{36})"/.exec(text)?.[1];
+    const id = createdId(reply.body);
     if (id !== undefined) await this.adopt(id);
   }
 

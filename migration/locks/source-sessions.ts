@@ -78,9 +78,7 @@ export class SourceSessions {
   async create(name: string, node?: string): Promise<string | undefined> {
     const body = JSON.stringify({ Name: name, Node: node, LockDelay: '0s', Checks: [], NodeChecks: [] });
     const answer = await this.#consul.ask({ method: 'PUT', path: '/v1/session/create', body });
-    if (answer.kind !== 'answer' || answer.status !== 200) return undefined;
-    const parsed = z.object({ ID: sessionForm.shape.ID }).safeParse(jsonOf(answer.body.toString()));
-    return parsed.success ? canonicalSessionId(parsed.data.ID) : undefined;
+    return answer.kind === 'answer' && answer.status === 200 ? createdId(answer.body) : undefined;
   }
 
   async destroy(id: string): Promise<boolean> {
@@ -106,6 +104,13 @@ export class SourceSessions {
     const sessions = await decodeInSlices(answer.body, decodeSessions);
     return sessions.ok ? { kind: 'sessions', sessions: sessions.value, index } : untrusted(sessions.error);
   }
+}
+
+/** The id in Consul's response to the creation of a session. */
+export function createdId(body: unknown): string | undefined {
+  if (!(body instanceof Uint8Array)) return undefined;
+  const parsed = sessionForm.safeParse(jsonOf(Buffer.from(body).toString()));
+  return parsed.success ? canonicalSessionId(parsed.data.ID) : undefined;
 }
 
 function decodeSessions(text: string): Result<readonly SourceSession[], string> {

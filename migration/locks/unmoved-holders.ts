@@ -15,7 +15,7 @@ import { SourceSessions, type SourceSession } from './source-sessions.ts';
 
 // After a cutover the keeper holds the locks at Consul. A holder that still reads there sees that and steps down, and its standbys
 // there never get the lock. So every holder must be known to use a gateway: its session is on the node of a gateway or light agent,
-// or a gateway forwards its renewals. The contenders of a semaphore hold one lock each, so they count too.
+// or a gateway has created or renewed it. The contenders of a semaphore hold one lock each, so they count too.
 
 export interface UnmovedHolders {
   /** The sessions that were judged. */
@@ -39,6 +39,8 @@ interface Holder {
 }
 
 const shownMax = 3;
+/** A run does not wait longer for a renewal. A holder with a longer TTL may never send one. */
+const renewalMsMax = 600_000;
 
 /** The locks of a rule whose sessions were not created through a gateway. */
 export function locksFromConsul(context: PartContext, prefix: string): readonly HeldLock[] {
@@ -103,7 +105,9 @@ export async function readUnmovedHolders(
         );
   const ages = [...repliesOf(answers).values()];
   // Consul lets a session live for twice its TTL. A client that was pointed back at Consul no longer counts after that time.
-  const unknown = held.filter(({ ttlMs }, at) => !ages.some((told) => (told[at] ?? Infinity) <= 2 * ttlMs));
+  const unknown = held.filter(
+    ({ ttlMs }, at) => !ages.some((told) => (told[at] ?? Infinity) < (2 * ttlMs || Infinity)),
+  );
 
   const onHost = new Set(hosts.ok ? hosts.value : []);
   const elsewhere = unknown.filter(({ node }) => !onHost.has(node));
@@ -151,7 +155,7 @@ export function judgeUnmovedHolders({
         'Replace each of those agents with `grapevine swap` first',
     unrenewed.length > 0 &&
       `the holders of ${keysText(unrenewed)} have not renewed their sessions through a gateway, and would lose their locks. Point them ` +
-        'at a gateway. If they use a TCP load balancer, close its connections to Consul',
+        'at a gateway. If they use a TCP load balancer, close its connections to Consul. If a holder uses a gateway and never renews, send `PUT /v1/session/renew/ID` to a gateway',
   ].filter((problem) => problem !== false);
   const keys = [
     ...[...onHosts.slice(0, shownMax), ...unrenewed.slice(0, shownMax)].map(({ key }) => key),
@@ -163,7 +167,7 @@ export function judgeUnmovedHolders({
     return isPending ? { state: 'unknown', ...named } : { state: 'green', warns: true, ...named };
   }
   const waitMs = unrenewed.reduce((most, { ttlMs }) => Math.max(most, ttlMs), 0);
-  return { state: 'red', ...named, ...(onHosts.length === 0 && { waitMs }) };
+  return { state: 'red', ...named, ...(onHosts.length === 0 && waitMs <= renewalMsMax && { waitMs }) };
 }
 
 function ttlMsOf({ ttl }: SourceSession): number {

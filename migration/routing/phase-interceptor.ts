@@ -219,10 +219,7 @@ export class PhaseInterceptor implements Interceptor {
     const { sessions } = this.#parts;
     if (sessions === undefined) return this.#source.passUnruled(asked);
     const passed = sessions.intercept(asked.request);
-    if (asked.route.path === '/v1/session/renew/')
-      passed?.reply
-        .then(({ status }) => status === 200 && this.#renewals.note(asked.request.rest))
-        .catch(() => undefined);
+    passed?.reply.then((reply) => this.#renewals.note(asked.request, reply)).catch(() => undefined);
     if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
     const ownsAllKeys = (): boolean =>
       clientRules(this.#context.phases.rules).every(

@@ -246,6 +246,20 @@ describeRealConsul('a command that says yes harms no client', () => {
     });
   });
 
+  test.each(['24h', ''])(
+    'a session on an external node with the TTL %j may cross the cutover if a gateway has created it',
+    async (TTL) => {
+      await g2.json('/v1/catalog/register', { Node: 'jobs', Address: '127.0.0.9' });
+      const session = await hold(g2, 'jobs/daily', { Node: 'jobs', Checks: [], NodeChecks: [], TTL });
+      for (const each of fleet.gateways)
+        await until(async () => (await each.key('jobs/daily'))?.session === session);
+      expect(await gate('no-held-locks', { phase: 'cutover' })).toMatchObject({
+        detail: 'held locks keep their holders',
+      });
+      await g2.put(`/v1/session/destroy/${session}`);
+    },
+  );
+
   test('a holder that asks a server must renew through a gateway, and its old blocking query ends with its own session', async () => {
     const session = await hold(there, 'app/leader', { TTL: '10m' });
     await hold(there, 'app/lasting', {});
