@@ -298,6 +298,7 @@ function coverageOf(
     writes: scope.coverage.writes,
     sampled: scope.coverage.sampled,
     busy: scope.coverage.busy,
+    tooLarge: scope.coverage.tooLarge,
     keys: distinctCount(scope.coverage.keys),
     gateways: parts.length,
     sweeps: sweeps.map(sweepOf),

@@ -27,7 +27,7 @@ const meanings: Readonly<Record<ReportGateName, Meaning>> = {
   complete: {},
   'copy-trouble': { cause: 'replication has a problem', judgedAs: 'figure' },
   dropped: {
-    cause: 'responses are too large to compare, or more reads are sampled than the request limit allows',
+    cause: 'more reads are sampled than the request limit allows',
   },
   'held-locks': { cause: 'clients hold more locks' },
   noise: { cause: "Consul's servers disagree with each other" },

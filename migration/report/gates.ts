@@ -431,8 +431,7 @@ function droppedGate(report: Report, limits: GateLimits): Gate {
     if (of === 0) return unreadGate(report, limits);
     const observed = `${shareText(dropped, of, 'sampled read')} had to be dropped without a comparison`;
     const isBelow = dropped === 0 || dropped / of < (max ?? 0);
-    const why =
-      'the responses are too large, or `migration.shadow.percent` is too high for the request limit';
+    const why = '`migration.shadow.percent` is too high for the request limit';
     return isBelow ? { state: 'green', observed } : { state: 'red', observed, why };
   });
 }

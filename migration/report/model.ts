@@ -24,7 +24,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 6;
+export const reportMinor = 7;
 
 const countedShape = {
   compared: count,

@@ -139,7 +139,7 @@ export function interruptedGateways(
 export function unseenTexts(report: Report): readonly string[] {
   const {
     responses,
-    coverage: { hosts },
+    coverage: { hosts, tooLarge = 0 },
     gateways = [],
   } = report;
   if (responses === undefined) return [];
@@ -149,6 +149,8 @@ export function unseenTexts(report: Report): readonly string[] {
   const direct = hosts?.direct ?? 0;
   return [
     idle.length > 0 && `${idle.map((kind) => kindNames.get(kind)).join(', ')}. No client sent any.`,
+    tooLarge > 0 &&
+      `${plural(tooLarge, 'response that was', 'responses that were')} too large to compare. The full comparison covers the same entries.`,
     direct > 0 &&
       `${count(direct)} of ${plural(direct + (hosts?.swapped ?? 0), 'host')}, whose agents still ask Consul directly.`,
     hosts?.direct === null && 'hosts that still ask Consul directly. Consul did not say how many there are.',

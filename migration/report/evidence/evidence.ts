@@ -245,6 +245,10 @@ export class Evidence {
     );
   }
 
+  tooLarge(at: ScopeKey): void {
+    this.#scope(at).coverage.tooLarge += 1;
+  }
+
   wrote(at: ScopeKey): void {
     this.#scope(at).coverage.writes += 1;
   }

@@ -176,6 +176,8 @@ export interface ScopeEvidence {
     sampled: number;
     /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
     busy: number;
+    /** Reads whose responses were too large to compare. They are not in `dropped`, because no setting helps. */
+    tooLarge: number;
     /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
     keys: number[];
   };

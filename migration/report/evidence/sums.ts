@@ -84,6 +84,7 @@ export function sumScopes(scopes: Iterable<ScopeEvidence>): ScopeSum {
     sum.coverage.failed += scope.coverage.failed;
     sum.coverage.sampled += scope.coverage.sampled;
     sum.coverage.busy += scope.coverage.busy;
+    sum.coverage.tooLarge += scope.coverage.tooLarge;
     for (const hash of scope.coverage.keys) addHash(sum.coverage.keys, hash);
     addHistogram(sum.staleness.low, scope.staleness.low);
     addHistogram(sum.staleness.high, scope.staleness.high);

@@ -66,8 +66,9 @@ const scopeEvidence = z.object({
     writes: count,
     sampled: count,
     keys: z.array(count).max(1_000),
-    // Older gateways do not count these two.
+    // Older gateways do not count these three.
     busy: count.default(0),
+    tooLarge: count.default(0),
     failed: count.default(0),
   }),
   staleness: z.object({ low: histogram, high: histogram, exact: count, bounded: count }),

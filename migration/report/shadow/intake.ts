@@ -170,6 +170,10 @@ export class Intake {
     if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
     if (!isCompared(at.phase) || comparisons === undefined) return;
     const bytes = unpackedBytes(read);
+    if (bytes > unpackedBytesMax) {
+      evidence.tooLarge(at);
+      return;
+    }
     if (this.#hasRoom(bytes)) {
       const readMs = evidence.stamp(gateway.clock.fleetMs());
       this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs });
@@ -213,7 +217,7 @@ export class Intake {
   }
 
   #hasRoom(bytes: number): boolean {
-    if (bytes > unpackedBytesMax || this.waiting >= waitingMax || this.#options.queue.isFull) return false;
+    if (this.waiting >= waitingMax || this.#options.queue.isFull) return false;
     return this.#keptBytes + bytes <= (bytes < longBytesMin ? keptBytesMax : keptBytesMax / 2);
   }
 

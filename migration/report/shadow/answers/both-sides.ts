@@ -56,7 +56,7 @@ export class BothSides {
     const { path, token } = question;
     const answer = await readSource(consul, { path, token, onSend: () => (startMs = clock.monoMs()) });
     const endMs = clock.monoMs();
-    if (answer === 'too-large') return this.#drop(at);
+    if (answer === 'too-large') return this.#tooLarge(at);
     const normalized = answer && (await this.#normalizedThere(question, answer));
     if (normalized === undefined) {
       if (!queue.signal.aborted) evidence.failed(at, 'source', clock.fleetMs());
@@ -76,7 +76,7 @@ export class BothSides {
     const { evidence, clock, gatewayReader } = this.#options;
     const startMs = clock.monoMs();
     const answer = await gatewayReader.read(question.path, caller);
-    if (answer === 'too-large') return this.#drop(at);
+    if (answer === 'too-large') return this.#tooLarge(at);
     const tookMs = clock.monoMs() - startMs;
     const normalized = answer && (await this.#normalizedHere(question, answer));
     if (normalized === undefined) evidence.failed(at, 'here', clock.fleetMs());
@@ -84,8 +84,8 @@ export class BothSides {
     return normalized;
   }
 
-  #drop(at: CellKey): undefined {
-    this.#options.evidence.dropped(at, this.#options.clock.fleetMs());
+  #tooLarge(at: CellKey): undefined {
+    this.#options.evidence.tooLarge(at);
   }
 
   /** What this gateway has, whatever the client may see of it. */

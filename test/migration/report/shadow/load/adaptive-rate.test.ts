@@ -119,7 +119,7 @@ describe('reads on a busy gateway', () => {
   });
 });
 
-test('an answer with gzip is compared by its content, and one that came in pieces is dropped', async () => {
+test('an answer with gzip is compared by its content, and one that came in pieces is counted apart', async () => {
   const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
   rig.put('k', 'x');
   const answer = rig.source.answer('/v1/kv/k');
@@ -133,12 +133,13 @@ test('an answer with gzip is compared by its content, and one that came in piece
   rig.read('/v1/kv/k', { body: Buffer.from('no gzip'), encoding: 'gzip' });
   await rig.idle();
   const { counts } = sumCells(rig.shadow.ownEvidence().cells);
-  expect(counts).toMatchObject({ compared: 1, dropped: 2, sourceErrors: 1 });
+  expect(counts).toMatchObject({ compared: 1, dropped: 0, sourceErrors: 1 });
+  expect(sumScopes(rig.shadow.ownEvidence().scopes).coverage.tooLarge).toBe(2);
   await rig.stop();
 });
 
 test.each(['the gateway', 'the source', 'a client with gzip'])(
-  'a read is dropped where only the answer of %s is long',
+  'a read is counted as too large, and not as dropped, where only the answer of %s is long',
   async (side) => {
     const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
     const url = '/v1/kv/t/?recurse';
@@ -153,9 +154,10 @@ test.each(['the gateway', 'the source', 'a client with gzip'])(
     await rig.idle();
     expect(sumCells(rig.shadow.ownEvidence().cells).counts).toMatchObject({
       compared: 0,
-      dropped: 1,
+      dropped: 0,
       sourceErrors: 0,
     });
+    expect(sumScopes(rig.shadow.ownEvidence().scopes).coverage.tooLarge).toBe(1);
     await rig.stop();
   },
 );
