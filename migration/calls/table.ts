@@ -217,16 +217,33 @@ export const calls = {
   /** By endpoint of discovery: the most requests of the gateway that Consul can have finished between two times. */
   sentReads: call({
     topic: 'sent-reads',
-    request: z.object({ fromAgoMs: z.number(), toAgoMs: z.number() }),
+    request: z.object({
+      fromAgoMs: z.number(),
+      toAgoMs: z.number(),
+      took: z.record(z.string(), z.object({ maxMs: z.number(), sumMs: z.number() })).default({}),
+    }),
     reply: z.record(z.string(), z.number()),
     limitMs: () => marginMs,
   }),
-  /** What the copier has seen in the metrics of Consul's servers. */
+  /** What a gateway has seen in the metrics of Consul's servers. */
   consulClients: call({
     topic: 'consul-clients',
     request: nothing,
     reply: z.object({
-      seen: z.array(z.object({ server: label, kind: label, count, agoMs: z.number() })).readonly(),
+      /** `keptMs`: how long the client counts after it was last seen. */
+      seen: z
+        .array(
+          z.object({
+            server: label,
+            kind: label,
+            count,
+            agoMs: z.number(),
+            keptMs: z.number().default(60_000),
+          }),
+        )
+        .readonly(),
+      /** The servers whose metrics the gateway reads. Release 0.6 leaves it out. */
+      watched: z.array(label).readonly().default([]),
       /** What could not be checked, in sentences. */
       unseen: z.array(z.string()).readonly(),
     }),

@@ -6,20 +6,32 @@ import type { Phase } from '../../src/state/migration/phases.ts';
 import { ask, askAll, failuresOf, liveGateways, repliesOf, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { readAgents } from '../consul/read/inventory.ts';
-import { agentSelfOf } from '../consul/rules/agent-settings.ts';
-import { dnsKind, metricsIntervalMs, serverMetricsOf } from '../consul/rules/server-metrics.ts';
+import { agentSelfOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
+import {
+  dnsKind,
+  filteredMetrics,
+  metricsIntervalMs,
+  serverMetricsOf,
+} from '../consul/rules/server-metrics.ts';
 import type { GateFinding } from './gate.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { readUnswapped } from './left-behind.ts';
+import { nsPerMs, parseGoDuration } from '../../compat/wire/go-duration.ts';
+import { clockText } from '../report/number-text.ts';
+import { phaseRules } from '../../src/state/migration/rules.ts';
 
 // Who still asks Consul after the catalog's cutover. From `final` on, those clients would get frozen answers, and then none.
 //
 // The copier reads the metrics of every server once in each of Consul's intervals. Every DNS query counts, since gateways send none.
 // A read of discovery counts if a server has finished more of them than all gateways together can have sent.
+// The other gateways read the servers that the copier cannot reach, such as one on their own localhost. They also keep what the
+// copier has seen, so that its restart forgets no client.
 
 export type ConsulClients = ReplyOf<typeof calls.consulClients>;
 
-/** So long a client counts after it was last seen. */
+type Seen = ConsulClients['seen'][number];
+
+/** How long a name server counts after it was last seen. */
 const quietMs = 60_000;
 /** How well the end of an interval is known: Consul's `Date` header has whole seconds, and calls between gateways take time. */
 const marginMs = 2000;
@@ -27,28 +39,30 @@ const answerMsMax = 3000;
 /** The list of members has 300 bytes for each host. */
 const hostsEveryMs = 30_000;
 
-/** Every gateway counts its own reads, and the copier samples Consul. */
+/** Every gateway counts its own reads, and samples Consul if it has a source. */
 export function openConsulClients(
   context: PartContext,
   reading: ConsulContext | undefined,
 ): Pick<Task, 'start' | 'stop'> {
   const { gateway, phases, copier, proxy } = context;
   const sampler = reading && new Sampler(reading);
-  serve(gateway, calls.sentReads, ({ fromAgoMs, toAgoMs }) => proxy?.sent.between(fromAgoMs, toAgoMs) ?? {});
-  serve(
-    gateway,
-    calls.consulClients,
-    async () => (await sampler?.read()) ?? { seen: [], unseen: ['no gateway has migration.source'] },
-  );
+  // A gateway that restarts during a migration has lost the counts of its last process.
+  const countsFromMs = phaseRules(gateway.view).length > 0 ? gateway.clock.monoMs() : -Infinity;
+  serve(gateway, calls.sentReads, ({ fromAgoMs, toAgoMs, took }) => {
+    if (gateway.clock.monoMs() - fromAgoMs < countsFromMs) throw new Error('it has just restarted');
+    return proxy?.sent.between(fromAgoMs, toAgoMs, took) ?? {};
+  });
+  serve(gateway, calls.consulClients, async () => (await sampler?.read()) ?? { seen: [], unseen: [] });
 
   let late = { count: 0, atMs: -Infinity };
-  const isIn = (phase: Phase): boolean => copier.isHere && phases.catalog?.phase === phase;
-  gateway.metrics.gauge('hosts.late', () => (isIn('cutover') ? late.count : 0));
+  const isIn = (phase: Phase): boolean => phases.catalog?.phase === phase;
+  gateway.metrics.gauge('hosts.late', () => (copier.isHere && isIn('cutover') ? late.count : 0));
   const round = async (): Promise<number> => {
     // It begins before the cutover, so that a `finish` right after it knows a whole minute.
     if (reading === undefined || !(isIn('local-reads') || isIn('cutover'))) return metricsIntervalMs / 2;
+    await sampler?.followCopier();
     await sampler?.sample();
-    if (isIn('cutover') && gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
+    if (copier.isHere && isIn('cutover') && gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
       const agents = await readUnswapped(reading, gateway.view);
       if (agents.ok) late = { count: agents.value.clients.length, atMs: gateway.clock.monoMs() };
     }
@@ -62,7 +76,7 @@ interface Server {
   readonly at: number;
   readonly address: string;
   /** Undefined: the address has not told yet which agent it is. */
-  node?: string;
+  self?: AgentSelf | undefined;
   /** When its next interval has ended. */
   dueMs: number;
   /** The beginning and the end of the intervals that were read without a gap. */
@@ -74,10 +88,8 @@ class Sampler {
   readonly #context: ConsulContext;
   readonly #servers: readonly Server[];
   /** By server and kind of request: the last interval that had such requests. */
-  readonly #seen = new Map<
-    string,
-    { readonly server: string; readonly kind: string; readonly count: number; readonly endMs: number }
-  >();
+  readonly #seen = new Map<string, Omit<Seen, 'agoMs'> & { readonly endMs: number }>();
+  #ofCopier = { watched: [] as readonly string[], atMs: -Infinity };
   #sampling: Promise<unknown> | undefined;
 
   constructor(context: ConsulContext) {
@@ -85,47 +97,62 @@ class Sampler {
     this.#servers = context.proxy.addresses.map((address, at) => ({ at, address, dueMs: 0 }));
   }
 
+  get #own(): readonly Server[] {
+    const { isHere } = this.#context.copier;
+    return this.#servers.filter(({ self }) => isHere || !this.#ofCopier.watched.includes(self?.node ?? ''));
+  }
+
   async read(): Promise<ConsulClients> {
-    const { gateway, consul } = this.#context;
-    const [agents] = await Promise.all([
-      inTime(gateway.clock, answerMsMax, readAgents(consul)),
-      this.sample(),
-    ]);
-    const unasked =
-      agents?.ok === true
-        ? agents.value.servers.filter((name) => !this.#servers.some(({ node }) => node === name))
-        : [];
-    const nowMs = gateway.clock.monoMs();
+    await this.sample();
+    const nowMs = this.#context.gateway.clock.monoMs();
     const watchedMs = Math.min(
-      ...this.#servers.map(({ read }) => (read === undefined ? Infinity : read.toMs - read.fromMs)),
+      ...this.#own.map(({ read }) => (read === undefined ? Infinity : read.toMs - read.fromMs)),
     );
     return {
       seen: [...this.#seen.values()]
         .map(({ endMs, ...seen }) => ({ ...seen, agoMs: nowMs - endMs }))
-        .filter(({ agoMs }) => agoMs < quietMs),
+        .filter(({ agoMs, keptMs }) => agoMs < keptMs),
+      watched: this.#own.flatMap(({ self }) => self?.node ?? []),
       unseen: [
-        ...this.#servers.flatMap(({ address, problem }) =>
+        ...this.#own.flatMap(({ address, problem }) =>
           problem === undefined ? [] : [`${address}: ${problem}`],
         ),
+        ...this.#own.flatMap(({ self }) => (self && filteredText(self)) ?? []),
         ...(watchedMs < quietMs - metricsIntervalMs
           ? [
               `only the last ${duration(watchedMs)} were seen, so a client that asks less often may be missing`,
-            ]
-          : []),
-        ...(unasked.length > 0
-          ? [
-              `no address of migration.source has responded as ${unasked.map((name) => JSON.stringify(name)).join(', ')}`,
             ]
           : []),
       ],
     };
   }
 
+  /** Learns what the copier has seen, and which servers it reads. */
+  async followCopier(): Promise<void> {
+    const { gateway, copier } = this.#context;
+    const atMs = gateway.clock.monoMs();
+    if (copier.isHere || copier.nodeName === undefined || atMs - this.#ofCopier.atMs < metricsIntervalMs)
+      return;
+    const told = await inTime(
+      gateway.clock,
+      answerMsMax,
+      ask(gateway, copier.nodeName, calls.consulClients, {}).catch(() => undefined),
+    );
+    this.#ofCopier = { watched: told?.watched ?? [], atMs };
+    for (const { agoMs, ...seen } of told?.seen ?? []) this.#saw(seen, atMs - agoMs);
+  }
+
+  #saw(seen: Omit<Seen, 'agoMs'>, endMs: number): void {
+    const id = idOf(seen);
+    if (endMs > (this.#seen.get(id)?.endMs ?? -Infinity)) this.#seen.set(id, { ...seen, endMs });
+  }
+
   /** Reads the intervals that have ended since the last call. */
   sample(): Promise<unknown> {
-    const due = this.#servers.filter(({ dueMs }) => dueMs <= this.#context.gateway.clock.monoMs());
+    const due = this.#own.filter(({ dueMs }) => dueMs <= this.#context.gateway.clock.monoMs());
     const sampleOne = (server: Server): Promise<unknown> =>
       this.#sample(server).catch((error: unknown) => {
+        server.self = undefined;
         server.problem = errorText(error);
         server.dueMs = this.#context.gateway.clock.monoMs() + metricsIntervalMs / 2;
       });
@@ -135,8 +162,7 @@ class Sampler {
   async #sample(server: Server): Promise<void> {
     const { gateway } = this.#context;
     const { monoMs } = gateway.clock;
-    const node = server.node ?? agentSelfOf((await this.#get(server, '/v1/agent/self')).text)?.node;
-    if (node !== undefined) server.node = node;
+    const self = (server.self = agentSelfOf((await this.#get(server, '/v1/agent/self')).text));
     const askedMs = monoMs();
     const { text, dateMs } = await this.#get(server, '/v1/agent/metrics');
     const metrics = serverMetricsOf(text);
@@ -151,17 +177,20 @@ class Sampler {
         : startMs;
     server.read = { fromMs, toMs: endMs };
     const span = { fromAgoMs: monoMs() - startMs + marginMs, toAgoMs: monoMs() - endMs - marginMs };
-    const answers = await askAll(gateway, liveGateways(gateway), calls.sentReads, span);
+    const answers = await askAll(gateway, liveGateways(gateway), calls.sentReads, {
+      ...span,
+      took: Object.fromEntries(metrics.requests),
+    });
     const untold = failuresOf(answers).map(({ nodeName }) => nodeName);
     server.problem =
       untold.length === 0
         ? undefined
         : `only DNS was checked, because ${untold.join(', ')} did not count their own requests`;
-    const name = node ?? server.address;
-    for (const [kind, all] of metrics.requests) {
+    const name = self?.node ?? server.address;
+    for (const [kind, { count: all }] of metrics.requests) {
       const count = [...repliesOf(answers).values()].reduce((left, sent) => left - (sent[kind] ?? 0), all);
       if (count > 0 && (kind === dnsKind || untold.length === 0))
-        this.#seen.set(`${name} ${kind}`, { server: name, kind, count, endMs });
+        this.#saw({ server: name, kind, count, keptMs: kind === dnsKind ? quietMs : watcherMs(self) }, endMs);
     }
   }
 
@@ -178,11 +207,53 @@ class Sampler {
   }
 }
 
-/** Never rejects. */
-export async function askConsulClients({ gateway, copier }: PartContext): Promise<ConsulClients> {
-  return ask(gateway, copier.nodeName ?? gateway.nodeName, calls.consulClients, {}).catch(
-    (error: unknown) => ({ seen: [], unseen: [errorText(error)] }),
-  );
+function idOf({ server, kind }: Pick<Seen, 'server' | 'kind'>): string {
+  return `${server} ${kind}`;
+}
+
+/** How long a watcher can stay unseen. Consul counts its query at the end, and adds up to a sixteenth to the wait. */
+function watcherMs(self: AgentSelf | undefined): number {
+  const wait = parseGoDuration(String(self?.fields('MaxQueryTime')));
+  const waitMs = wait.ok ? wait.value / nsPerMs : 600_000;
+  return Math.max(quietMs, (waitMs * 17) / 16 + metricsIntervalMs + marginMs);
+}
+
+function filteredText({ node, fields }: AgentSelf): string | undefined {
+  const names = filteredMetrics(fields).map((name) => `+${name}`);
+  if (names.length === 0) return undefined;
+  return `${JSON.stringify(node)} filters its metrics, which hides its clients: add ${names.join(', ')} to its telemetry.prefix_filter, and restart it`;
+}
+
+/** What all gateways have seen. Never rejects. */
+export async function askConsulClients(
+  { gateway, consul }: PartContext,
+  without: readonly string[],
+): Promise<ConsulClients> {
+  const asked = liveGateways(gateway).filter(({ nodeName }) => !without.includes(nodeName));
+  const [answers, agents] = await Promise.all([
+    askAll(gateway, asked, calls.consulClients, {}),
+    consul && inTime(gateway.clock, answerMsMax, readAgents(consul)),
+  ]);
+  const told = [...repliesOf(answers).values()];
+  const watched = told.flatMap((each) => each.watched);
+  const oldestFirst = told.flatMap(({ seen }) => seen).toSorted((a, b) => b.agoMs - a.agoMs);
+  const unasked =
+    agents?.ok === true
+      ? agents.value.servers.filter((name) => !watched.includes(name)).map((name) => JSON.stringify(name))
+      : [];
+  const unseen = [
+    ...told.flatMap((each) => each.unseen),
+    ...failuresOf(answers).map(({ why }) => why),
+    ...(agents?.ok === true ? [] : ["Consul's servers could not be listed"]),
+    ...(unasked.length > 0
+      ? [`no address of any gateway's migration.source has responded as ${unasked.join(', ')}`]
+      : []),
+  ];
+  return {
+    seen: [...new Map(oldestFirst.map((each) => [idOf(each), each])).values()],
+    watched,
+    unseen: [...new Set(unseen)],
+  };
 }
 
 /** `nowMs`: the fleet's time. What cannot be read only warns, because `final` must be possible after Consul has died. */
@@ -200,13 +271,17 @@ export function judgeConsulClients({ seen, unseen }: ConsulClients, nowMs: numbe
       `${JSON.stringify(server)} answered ${kind === dnsKind ? plural(count, 'DNS query', 'DNS queries') : `${plural(count, 'request')} for ${kind}`}`,
   );
   const lastAgoMs = Math.min(...seen.map(({ agoMs }) => agoMs));
+  const passesAtMs = nowMs + Math.max(...seen.map(({ keptMs, agoMs }) => keptMs - agoMs));
+  const why = seen.every(({ kind }) => kind === dnsKind)
+    ? 'after a quiet minute'
+    : "because a watcher may be silent for Consul's max_query_time";
   const hasStopped = lastAgoMs > metricsIntervalMs + 2 * marginMs;
   return {
     state: 'red',
     namesCatalog: true,
     detail:
       `clients still ask Consul's servers: within ten seconds ${requests.join(', ')}. From final on they would get frozen answers. Point the ` +
-      `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. The gate clears after a quiet minute`,
-    ...(hasStopped && { passesAtMs: nowMs + quietMs - lastAgoMs }),
+      `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(new Date(passesAtMs).toISOString())}, ${why}`,
+    ...(hasStopped && { passesAtMs }),
   };
 }

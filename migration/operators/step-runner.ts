@@ -240,7 +240,8 @@ export class StepRunner {
       // An awaited gate has its own limit. That it comes and goes is no progress of the others.
       const others = blocking.filter((gate) => !awaited.includes(gate));
       const othersText = others.map(gateLine).join('\n');
-      if (othersText !== last.text) last = { text: othersText, sinceMs: nowMs };
+      const isCountingDown = others.some(({ passesAtMs = 0 }) => passesAtMs > Date.now());
+      if (othersText !== last.text || isCountingDown) last = { text: othersText, sinceMs: nowMs };
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
       if (awaited.length === 0 && nowMs - last.sinceMs > patienceMs)
         throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);

@@ -60,7 +60,7 @@ describeRealConsul('a command that says yes harms no client', () => {
   beforeAll(async () => {
     const tokens = { master, default: master, agent: master };
     consul = await startRealConsul({
-      config: { acl: { ...acl, tokens }, dns_config: { only_passing: true } },
+      config: { acl: { ...acl, tokens }, dns_config: { only_passing: true }, max_query_time: '45s' },
     });
     there = new FleetClient(consul.url);
     await there.putKey('app/x', '1');
