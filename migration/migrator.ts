@@ -156,6 +156,7 @@ export function openMigrator(
     evidence: {
       wants: (request, rules) => shadow.wants(request, rules),
       responses: () => shadow.responses(),
+      resolvedConsulMs: () => shadow.resolvedConsulMs(),
       observed: (read) => shadow.observed(read),
       acknowledged: (write) => shadow.acknowledged(write),
       mark: (what, detail) => shadow.mark(what, detail),

@@ -31,6 +31,7 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
       `Consul's agent runs on ${count(late.count, 'host')} after the catalog's cutover${late.names.length === 0 ? '' : ` (${some(late.names)})`}, ` +
         'so the gateways do not see the instances there. Replace it with `grapevine swap`, and change the image that such hosts start from',
     settings && settings.missing.length > 0 && missingSettingsText(settings.missing),
+    settings?.closedPorts?.refuses && closedPortsText(settings.closedPorts),
     settings?.lostDefaultToken &&
       `clients without a token no longer get the default token of Consul's server, and may get 403 or empty ` +
         'lists. Give them a token, or set acl.tokens.default at the gateways if every client may have it',
@@ -47,6 +48,15 @@ export function missingSettingsText(missing: SettingsStatus['missing']): string 
     `Consul's servers depart from the default in ${missing.map(({ key }) => key).join(', ')}, which the configuration of ${some(names)} ` +
     "does not set. Set each key there, to Consul's value or to another one on purpose, and restart those gateways one at a time. " +
     ['`grapevine migrate plan` prints the block to paste', ...cautions].join('. ')
+  );
+}
+
+export function closedPortsText({ ports, refuses }: NonNullable<SettingsStatus['closedPorts']>): string {
+  const keys = ports.map((port) => `ports.${port.replace(':', ' = ')}`).join(' and ');
+  return (
+    "from local-reads on, consul.service.consul names the gateways, and they do not all listen on Consul's ports. " +
+    `${refuses ? 'Clients have resolved that name in the last ten minutes. If they' : 'If clients'} reach the API by that name, give them ` +
+    `another address, or give every gateway ${keys} and a client_addr with the address that it advertises`
   );
 }
 

@@ -73,6 +73,8 @@ export interface SettingsStatus {
   }[];
   /** The same for the keys that stop no step. */
   readonly advised?: SettingsStatus['missing'];
+  /** Ports of Consul's API, as `http:8500`, on which some gateway does not listen. `refuses`: clients resolve `consul.service.consul`. */
+  readonly closedPorts?: { readonly ports: readonly string[]; readonly refuses: boolean };
   /** Why the comparison is incomplete. */
   readonly unchecked: readonly string[];
   /** Whether asking again may complete it. */

@@ -120,7 +120,8 @@ export function openMigration(parts: MigrationOptions): Migration {
  * What the configuration says of the migration, with the files that it names.
  * @throws StartupError when one cannot be read
  */
-export function migrationSettings({ acl, migration: config, given }: AgentConfig): MigrationSettings {
+export function migrationSettings(agent: AgentConfig): MigrationSettings {
+  const { acl, migration: config, given } = agent;
   const { sources, requestsPerSecondMax, connectionsMax, timeoutMs } = config;
   for (const address of sources) {
     const parsed = parseAddress(address);
@@ -131,6 +132,7 @@ export function migrationSettings({ acl, migration: config, given }: AgentConfig
   return {
     acl,
     isSet: (key) => isGiven(given, key),
+    apiPorts: agent.server ? apiPorts(agent) : undefined,
     sourceId,
     writePauseMsMax,
     lagMsMax,
@@ -152,6 +154,20 @@ export function migrationSettings({ acl, migration: config, given }: AgentConfig
             tls: tlsOf(config),
           },
   };
+}
+
+function apiPorts({
+  httpListeners,
+  httpsListeners,
+  advertiseAddr,
+  bindAddr,
+}: AgentConfig): readonly string[] {
+  const reached = new Set(['0.0.0.0', '::', advertiseAddr, bindAddr]);
+  return Object.entries({ http: httpListeners, https: httpsListeners }).flatMap(([scheme, listeners]) =>
+    listeners.flatMap((each) =>
+      each.kind === 'tcp' && reached.has(each.host) ? `${scheme}:${each.port}` : [],
+    ),
+  );
 }
 
 /** Whether the configuration sets a dotted key. */

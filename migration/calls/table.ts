@@ -53,6 +53,8 @@ const marginMs = 2000;
 const waitAndMargin = (request: { readonly waitMs: number }): number => request.waitMs + marginMs;
 
 const departures = z.array(z.object({ key: label, value: z.string() })).readonly();
+/** See `apiPortsOf`. Release 0.6 leaves it out. */
+const apiPorts = z.array(label).readonly().nullish();
 const consulSettings = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('read'),
@@ -60,6 +62,7 @@ const consulSettings = z.discriminatedUnion('kind', [
     departures,
     /** In all keys. Release 0.6 leaves it out. */
     allDepartures: departures.optional(),
+    apiPorts,
     hasDefaultToken: z.boolean(),
   }),
   /** `hidden`: asking again does not help. */
@@ -208,6 +211,9 @@ export const calls = {
       setKeys: z.array(label).readonly(),
       /** False for release 0.6, whose `setKeys` lack the keys that it does not compare. */
       knowsAllKeys: z.boolean().default(false),
+      apiPorts,
+      /** Clients have resolved `consul.service.consul` lately. */
+      resolvesConsul: z.boolean().default(false),
       /** Clients without a token have asked for data lately, and the gateway has no default token for them. */
       servesAnonymous: z.boolean(),
       consul: consulSettings.nullable(),

@@ -6,9 +6,12 @@ import { setKeysOf, settingOf } from '../consul/rules/agent-settings.ts';
 import type { PartContext } from '../ports/parts.ts';
 import type { SettingsStatus } from '../status.ts';
 
+/** How long a client counts after it has resolved `consul.service.consul`. */
+const resolverMs = 600_000;
+
 /** `servesAnonymous`: whether clients without a token have asked for data lately. */
 export function serveSettings(
-  { gateway, settings, copier, consul }: PartContext,
+  { gateway, settings, copier, consul, evidence }: PartContext,
   servesAnonymous: () => boolean,
 ): void {
   let last: { readonly atMs: number; readonly reading: Promise<ConsulSettings> } | undefined;
@@ -18,6 +21,8 @@ export function serveSettings(
     const own = {
       setKeys: setKeysOf(settings.isSet),
       knowsAllKeys: true,
+      apiPorts: settings.apiPorts ?? null,
+      resolvesConsul: gateway.clock.monoMs() - (evidence.resolvedConsulMs?.() ?? -Infinity) < resolverMs,
       servesAnonymous: settings.acl.defaultToken === '' && servesAnonymous(),
     };
     if (!copier.isHere || consul === undefined) return { ...own, consul: null };
@@ -72,5 +77,17 @@ export async function compareSettings(
     return setting?.refuses && (setting.isOfFirstList || phases.source?.comparesAllSettings);
   });
   const advised = unset.filter((each) => !missing.includes(each));
-  return { missing, advised, unchecked, isPending, lostDefaultToken };
+  const ports = [...new Set(consul.apiPorts)].filter((port) =>
+    told.some(([, { apiPorts }]) => apiPorts?.includes(port) === false),
+  );
+  const refuses =
+    phases.source?.comparesAllSettings === true && told.some(([, { resolvesConsul }]) => resolvesConsul);
+  return {
+    ...(ports.length > 0 && { closedPorts: { ports, refuses } }),
+    missing,
+    advised,
+    unchecked,
+    isPending,
+    lostDefaultToken,
+  };
 }

@@ -217,7 +217,7 @@ const gateRules = [
     name: 'consul-settings',
     remedy: 'operator',
     forward: upToCutover('local-reads'),
-    judge: ({ settings }) => judgeSettings(settings),
+    judge: ({ settings, of }) => judgeSettings(settings, of),
   },
   { name: 'way-back', remedy: 'operator', forward: never, rollback: outOfCutover, judge: wayBackGate },
   {

@@ -3,9 +3,10 @@ import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/c
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
-import { missingSettingsText } from '../status-troubles.ts';
+import { closedPortsText, missingSettingsText } from '../status-troubles.ts';
 import type { SettingsStatus } from '../status.ts';
 import type { GateFinding } from './gate.ts';
+import type { MigrationKind } from '../../src/state/migration/phases.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
 // migration whose Consul has died must still reach `final`.
@@ -92,10 +93,15 @@ export function judgeCatalogPermissions(unreadable: readonly string[] | undefine
   };
 }
 
-export function judgeSettings(settings: SettingsStatus | undefined): GateFinding {
+export function judgeSettings(settings: SettingsStatus | undefined, of: MigrationKind): GateFinding {
   if (settings === undefined) return { state: 'unknown', detail: 'the settings were not compared' };
   const { missing, advised = [], unchecked, isPending } = settings;
-  if (missing.length > 0) return { state: 'red', detail: missingSettingsText(missing) };
+  const closed = of === 'catalog' ? settings.closedPorts : undefined;
+  const lacks = [
+    ...(missing.length > 0 ? [missingSettingsText(missing)] : []),
+    ...(closed ? [closedPortsText(closed)] : []),
+  ];
+  if (missing.length > 0 || closed?.refuses) return { state: 'red', detail: lacks.join('. ') };
   const detail = [
     ...(unchecked.length > 0
       ? [
@@ -103,6 +109,7 @@ export function judgeSettings(settings: SettingsStatus | undefined): GateFinding
         ]
       : []),
     ...(advised.length > 0 ? [missingSettingsText(advised)] : []),
+    ...lacks,
   ].join('. ');
   if (detail === '')
     return {

@@ -31,6 +31,7 @@ import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 import { readingForecast, type ConsulLink } from '../replication/forecast.ts';
 import { watchesAtBest } from '../consul/proxy/source-proxy.ts';
+import { closedPortsText } from '../status-troubles.ts';
 
 /** A key with the session that holds its lock. The session's fields are empty where the token may not read it. */
 export interface PlannedLock {
@@ -280,8 +281,17 @@ function settingsNeeds(settings: ConsulSettings): NonNullable<Plan['needs']> {
 }
 
 /** The plan with only those settings that the gateways lack. */
-export function withMissingSettings(plan: Plan, { missing, advised = [], unchecked }: SettingsStatus): Plan {
-  return unchecked.length > 0 ? plan : { ...plan, settings: settingsBlock([...missing, ...advised]) };
+export function withMissingSettings(
+  plan: Plan,
+  { missing, advised = [], unchecked, closedPorts }: SettingsStatus,
+): Plan {
+  return {
+    ...plan,
+    ...(closedPorts && {
+      needs: [...(plan.needs ?? []), { phase: 'local-reads', what: closedPortsText(closedPorts) }],
+    }),
+    ...(unchecked.length === 0 && { settings: settingsBlock([...missing, ...advised]) }),
+  };
 }
 
 /** What is to be done before a step, beside what its gates tell when it is there. */

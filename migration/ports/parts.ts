@@ -48,6 +48,8 @@ export interface MigrationSettings {
   readonly reportWindowMs: number;
   /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
   readonly isSet: (key: string) => boolean;
+  /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */
+  readonly apiPorts?: readonly string[] | undefined;
 }
 
 /** The gateway that copies from Consul, and copies the catalog back. */
@@ -235,6 +237,8 @@ export interface EvidenceSink {
   wants(request: ApiRequest, rules: readonly PhaseRule[]): boolean;
   /** As `Interceptor.responses`. */
   responses(): ResponseSink | undefined;
+  /** When a client last resolved `consul.service.consul` (monotonic). */
+  resolvedConsulMs?(): number;
   observed(observed: ObservedRead): void;
   acknowledged(write: AcknowledgedWrite): void;
   /** Marks a moment in the chart of a report: a step, a fault, a new history of Consul. */

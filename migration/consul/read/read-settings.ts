@@ -1,7 +1,7 @@
 import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import type { ConsulSettings } from '../../calls/table.ts';
 import type { Consul } from '../consul.ts';
-import { agentSelfOf, settingOf } from '../rules/agent-settings.ts';
+import { agentSelfOf, apiPortsOf, settingOf } from '../rules/agent-settings.ts';
 
 /** The settings of the server that responds. Never rejects. */
 export async function readConsulSettings(consul: Consul): Promise<ConsulSettings> {
@@ -17,6 +17,7 @@ export async function readConsulSettings(consul: Consul): Promise<ConsulSettings
     kind: 'read',
     departures: self.departures.filter(({ key }) => settingOf(key)?.isOfFirstList),
     allDepartures: self.departures,
+    apiPorts: apiPortsOf(self.fields),
     hasDefaultToken: await hasDefaultToken(consul),
   };
 }

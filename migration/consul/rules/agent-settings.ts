@@ -70,6 +70,21 @@ function cautionsOf(departures: readonly Departure[]): readonly string[] {
   );
 }
 
+/** The ports of the API at the address that the agent advertises, as in `http:8500`. `consul.service.consul` leads there. */
+export function apiPortsOf(shown: Fields): readonly string[] {
+  const reached = new Set(['0.0.0.0', '::', shown('AdvertiseAddrLAN'), shown('BindAddr')]);
+  return ['http', 'https'].flatMap((scheme) =>
+    z
+      .array(z.string())
+      .catch([])
+      .parse(shown(`${scheme.toUpperCase()}Addrs`))
+      .flatMap((listener) => {
+        const [, host = '', port] = /^tcp:\/\/\[?(.*?)\]?:(\d+)$/.exec(listener) ?? [];
+        return reached.has(host) ? `${scheme}:${port}` : [];
+      }),
+  );
+}
+
 /** How many connections the agent allows one address. */
 export function connectionLimitOf(text: string): number | undefined {
   const limit = parsed(text)?.DebugConfig['HTTPMaxConnsPerClient'];
