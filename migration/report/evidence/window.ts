@@ -31,7 +31,7 @@ export function isSameRule(a: RuleRef, b: RuleRef): boolean {
 }
 
 /** When the window of a rule was last restarted; 0: never. */
-export function restartedMs(restarts: readonly WindowRestart[], of: RuleRef): number {
+export function restartedMs(restarts: readonly Pick<WindowRestart, 'rule' | 'atMs'>[], of: RuleRef): number {
   return restarts.reduce(
     (latest, { rule, atMs }) => (rule === null || isSameRule(rule, of) ? Math.max(latest, atMs) : latest),
     0,

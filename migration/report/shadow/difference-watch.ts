@@ -5,7 +5,7 @@ import type { DifferenceRef } from '../evidence/lasting-differences.ts';
 import type { ClientRef, LastingDifference } from '../evidence/snapshot.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { isEntryId, type Differences, type AnswerComparison } from './answers/compare-answers.ts';
-import { keyQuestion, type Question } from './answers/question.ts';
+import { keyQuestion, plainQuestion, type Question } from './answers/question.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import type { Clock } from '../../../src/kernel/clock.ts';
 
@@ -18,9 +18,15 @@ export interface DifferenceWatchOptions {
   /** Compares both sides without counting it. Undefined: a side did not respond. */
   readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly isCompared: (question: Question) => boolean;
+  /** When the window of a rule was last restarted. */
+  readonly restartedMs: (rule: Rule) => number;
+  readonly onFound: (question: Question) => void;
 }
 
 interface Watched {
+  readonly rule: Rule;
+  /** Wall clock of the last read or comparison that has found it. */
+  foundMs: number;
   readonly difference: DifferenceRef;
   readonly question: Question;
   /** The entry of the response that differs. Undefined: the response differs as a whole. */
@@ -39,7 +45,12 @@ const everyMs = 5_000;
 /** The end of a difference in access can be seen only with the client's token. So the token is kept in memory for this long. */
 const tokenKeptMs = 600_000;
 
-/** Records which entries differ lastingly, and looks at them again until they are equal, so that a report can say when. */
+/**
+ * Records which entries differ lastingly, and looks at them again until they are equal, so that a report can say when.
+ *
+ * Only a difference of the data outlasts a restart of the window. One that came from a client's parameters or token counts again
+ * when a client repeats that read.
+ */
 export class DifferenceWatch {
   readonly #options: DifferenceWatchOptions;
   /** In the order in which they are due. */
@@ -51,6 +62,7 @@ export class DifferenceWatch {
 
   /** A response that was first read at `atMs` differed through all re-checks. `client`: left out for a probe. */
   found(rule: Rule, question: Question, entries: Differences, atMs: number, client?: ClientRef): void {
+    this.#options.onFound(question);
     const ownToken = this.#options.ownToken();
     for (const [id, { kind }] of [...entries].slice(0, entriesMax)) {
       const entryId = isEntryId(id) ? id : undefined;
@@ -62,7 +74,7 @@ export class DifferenceWatch {
         entryId !== undefined && question.form === 'kv-entries' ? keyQuestion(name, ownToken) : undefined;
       const again =
         kind === 'access' && client !== undefined ? question : (alone ?? { ...question, token: ownToken });
-      this.#watch(difference, again, entryId);
+      this.#watch({ rule, difference, entryId, foundMs: atMs }, again);
     }
   }
 
@@ -72,7 +84,10 @@ export class DifferenceWatch {
       if (outcome !== 'persistent') continue;
       const difference = { of: rule.of, name: rule.of === 'kv' ? key : `${entry}/${key}`, kind: found.kind };
       this.#record(rule, difference, 'sweep', atMs);
-      this.#watch(difference, rule.of === 'kv' ? keyQuestion(key, this.#options.ownToken()) : undefined, key);
+      this.#watch(
+        { rule, difference, entryId: key, foundMs: atMs },
+        rule.of === 'kv' ? keyQuestion(key, this.#options.ownToken()) : undefined,
+      );
     }
   }
 
@@ -88,15 +103,17 @@ export class DifferenceWatch {
     queue.offer(() => this.#look(id, watched).catch(() => undefined));
   }
 
-  async #look(id: string, { difference, question, entryId, untilMs }: Watched): Promise<void> {
-    const { evidence, clock, look, isCompared, ownToken } = this.#options;
+  async #look(id: string, { rule, foundMs, difference, question, entryId, untilMs }: Watched): Promise<void> {
+    const { evidence, clock, look, isCompared, ownToken, restartedMs } = this.#options;
+    const isOfOldWindow = foundMs < restartedMs(rule);
+    const isOfData = entryId !== undefined && difference.kind !== 'access';
     // Only a question with the own token has no end, and a reload may have replaced that token.
     const token = untilMs === Infinity ? ownToken() : question.token;
     const atMs = clock.fleetMs();
     const state =
-      clock.monoMs() > untilMs || !isCompared(question)
+      clock.monoMs() > untilMs || !isCompared(question) || (isOfOldWindow && !isOfData)
         ? 'unknown'
-        : stateOf(await look({ ...question, token }), entryId);
+        : stateOf(await look({ ...(isOfOldWindow ? plainQuestion(question) : question), token }), entryId);
     if (state === undefined) return;
     evidence.lookedAgain(difference, state, atMs);
     if (state !== 'ongoing') this.#watched.delete(id);
@@ -123,17 +140,22 @@ export class DifferenceWatch {
     });
   }
 
-  #watch(difference: DifferenceRef, question: Question | undefined, entryId: string | undefined): void {
+  #watch(found: Omit<Watched, 'question' | 'dueMs' | 'untilMs'>, question: Question | undefined): void {
+    const { difference, foundMs } = found;
     const { evidence, clock, ownToken } = this.#options;
     const id = `${difference.of} ${difference.kind} ${difference.name}`;
     const nowMs = clock.monoMs();
-    if (this.#watched.has(id)) return;
+    const known = this.#watched.get(id);
+    if (known !== undefined) {
+      known.foundMs = Math.max(known.foundMs, foundMs);
+      return;
+    }
     if (question === undefined || this.#watched.size >= watchedMax) {
       evidence.lookedAgain(difference, 'unknown', clock.fleetMs());
       return;
     }
     const untilMs = question.token === ownToken() ? Infinity : nowMs + tokenKeptMs;
-    this.#watched.set(id, { difference, question, entryId, dueMs: nowMs + everyMs, untilMs });
+    this.#watched.set(id, { ...found, question, dueMs: nowMs + everyMs, untilMs });
   }
 }
 

@@ -21,6 +21,7 @@ interface Seen {
 interface SeenRead extends Seen {
   /** Without the client's token. */
   readonly question: Question;
+  hasDiffered?: true;
 }
 
 const readsMax = 10_000;
@@ -87,10 +88,15 @@ export class DistinctReads {
     }
   }
 
-  /** The reads under a rule, those that were compared longest ago first. */
-  questionsOf(rule: RuleRef): readonly Question[] {
+  differed({ id }: Question): void {
+    const read = this.#reads.peek(id);
+    if (read !== undefined) read.hasDiffered = true;
+  }
+
+  /** The reads under a rule, those that were compared longest ago first. One that has differed must have been made since `startMs`. */
+  questionsOf(rule: RuleRef, startMs: number): readonly Question[] {
     return valuesOf(this.#reads)
-      .filter((read) => isSameRule(read, rule))
+      .filter((read) => isSameRule(read, rule) && !(read.hasDiffered && read.seenMs < startMs))
       .toSorted((a, b) => a.comparedMs - b.comparedMs)
       .map(({ question }) => question);
   }

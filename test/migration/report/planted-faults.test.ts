@@ -230,7 +230,7 @@ describe('a lasting difference', () => {
     expect(nextCommands(healed).map(({ command }) => command)).toEqual([expect.stringContaining('-restart')]);
 
     const atMs = time.clock.fleetMs();
-    for (const rig of [a, b]) rig.shadow.splitAt([atMs]);
+    for (const rig of [a, b]) rig.shadow.splitAt([{ rule: null, atMs }]);
     await site.readAll();
     const fresh = await site.report({
       fromMs: atMs,
@@ -250,7 +250,7 @@ describe('a lasting difference', () => {
     site.source.put(key, 'new');
     await site.readAll();
     const atMs = site.time.clock.fleetMs();
-    for (const rig of [site.a, site.b]) rig.shadow.splitAt([atMs]);
+    for (const rig of [site.a, site.b]) rig.shadow.splitAt([{ rule: null, atMs }]);
     await site.time.advance(10_000);
     const report = await site.report({
       fromMs: atMs,
@@ -259,6 +259,41 @@ describe('a lasting difference', () => {
     expect([report.totals.compared, report.decision?.answer]).toEqual([0, 'no']);
     await site.stop();
   });
+
+  test.each([
+    ['parameters', `/v1/kv/${key}?odd`],
+    ['token', `/v1/kv/${key}`],
+  ])(
+    "that only a client's %s caused ends with a restart, also for probes, until the client asks again",
+    async (cause, url) => {
+      const site = await new Site().start();
+      site.isDenying = cause === 'token';
+      site.source.tamper = (path, reply) =>
+        path.includes('odd') ? site.source.answer('/v1/kv/app/none') : reply;
+      const ask = (): Promise<void> => {
+        site.a.read(url, { client: 'denied' });
+        return site.time.advance(settleMs);
+      };
+      await ask();
+      expect((await site.report()).decision?.answer).toBe('no');
+      await site.time.advance(1);
+      const restart = {
+        rule: null,
+        atMs: site.time.clock.fleetMs(),
+        reason: 'the script was changed',
+        by: 'a',
+      };
+      const answer = async (): Promise<unknown> =>
+        (await site.report({ fromMs: restart.atMs, restarts: [restart] })).decision?.answer;
+      for (const rig of [site.a, site.b]) rig.shadow.splitAt([restart]);
+      await site.time.until(site.a.shadow.repeatReads('kv', 'app/'));
+      await site.time.advance(10_000);
+      expect(await answer()).toBe('yes');
+      await ask();
+      expect(await answer()).toBe('no');
+      await site.stop();
+    },
+  );
 
   test('is not blamed on a pause that was over, and its key stays hashed unless it is revealed', async () => {
     const site = await new Site().start();

@@ -114,6 +114,13 @@ export function keyQuestion(key: string, token: string): Question | undefined {
   };
 }
 
+/** The read of the same entries without what a client may have added to it, such as `?filter=` or `?peer=`. */
+export function plainQuestion(question: Question): Question {
+  const [path, query = ''] = question.path.split('?');
+  const kept = query.split('&').filter((each) => /^(keys|recurse|raw|separator|consistent)(=|$)/.test(each));
+  return { ...question, path: `${path}?${kept.join('&')}`, near: false };
+}
+
 /** The `id` of the question that `asQuestion` makes. */
 export function questionId(request: ApiRequest): string {
   return idOf(request, parametersOf(request));

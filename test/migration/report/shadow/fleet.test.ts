@@ -189,7 +189,7 @@ describe('a gateway that is started again', () => {
       buildReport({ schema: 'evidence/1', parts: [shadow.ownEvidence()], absent: [] }, facts()).differences,
     ).toHaveLength(1);
     const atMs = time.clock.fleetMs() + 5;
-    shadow.splitAt([atMs]);
+    shadow.splitAt([{ rule: null, atMs }]);
     const restarts = [{ rule: null, atMs, reason: 'fixed', by: 'gateway' }];
     expect(shadow.ownEvidence({ fromMs: atMs, toMs: null, restarts }).cells).toEqual([]);
     await time.until(shadow.stop());
@@ -205,7 +205,7 @@ describe('a gateway that is started again', () => {
       write(rig);
       rig.read('/v1/kv/k');
       const atMs = rig.time.clock.fleetMs() + 1;
-      rig.shadow.splitAt([atMs]);
+      rig.shadow.splitAt([{ rule: null, atMs }]);
       await rig.idle();
       await rig.time.advance(40_000);
       const restarts = [{ rule: null, atMs, reason: 'fixed', by: 'gateway' }];
