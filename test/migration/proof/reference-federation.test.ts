@@ -11,6 +11,7 @@ import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { describeWithTool } from '../../support/tools.ts';
 import { AclLedger } from './acl-ledger.ts';
+import { shortQueries } from '../../support/patience.ts';
 
 const names = ['dc1', 'dc2', 'dc3'];
 /** Debian's Prometheus is built without the discovery through Consul. */
@@ -75,7 +76,12 @@ describeRealConsul('a federation with a group and a light agent in each of three
     'is migrated, and keeps the migration token until the last datacenter has finished',
     async () => {
       const layout = 'three datacenters';
-      consul = await ReferenceFleet.start({ system: 'consul', layout, hosts: ['eu', 'us', 'ap'] });
+      consul = await ReferenceFleet.start({
+        system: 'consul',
+        serverConfig: shortQueries,
+        layout,
+        hosts: ['eu', 'us', 'ap'],
+      });
       for (const name of names)
         await eventually(
           async () => (await hostOf('dc1').api.put(`/v1/kv/app/db?dc=${name}`, `db.${name}`)).text === 'true',

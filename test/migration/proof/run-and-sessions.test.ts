@@ -4,6 +4,7 @@ import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { shortQueries } from '../../support/patience.ts';
 
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 /** A test has no day of traffic to show. The gates that a run can satisfy by itself stay. */
@@ -68,7 +69,7 @@ describeRealConsul('migrate run, and the sessions of a token that is scoped to i
       default_policy: 'deny',
       tokens: { master: root, agent: root, default: root },
     };
-    consul = await startRealConsul({ config: { acl } });
+    consul = await startRealConsul({ config: { acl, ...shortQueries } });
     await ask(consul.url, 'PUT', 'agent/token/default', { Token: '' });
     await json(consul.url, 'PUT', 'kv/app/key', {});
     scoped = await tokenFor('g2', 'session "g2" { policy = "write" } key_prefix "app/" { policy = "write" }');

@@ -13,7 +13,7 @@ import { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { until } from '../../support/until.ts';
 import { ConsulLock, DayClients } from './day-clients.ts';
-import { isPatient, patientConsulConfig } from '../../support/patience.ts';
+import { isPatient, patientConsulConfig, shortQueries } from '../../support/patience.ts';
 import { DayLeaders } from './day-leaders.ts';
 import { DayTasks } from './day-tasks.ts';
 
@@ -66,7 +66,12 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       system: 'consul',
       layout: 'one region',
       hosts: ['eu', 'eu'],
-      ...(isPatient && keepsNodes && { serverConfig: patientConsulConfig, hostConfig: patientConsulConfig }),
+      serverConfig: shortQueries,
+      ...(isPatient &&
+        keepsNodes && {
+          serverConfig: { ...patientConsulConfig, ...shortQueries },
+          hostConfig: patientConsulConfig,
+        }),
     });
     fleet = await ReferenceFleet.start({ source: consul });
     if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);

@@ -14,6 +14,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
+import { shortQueries } from '../../support/patience.ts';
 
 /** What the reads of a node show of it. */
 type NodeRead = { readonly Node: Indexed; readonly Services: { readonly ipp: Indexed } } & readonly Indexed[];
@@ -60,7 +61,7 @@ describeRealConsul('a command that says yes harms no client', () => {
   beforeAll(async () => {
     const tokens = { master, default: master, agent: master };
     consul = await startRealConsul({
-      config: { acl: { ...acl, tokens }, dns_config: { only_passing: true }, max_query_time: '45s' },
+      config: { acl: { ...acl, tokens }, dns_config: { only_passing: true }, ...shortQueries },
     });
     there = new FleetClient(consul.url);
     await there.putKey('app/x', '1');
