@@ -8,6 +8,8 @@ import { runSteps, type StepFlags } from './step-command.ts';
 import type { StepRunner } from '../../migration/operators/step-runner.ts';
 import { finish } from '../../migration/operators/finish.ts';
 import { wholeStep } from '../../compat/client/interrupt.ts';
+import { gateNames } from '../../migration/gates/gates.ts';
+import { rowOf } from '../../migration/gates/table.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
@@ -44,10 +46,10 @@ export function registerFinish(migrate: Command): void {
       '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage; 130 interrupted.',
     )
     .action(async (flags: FinishFlags) => {
-      const { importGates } = await import('../../migration/once/acl-gates.ts');
       const said = new Set<string>();
       const state: ImportState = { known: new Map(), without: flags.without ?? [] };
-      const skip = (flags.skip ?? []).filter((name) => !importGates.includes(name));
+      // The steps do not know the gates that only the import has.
+      const skip = (flags.skip ?? []).filter((name) => gateNames.includes(name) || rowOf(name) === undefined);
       return runSteps({ ...flags, skip }, (runner) =>
         finish(runner, async (dryRun) => {
           await importAcls(runner, flags, dryRun, said, state);
@@ -69,7 +71,7 @@ async function importAcls(
   if (from === undefined)
     throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
   const { aclCommand } = await import('./once/acl-command.ts');
-  const { skippableGates } = await import('../../migration/once/acl-gates.ts');
+  const { skippableGates } = await import('../../migration/gates/acl-gates.ts');
   const given = {
     from,
     to: httpAddr,

@@ -10,7 +10,7 @@ import {
   type DifferenceCounts,
   type Verification,
 } from '../../migration/operators/report/verification.ts';
-import type { Gate } from '../../migration/gates/gates.ts';
+import { refusalLines, type Gate } from '../../migration/gates/gates.ts';
 import type { KvRemark } from '../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../migration/report/usage/usage-text.ts';
 import { bytes, duration, shellWord } from '../../compat/text/format.ts';
@@ -18,18 +18,23 @@ import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
 import { clientTroubles, isSet, shownPrefix, uncopiedLines } from '../../migration/status-troubles.ts';
+import { blockingOf } from '../../migration/operators/step-runner.ts';
 
 // The texts that the commands of a live migration print.
 
 export function renderStep(report: StepReport): string {
   const isCutover = report.from === 'local-reads' && report.to === 'cutover';
+  const lineOf = ({ name, state, detail, warns }: Gate): string =>
+    `${warns ? '!  ' : gateMark(state)} ${name}: ${detail}${report.overridden.includes(name) ? ' (skipped)' : ''}`;
+  const blocking = blockingOf(report);
   const lines = [
     `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,
-    // What blocks the step comes first.
-    ...report.gates.toSorted(byState).map(({ name, state, detail, warns }) => {
-      const passed = state !== 'green' && report.overridden.includes(name) ? ' (skipped)' : '';
-      return `  ${warns ? '!  ' : gateMark(state)} ${name}: ${detail}${passed}`;
-    }),
+    ...refusalLines(blocking, lineOf),
+    ...(blocking.length > 0 ? ['The other gates:'] : []),
+    ...report.gates
+      .filter((gate) => !blocking.includes(gate))
+      .toSorted(byState)
+      .map((gate) => `  ${lineOf(gate)}`),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
     ...(report.result === 'done' && report.actions.includes(indexFallsText)
       ? [`  note: ${indexFallsText}`]

@@ -117,11 +117,7 @@ function registerAcl(migrate: Command): void {
       )
       .addOption(boolFlag('dry-run', 'Show what would and would not be imported, and write nothing.'))
       .addOption(
-        listFlag(
-          'skip',
-          'gate',
-          'Continue although the gate acl-verdicts or no-other-datacenters is not green.',
-        ),
+        listFlag('skip', 'gate', 'Continue although this gate of the import is not green (docs/gates.md).'),
       )
       .addOption(boolFlag('json', 'Print the numbers, and what could not be imported, as JSON.')),
   )

@@ -1,8 +1,44 @@
+import type { MigrationKind, Phase } from '../../src/state/migration/phases.ts';
+
+/** What the gates ask. Refusals and docs/gates.md are grouped by these, in this order. */
+export const questions = {
+  gateways: 'Does every gateway take part?',
+  consul: 'Can the gateways stand in for this Consul?',
+  replication: 'Is everything replicated?',
+  lag: 'Does replication keep up?',
+  repairs: 'Is every write settled?',
+  access: 'Do clients keep their permissions?',
+  responses: 'Do clients get the same responses?',
+  evidence: 'Is there enough evidence?',
+  locks: 'Do held locks keep their holders?',
+  writers: 'Does every writer use a gateway?',
+  rollback: 'Would a rollback work?',
+  dependents: 'Does anything still need Consul?',
+};
+
+/** A phase stands for the forward step into it. `rollback` leaves `cutover`, `back` is any other step back, and `import` is that of the ACLs. */
+export type StepName = Phase | 'rollback' | 'back' | 'import';
+
+/** What every row of table.ts has. Its texts are Markdown. */
+export interface GateRow extends Pick<Gate, 'name' | 'passedBy'> {
+  readonly question: keyof typeof questions;
+  readonly steps: readonly StepName[];
+  readonly only?: MigrationKind;
+  readonly requires: string;
+  readonly remedy: string;
+  /** What `migrate run` does to turn the gate green. Left out: it stops, because an operator has to act. */
+  readonly clears?: 'wait' | 'rehearse' | 'verify';
+}
+
+/** A gate as it was judged. */
 export interface Gate {
   readonly name: string;
   /** `unknown` is never green. */
   readonly state: 'green' | 'red' | 'unknown';
   readonly detail: string;
+  /** From the gate's row, while the gate is not green. Release 0.6 leaves both out. */
+  readonly question?: string;
+  readonly remedy?: string;
   /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
   readonly keys?: readonly string[];
   /** `detail` names nodes or services, in quotes. They are shown to a token that may read the whole catalog. */

@@ -2,7 +2,6 @@ import { ok, type Result } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { readAgents, readMesh, readServerServices, type Agents } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
-import { judgeFederation, type Federation } from './federation.ts';
 import type { GateFinding } from './gate.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
@@ -45,24 +44,6 @@ export async function readUnswapped(
 
 export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
   return phases.source?.acl === 'deny' && settings.acl.dnsToken === '';
-}
-
-/** The lines of the plan: all that a gate will stop at or warn of. */
-export async function leftBehindLines(
-  context: SourceContext,
-  federation: Federation | undefined,
-): Promise<readonly string[]> {
-  const left = await readLeftBehind(context, context.gateway.view);
-  const dns = judgeDnsToken(isDnsTokenless(context) ? [context.gateway.nodeName] : []);
-  return [
-    judgeClientAgents(left),
-    judgeMesh(left),
-    judgeFederation(federation, 'cutover'),
-    dns,
-    judgeServers(left),
-  ]
-    .filter(({ state, warns }) => state !== 'green' || warns === true)
-    .map(({ detail }) => detail);
 }
 
 const clean = (detail: string): GateFinding => ({ state: 'green', detail });

@@ -1,11 +1,10 @@
-import { immortalLocks, judgeLostLocks } from '../locks/lost-locks.ts';
+import { immortalLocks } from '../locks/lost-locks.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { judgeAclReplication } from './federation.ts';
-import type { Gate } from './gates.ts';
-import { judgeDatacenter, readSourceFit } from './source-gates.ts';
+import { judgeRows, type Gate } from './gates.ts';
+import { readSourceFit } from './source-gates.ts';
 import type { AclOrigin } from '../acl/acl-origin.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
-import { judgeVerdicts } from '../acl/verdicts-gate.ts';
 
 /** What `grapevine migrate acl` asks before the fleet takes over Consul's ACLs. */
 export interface TakeOverCheck {
@@ -24,14 +23,9 @@ export async function checkTakeOver(
     askVerdicts(0),
     judgeAclReplication(context),
   ]);
+  const locked = immortalLocks(context);
   return {
-    gates: [
-      { name: 'source-datacenter', passedBy: 'nothing', ...judgeDatacenter(fit) },
-      { name: 'acl-verdicts', passedBy: 'skip', ...judgeVerdicts(verdicts) },
-      { name: 'no-other-datacenters', passedBy: 'skip', ...replication },
-      // Consul cannot check new tokens, so the sessions leave it with the import.
-      { name: 'no-held-locks', ...judgeLostLocks(immortalLocks(context), 'final') },
-    ],
+    gates: judgeRows(({ atImport }) => atImport?.({ fit, verdicts, replication, locked })),
     // This is asked after the comparison, during which any token may have revealed the setting.
     keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),
   };

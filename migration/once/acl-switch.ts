@@ -3,7 +3,7 @@ import { renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Requester } from '../consul/http/connection.ts';
-import { writePauseGate } from './acl-gates.ts';
+import type { Gate } from '../gates/gate.ts';
 import {
   answerBytesMax,
   answerTo,
@@ -42,6 +42,17 @@ export interface Switched {
 /** The last part was sent, and nobody knows whether it has arrived. */
 export class SwitchInDoubt extends Error {}
 
+/** The gateways cannot pause writes of ACLs. */
+export class RedGate extends Error {
+  readonly gate: Gate;
+
+  constructor(name: string, detail: string) {
+    super(`the gate ${name} is red: ${detail}`);
+    this.gate = { name, state: 'red', detail };
+  }
+}
+
+const writePauseGate = 'acl-write-pause';
 const secondariesGate = 'no-other-datacenters';
 const takeOverPath = '/v1/grapevine/acl/take-over';
 const pausePath = '/v1/grapevine/migration/acl-pause';
@@ -92,9 +103,10 @@ export async function askPause(
     const { unconfirmed } = z.object({ unconfirmed: z.array(z.string()) }).parse(JSON.parse(text));
     const risk = `${unconfirmed.join(', ')} cannot hold writes of global ACLs, so a token that is revoked there before its own import could become valid again`;
     if (!skip.includes(secondariesGate)) {
-      throw new Error(
-        `the gate ${secondariesGate} is red: ${risk}. Start or upgrade those gateways, or give "grapevine migrate finish" one that is down with ` +
-          `-without NODE.DATACENTER. To continue anyway, if nothing changes global ACLs there meanwhile: -skip ${secondariesGate}`,
+      throw new RedGate(
+        secondariesGate,
+        `${risk}. Start or upgrade those gateways, or give "grapevine migrate finish" one that is down with ` +
+          `-without NODE.DATACENTER. Skip this gate only if nothing changes global ACLs there meanwhile`,
       );
     }
     say(`${secondariesGate} (skipped): ${risk}`);
@@ -107,9 +119,7 @@ export async function askPause(
   const why = isOlder
     ? `${gateway.address} cannot hold writes of ACLs: upgrade every gateway first`
     : text.slice(0, 1000);
-  throw new Error(
-    `the gate ${writePauseGate} is red: ${why}. To continue anyway, if nothing changes ACLs meanwhile: -skip ${writePauseGate}`,
-  );
+  throw new RedGate(writePauseGate, `${why}. Skip this gate only if nothing changes ACLs meanwhile`);
 }
 
 async function isMigrating(gateway: Requester): Promise<boolean> {

@@ -6,19 +6,11 @@ import { finishAdvice } from './finish-advice.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
+import { rowOf } from '../gates/table.ts';
 
 /** Sessions move within a second or two of the last step. */
 const sessionsMsMax = 30_000;
 const pollMs = 250;
-
-/** The gates of `final` that name something which goes on depending on Consul. */
-const dependents: ReadonlySet<string> = new Set([
-  'all-keys-copied',
-  'no-client-agents',
-  'no-service-mesh',
-  'no-other-datacenters',
-  'consul-servers',
-]);
 
 /**
  * `migrate finish`: checks everything, asks the operator, and then imports the ACLs, takes all rules to `final`, waits for the
@@ -42,12 +34,19 @@ export async function finish(
     );
   }
   const hasAcls = before.ownAcls !== true && before.source?.acl !== 'off';
+  const steps = rules
+    .filter(({ phase }) => phase === 'cutover')
+    .map((rule) => ({ ...rule, phase: 'final' }) as const);
   const judgeGates = async (): Promise<void> => {
-    for (const rule of rules.filter(({ phase }) => phase === 'cutover'))
-      await runner.untilGreen({ ...rule, phase: 'final' });
+    for (const step of steps) await runner.untilGreen(step, steps);
   };
+  // The gates of the steps may wait for minutes, so those of the import come first. A refusal names both.
+  if (hasAcls)
+    await importAcls(true).catch(async (error: unknown) => {
+      if (!(error instanceof CommandFailure) || error.exitCode !== 1) throw error;
+      throw new CommandFailure([...(await runner.refusalsOf(steps)), error.message].join('\n'));
+    });
   await judgeGates();
-  if (hasAcls) await importAcls(true);
 
   const subjects = subjectsOf(rules, [], undefined);
   if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
@@ -65,7 +64,7 @@ export async function finish(
     );
   }
   const skipped = new Set(
-    after.rules.flatMap(({ overridden }) => overridden).filter((name) => dependents.has(name)),
+    after.rules.flatMap(({ overridden }) => overridden).filter((name) => rowOf(name)?.outlivesSkip),
   );
   if (skipped.size > 0) {
     throw new CommandFailure(

@@ -23,15 +23,16 @@ import { plural } from '../../compat/text/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
-import { judgeDatacenter, judgeEdition, readSourceFit } from '../gates/source-gates.ts';
+import { readSourceFit } from '../gates/source-gates.ts';
 import type { SettingsStatus } from '../status.ts';
 import { datacenterText, readFederation } from '../gates/federation.ts';
-import { leftBehindLines, readUnswapped } from '../gates/left-behind.ts';
+import { isDnsTokenless, readLeftBehind, readUnswapped } from '../gates/left-behind.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isTrial, type SourceContext } from '../ports/parts.ts';
 import { readingForecast, type ConsulLink } from '../replication/forecast.ts';
 import { watchesAtBest } from '../consul/proxy/source-proxy.ts';
 import { closedPortsText } from '../status-troubles.ts';
+import { judgeRows } from '../gates/gates.ts';
 
 /** A key with the session that holds its lock. The session's fields are empty where the token may not read it. */
 export interface PlannedLock {
@@ -197,6 +198,12 @@ export async function planMigration(
   const checksBytes = await tried('checks', readChecks, 0);
   const federation = await readFederation(context);
   const settings = await readConsulSettings(context.consul);
+  const [fit, leftBehind] = [await readSourceFit(context), await readLeftBehind(context, gateway.view)];
+  const dnsTokenless = isDnsTokenless(context) ? [gateway.nodeName] : [];
+  const gates = judgeRows(({ inPlan }) =>
+    inPlan?.({ to: 'cutover', fit, federation, leftBehind, dnsTokenless }),
+  ).filter(({ state, warns }) => state !== 'green' || warns);
+  const unfit = gates.filter(({ passedBy }) => passedBy === 'nothing');
   const share = sample.keys === 0 ? 0 : keys / sample.keys;
   return {
     source: { address: reader.address, datacenter: self.datacenter, version: self.version },
@@ -215,6 +222,7 @@ export async function planMigration(
     locks: { count: locks.length, some: await describeLocks(context, locks, sessions) },
     needs: [
       ...settingsNeeds(settings),
+      ...unfit.map(({ detail }) => ({ phase: 'mirror', what: detail }) as const),
       ...(await needsOf(context, {
         locks: locks.length,
         prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
@@ -222,7 +230,7 @@ export async function planMigration(
       })),
     ],
     settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
-    leftBehind: await leftBehindLines(context, federation),
+    leftBehind: gates.filter((gate) => !unfit.includes(gate)).map(({ detail }) => detail),
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,
@@ -305,9 +313,6 @@ async function needsOf(
 ): Promise<NonNullable<Plan['needs']>> {
   const { consul, phases } = context;
   const needs: { readonly phase: Phase; readonly what: string }[] = [];
-  const fit = await readSourceFit(context);
-  for (const { state, detail } of [judgeDatacenter(fit), judgeEdition(fit)])
-    if (state === 'red') needs.push({ phase: 'mirror', what: detail });
   if (locks > 0) {
     const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, but a swap of the holder's host does not`;
     needs.push({ phase: 'cutover', what });

@@ -10,10 +10,10 @@ import {
   withZones,
 } from './run-steps.ts';
 import { isEqual, type Verification } from './report/verification.ts';
-import { type Gate, remedyOf } from '../gates/gates.ts';
+import { type Gate, clearedBy, refusalLines } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import { closeConnectionsText, indexFallsText, keepConsulText } from '../steps/phase-order.ts';
-import { duration, terminalText } from '../../compat/text/format.ts';
+import { duration } from '../../compat/text/format.ts';
 import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
 import { CommandFailure } from '../../compat/client/failure.ts';
 import { finishedText } from '../../src/state/migration/commands.ts';
@@ -139,8 +139,16 @@ export class StepRunner {
       await this.#untilLastApplied();
       return false;
     }
-    await this.#untilAllMayCutOver(rules, all, next.value);
-    const { from, gates, actions } = await this.untilGreen(next.value);
+    const step = next.value;
+    const alike = all
+      .filter((each) => phaseOf(rules, each) === phaseOf(rules, step))
+      .map((each) => ({ ...each, phase: step.phase }));
+    if (step.phase === 'cutover' && phaseOf(rules, step) === 'local-reads' && !this.#hasJudgedCutovers) {
+      // A run must not stop with only a part cut over. The catalog is the last subject, and most often has the red gate.
+      for (const other of othersThan(step, alike).toReversed()) await this.untilGreen(other, alike);
+      this.#hasJudgedCutovers = true;
+    }
+    const { from, gates, actions } = await this.untilGreen(step, alike);
     if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
     if (phases.indexOf(from) < phases.indexOf(to)) {
       await this.#warnOfUnserved(next.value.phase);
@@ -151,20 +159,6 @@ export class StepRunner {
       this.say(`${subjectText(next.value)}: comparing both sides, and then pausing writes for the step`);
     await this.#make(next.value);
     return true;
-  }
-
-  /** Judges the other cutovers before the first one, so that a run does not stop with only a part cut over. */
-  async #untilAllMayCutOver(
-    rules: readonly RuleAt[],
-    subjects: readonly Subject[],
-    first: RuleAt,
-  ): Promise<void> {
-    const isWaiting = (subject: Subject): boolean => phaseOf(rules, subject) === 'local-reads';
-    if (first.phase !== 'cutover' || !isWaiting(first) || this.#hasJudgedCutovers) return;
-    const others = subjects.filter((each) => isWaiting(each) && subjectText(each) !== subjectText(first));
-    // The catalog is the last subject, and most often the one with a red gate.
-    for (const subject of others.toReversed()) await this.untilGreen({ ...subject, phase: 'cutover' });
-    this.#hasJudgedCutovers = true;
   }
 
   /** A later step has a gate for this. The last step asks that gate in a dry run of its reverse. */
@@ -197,8 +191,25 @@ export class StepRunner {
     await systemClock.sleep(pollMs);
   }
 
-  /** @throws CommandFailure at a gate that needs an operator, or when nothing changes any more */
-  async untilGreen(step: RuleAt): Promise<StepReport> {
+  /** The refusals that these steps would meet now. It waits for no gate. */
+  async refusalsOf(steps: readonly RuleAt[], said: readonly Gate[] = []): Promise<readonly string[]> {
+    const [step, ...rest] = steps;
+    if (step === undefined) return [];
+    const blocking = await this.#step(step, true).then(blockingOf, () => []);
+    const gates = blocking.filter(
+      (gate) => !isChore(gate) && !said.some((each) => gateLine(each) === gateLine(gate)),
+    );
+    return [
+      ...(gates.length > 0 ? refusalOf(step, gates) : []),
+      ...(await this.refusalsOf(rest, [...said, ...gates])),
+    ];
+  }
+
+  /**
+   * `alike`: the steps of the command into the same phase. A refusal names their gates too.
+   * @throws CommandFailure at a gate that needs an operator, or when nothing changes any more
+   */
+  async untilGreen(step: RuleAt, alike: readonly RuleAt[] = []): Promise<StepReport> {
     const tried = new Set<string>();
     let last = { text: '', sinceMs: 0 };
     const firstPassesAtMs = new Map<string, number>();
@@ -209,9 +220,13 @@ export class StepRunner {
         this.say(`${subjectText(step)}: still checking the gates, which compares everything with Consul`),
       );
       const report = await this.#step(step, true).finally(cancel);
-      const blocking = report.gates.filter(
-        ({ name, state }) => state !== 'green' && !report.overridden.includes(name),
-      );
+      const blocking = blockingOf(report);
+      const stop = async (advice: string): Promise<never> => {
+        const gates = blocking.filter((gate) => !isChore(gate) || tried.has(clearedBy(gate)));
+        const others = await this.refusalsOf(othersThan(step, alike), gates);
+        const next = `${advice} and run this command again, or accept a gate's risk with "-skip GATE -reason TEXT".`;
+        throw new Stopped([...refusalOf(step, gates), ...others, next].join('\n'));
+      };
       if (blocking.length === 0) {
         this.#warn(report.gates);
         return report;
@@ -225,12 +240,12 @@ export class StepRunner {
       for (const name of firstRedMs.keys())
         if (!blocking.some((gate) => gate.name === name)) firstRedMs.delete(name);
       const awaited = blocking.filter(isAwaited);
-      const needs = (remedy: ReturnType<typeof remedyOf>): readonly Gate[] =>
-        blocking.filter((gate) => (awaited.includes(gate) ? 'wait' : remedyOf(gate)) === remedy);
+      const needs = (remedy: ReturnType<typeof clearedBy>): readonly Gate[] =>
+        blocking.filter((gate) => (awaited.includes(gate) ? 'wait' : clearedBy(gate)) === remedy);
       // A rehearsal needs Consul. A verification is valid for an hour, so it comes after all waiting.
       const mayRehearse = needs('rehearse').length > 0 && awaited.length === 0;
       const command = mayRehearse ? 'rehearse' : needs('wait').length > 0 ? undefined : 'verify';
-      if (needs('operator').length > 0) throw stopped(step, needs('operator'), 'Fix that');
+      if (needs('operator').length > 0) return stop('Fix that');
       if (command !== undefined && !tried.has(command)) {
         tried.add(command);
         await (command === 'rehearse' ? this.#rehearse() : this.#verify(step));
@@ -244,14 +259,15 @@ export class StepRunner {
       if (othersText !== last.text || isCountingDown) last = { text: othersText, sinceMs: nowMs };
       const patienceMs = this.#flags.patience ?? patienceMsDefault;
       if (awaited.length === 0 && nowMs - last.sinceMs > patienceMs)
-        throw stopped(step, blocking, `Nothing has changed for ${duration(patienceMs)}. Fix that`);
+        return stop(`Nothing has changed for ${duration(patienceMs)}. Fix that`);
       // Such a gate counts down, which looks like progress. It is none if the cause comes back and the countdown restarts.
       const recurring = blocking.filter(({ name, passesAtMs }) => {
         if (passesAtMs === undefined) return false;
         if (!firstPassesAtMs.has(name)) firstPassesAtMs.set(name, passesAtMs);
         return passesAtMs - (firstPassesAtMs.get(name) ?? 0) > patienceMs;
       });
-      if (recurring.length > 0) throw stopped(step, recurring, 'That keeps happening. Fix that');
+      if (recurring.length > 0)
+        return stop(`That keeps happening (${recurring.map(({ name }) => name).join(', ')}). Fix that`);
       const names = blocking.map(({ name }) => name).join();
       if (names !== told.names || nowMs - told.atMs >= told.againMs) {
         const againMs = names === told.names ? Math.min(2 * told.againMs, retellMsMax) : retellMsFirst;
@@ -348,15 +364,22 @@ function gateLine({ name, detail }: Gate): string {
   return `  ${name}: ${detail}`;
 }
 
-function stopped(step: RuleAt, gates: readonly Gate[], advice: string): CommandFailure {
-  const next = `${advice} and run this command again, or accept a gate's risk with "-skip GATE -reason TEXT".`;
-  return new Stopped(
-    terminalText(
-      [
-        `Stopped: these gates block the step of ${subjectText(step)} to ${step.phase}.`,
-        ...gates.map(gateLine),
-        next,
-      ].join('\n'),
-    ),
-  );
+export function blockingOf({ gates, overridden }: StepReport): readonly Gate[] {
+  return gates.filter(({ name, state }) => state !== 'green' && !overridden.includes(name));
+}
+
+/** Whether a run turns the gate green with a command of its own. */
+function isChore(gate: Gate): boolean {
+  return ['rehearse', 'verify'].includes(clearedBy(gate));
+}
+
+function othersThan(step: RuleAt, steps: readonly RuleAt[]): readonly RuleAt[] {
+  return steps.filter((each) => subjectText(each) !== subjectText(step));
+}
+
+function refusalOf(step: RuleAt, gates: readonly Gate[]): readonly string[] {
+  return [
+    `Stopped: these gates block the step of ${subjectText(step)} to ${step.phase}.`,
+    ...refusalLines(gates),
+  ];
 }

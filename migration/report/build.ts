@@ -16,7 +16,7 @@ import { sumScopes, type ScopeSum } from './evidence/sums.ts';
 import { countedOf, firstLookOf, groupBy, quantilesOf, rateOf, type CountedCells } from './counts.ts';
 import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
-import { evaluateGates } from './gates.ts';
+import { evaluateGates } from './gate-table.ts';
 import { reportMinor, reportSchemaName, type Guarantee, type Report, type ReportRate } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
 import { samplesOf } from './samples.ts';

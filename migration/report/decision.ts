@@ -1,13 +1,11 @@
 import type { RuleRef } from './evidence/window.ts';
-import { comparedRules, gateLine, localReadsGates, ruleName, thinEvidenceText } from './gates.ts';
-import type { Gate, Report } from './model.ts';
+import { comparedRules, gateLine, responsesGate, ruleName, thinEvidenceText } from './gates.ts';
+import { reportMinor, type Gate, type Report } from './model.ts';
 import { msText } from './number-text.ts';
 import { failingKinds } from './responses.ts';
+import { reportRowOf } from './gate-table.ts';
 
 export type Decision = NonNullable<Report['decision']>;
-
-/** Gates that a command turns green. If they are red, that is no evidence against the gateways. */
-const chores: ReadonlySet<string> = new Set(['rehearsed', 'sweep', 'age']);
 
 /** Whether the report allows the next step. Undefined: it is a trial's, or about no rule in `shadow` or `local-reads`. */
 export function decisionOf(report: Report): Decision | undefined {
@@ -15,9 +13,8 @@ export function decisionOf(report: Report): Decision | undefined {
   if (first === undefined || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
   const gates = [...stopping, ...(report.redStepGates ?? [])].map(({ name }) => name);
-  const isRefused =
-    failingKinds(report).length > 0 ||
-    stopping.some(({ name, state }) => state === 'red' && !chores.has(name));
+  // A red gate about the evidence, such as its age, says nothing against the gateways.
+  const isRefused = stopping.some(({ name, state }) => state === 'red' && !isOfEvidence(name));
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
   return {
     answer: isRefused ? 'no' : gates.length > 0 ? 'not-yet' : 'yes',
@@ -34,19 +31,37 @@ export function nextRules(report: Report): readonly (RuleRef & { readonly phase:
   return shadowed.length > 0 ? shadowed : rules;
 }
 
+function isOfEvidence(name: string): boolean {
+  const row = reportRowOf(name);
+  return row !== undefined && row.diff === undefined;
+}
+
+/**
+ * The gates of a report that count for a step. The report's answer and the step itself both come from here. The step to
+ * `local-reads` is easily undone, so too little evidence does not stop it.
+ */
+export function gatesForStep(report: Report, isCutover: boolean): readonly Gate[] {
+  const all = (report.gate ?? []).filter(({ state }) => state !== 'off');
+  // A saved report of an earlier release has the responses, but not their gate.
+  if (!all.some(({ name }) => name === 'responses'))
+    all.push({ name: 'responses', ...responsesGate({ ...report, minor: reportMinor }) });
+  if (isCutover) return all;
+  return all
+    .filter(({ name }) => reportRowOf(name)?.steps?.includes('local-reads'))
+    .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
+}
+
 /** The gates of the report that stop the next step, red ones first. */
-export function stoppingGates(report: Report): readonly Gate[] {
-  const all = report.gate ?? [];
-  // The step to `local-reads` has gates of its own for problems of replication.
-  const troubles = all.filter(({ name, state }) => name === 'copy-trouble' && state === 'red');
-  const gates = nextRules(report)[0]?.phase === 'shadow' ? [...localReadsGates(all), ...troubles] : all;
+function stoppingGates(report: Report): readonly Gate[] {
+  const gates = gatesForStep(report, nextRules(report)[0]?.phase !== 'shadow');
   const stopping = gates.filter((gate) => !isLeftToRun(report, gate));
   return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
 }
 
 /** `migrate run` rehearses and compares every entry by itself. Only a full comparison that went badly is an obstacle. */
 function isLeftToRun({ coverage: { sweeps = [] } }: Report, { name }: Gate): boolean {
-  if (name !== 'sweep') return name === 'rehearsed';
+  const clears = reportRowOf(name)?.clears;
+  if (clears !== 'verify') return clears === 'rehearse';
   return sweeps.every(
     (each) => each.failure === '' && !each.filtered && each.persistent + each.unchecked === 0,
   );
@@ -143,10 +158,7 @@ export function decisionReasons(report: Report): readonly string[] {
   const reasons = stopping
     .filter((gate) => !repeats(gate))
     .map((gate) => `report-${gate.name}: ${line(gate)}`);
-  reasons.push(
-    ...failingKinds(report),
-    ...(report.redStepGates ?? []).map(({ name, detail }) => `${name}: ${detail}`),
-  );
+  reasons.push(...(report.redStepGates ?? []).map(({ name, detail }) => `${name}: ${detail}`));
   const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
   if (thin !== undefined) reasons.push(`Warning: ${thin}.`);
   const sweep = report.gate?.find(

@@ -1,53 +1,23 @@
 import { count, plural } from '../../compat/text/format.ts';
 import { isSameRule, type RuleRef } from './evidence/window.ts';
 import { lastingCount } from './differences.ts';
-import type { ReportGateName } from './gate-names.ts';
+import { failingKinds } from './responses.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { clockText, msText, rateText } from './number-text.ts';
-import type { GateLimits, Thresholds } from './thresholds.ts';
+import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
 
-/**
- * Checks whether a report allows a cutover. `nowMs`: wall clock, for the age of the report. A gate whose figure is not
- * known is `unknown`, which counts as red where it matters.
- */
-export function evaluateGates(report: Report, thresholds: Thresholds, nowMs: number): readonly Gate[] {
-  const limits = thresholds.gate;
-  return [
-    persistentGate(report, limits),
-    accessGate(report, limits),
-    nonTransientGate(report, limits),
-    noiseGate(report, limits),
-    sweepGate(report, limits),
-    sessionsGate(report, limits),
-    stalenessGate(report, limits),
-    ...operationsGates(report, limits),
-    droppedGate(report, limits),
-    windowGate(report, limits),
-    ageGate(report, limits, nowMs),
-    completeGate(report),
-    rehearsedGate(report, limits),
-    sameTermGate(report, limits),
-  ];
-}
+// The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
+
+export type ReportFinding = Omit<Gate, 'name'>;
+/** `nowMs`: wall clock, for the age of the report. */
+export type ReportJudge = (report: Report, limits: GateLimits, nowMs: number) => ReportFinding;
 
 /** Green only where all gates are green, apart from those that are off. */
 export function gatesState(gates: readonly Gate[]): 'green' | 'red' | 'unknown' {
   const counted = gates.filter((each) => each.state !== 'off');
   if (counted.some((each) => each.state === 'red')) return 'red';
   return counted.length === 0 || counted.some((each) => each.state === 'unknown') ? 'unknown' : 'green';
-}
-
-export const localReadsGateNames: readonly string[] = ['persistent', 'access', 'sessions', 'tail-lag'];
-
-/**
- * The gates of the step to `local-reads`, which is easily undone: whatever makes the verdict DIFFERENT stops it, and so does a
- * late copy, which would serve failed instances as passing. Too little evidence does not stop it.
- */
-export function localReadsGates(gates: readonly Gate[]): readonly Gate[] {
-  return gates
-    .filter(({ name }) => localReadsGateNames.includes(name))
-    .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
 }
 
 /** Fewer compared reads, or a shorter time, say little about what clients will get. */
@@ -98,12 +68,12 @@ type Judged = {
   readonly waitMs?: number;
 };
 
-function gate(name: ReportGateName, title: string, limit: string | null, judged: () => Judged): Gate {
+function gate(title: string, limit: string | null, judged: () => Judged): ReportFinding {
   if (limit === null) {
-    return { name, title, state: 'off', observed: '', limit: '', why: 'the thresholds turn this gate off' };
+    return { title, state: 'off', observed: '', limit: '', why: 'the thresholds turn this gate off' };
   }
   const { state, observed, why = '', waitMs } = judged();
-  return { name, title, state, observed, limit, why, ...(waitMs !== undefined && { waitMs }) };
+  return { title, state, observed, limit, why, ...(waitMs !== undefined && { waitMs }) };
 }
 
 /** `none of 20 reads`, `3 of 20 reads`. */
@@ -125,10 +95,10 @@ function isUnread(report: Report, limits: GateLimits): boolean {
   return totals.compared + (totals.dropped ?? 0) === 0 && isSwept && isWindowWhole(report, limits);
 }
 
-function persistentGate(report: Report, limits: GateLimits): Gate {
+export function persistentGate(report: Report, limits: GateLimits): ReportFinding {
   const { persistentMax } = limits;
   const limit = persistentMax === null ? null : `at most ${count(persistentMax)}`;
-  return gate('persistent', 'Lasting differences', limit, () => {
+  return gate('Lasting differences', limit, () => {
     const { persistent, compared, open = 0, unchecked } = report.totals;
     const found = lastingCount(report);
     const observed =
@@ -145,10 +115,10 @@ function persistentGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function accessGate(report: Report, limits: GateLimits): Gate {
+export function accessGate(report: Report, limits: GateLimits): ReportFinding {
   const { accessMax: max } = limits;
   const limit = max === null ? null : `at most ${count(max)}`;
-  return gate('access', 'Both sides refuse and hide the same', limit, () => {
+  return gate('Both sides refuse and hide the same', limit, () => {
     const { compared, byKind } = report.totals;
     const hits = byKind['access'] ?? 0;
     const observed = `in ${shareText(hits, compared, 'compared read')}, one side refused or hid what the other showed`;
@@ -157,10 +127,10 @@ function accessGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function nonTransientGate(report: Report, limits: GateLimits): Gate {
+export function nonTransientGate(report: Report, limits: GateLimits): ReportFinding {
   const bound = wantedRate(report, limits);
   const limit = limits.nonTransientUpperMax === null ? null : `below ${rateText(bound)} with 95 % confidence`;
-  return gate('non-transient', 'Share of reads whose difference did not clear', limit, () => {
+  return gate('Share of reads whose difference did not clear', limit, () => {
     const { rate, compared } = report.totals;
     if (compared === 0) return unreadGate(report, limits);
     const hits = rate.hits ?? report.totals.persistent;
@@ -182,9 +152,9 @@ function nonTransientGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function noiseGate(report: Report, { noiseMax: max }: GateLimits): Gate {
+export function noiseGate(report: Report, { noiseMax: max }: GateLimits): ReportFinding {
   const limit = max === null ? null : `at most ${rateText(max)}`;
-  return gate('noise', 'Noise floor: Consul compared with itself', limit, () => {
+  return gate('Noise floor: Consul compared with itself', limit, () => {
     const { noise } = report.totals;
     if (noise === undefined || noise.compared === 0)
       return { state: 'unknown', observed: 'Consul was not compared with itself yet', why: waitForReads };
@@ -196,14 +166,14 @@ function noiseGate(report: Report, { noiseMax: max }: GateLimits): Gate {
   });
 }
 
-function sweepGate(report: Report, limits: GateLimits): Gate {
+export function sweepGate(report: Report, limits: GateLimits): ReportFinding {
   const { sweepAgeMsMax: ageMax, sweepChangedMax: changedMax } = limits;
   const asked = [
     ageMax === null ? undefined : `within ${msText(ageMax)}`,
     changedMax === null ? undefined : `at most ${plural(changedMax, 'key')} changed since`,
   ].filter((part) => part !== undefined);
   const limit = asked.length === 0 ? null : `every rule, both ways, ${asked.join(', ')}`;
-  return gate('sweep', 'Full comparison', limit, () => {
+  return gate('Full comparison', limit, () => {
     const { sweeps = [] } = report.coverage;
     const compared = comparedRules(report);
     const rules = compared.length > 0 ? compared : (report.run.phases ?? []);
@@ -226,7 +196,10 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
     }
     const partial = sweeps.find((each) => each.failure !== '' || each.filtered || each.unchecked > 0);
     if (partial !== undefined) {
-      const reason = partial.failure === '' ? 'ACLs hid entries, or not all were settled' : partial.failure;
+      const reason =
+        partial.failure === ''
+          ? 'ACLs hid entries, or not all were settled'
+          : '`grapevine migrate verify` says why';
       const observed = `the full comparison of ${ruleName(partial)} is incomplete (${reason})`;
       return { state: 'unknown', observed, why };
     }
@@ -243,10 +216,10 @@ function sweepGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function sessionsGate(report: Report, limits: GateLimits): Gate {
+export function sessionsGate(report: Report, limits: GateLimits): ReportFinding {
   const { violationsMax: max, sessionChecksMin } = limits;
   const limit = max === null ? null : `at most ${count(max)} of each`;
-  return gate('sessions', 'Session guarantees', limit, () => {
+  return gate('Session guarantees', limit, () => {
     const { sessions } = report;
     if (sessions === undefined) return notInReport('whether clients read their own writes');
     const { readYourWrites: own, monotonicReads: monotonic, acrossGateways: across } = sessions;
@@ -284,10 +257,10 @@ export function acrossText({
   );
 }
 
-function stalenessGate(report: Report, limits: GateLimits): Gate {
+export function stalenessGate(report: Report, limits: GateLimits): ReportFinding {
   const { stalenessP99MsMax: max, stalenessReadsMin } = limits;
   const limit = max === null ? null : `p99 at most ${msText(max)}`;
-  return gate('staleness', 'How far the gateways are behind Consul', limit, () => {
+  return gate('How far the gateways are behind Consul', limit, () => {
     const { staleness } = report;
     const why = `${msText(max ?? 0)} is allowed, so check the links to Consul and between the gateways`;
     if (isUnread(report, limits)) return unreadGate(report, limits);
@@ -317,8 +290,20 @@ function stalenessGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function copyGate(troubles: readonly string[] | null | undefined): Gate {
-  return gate('copy-trouble', 'Problems of replication', 'none', () => {
+/** It is off in a report from before 1.7, so that `report gate` keeps its exit code for a saved one. */
+export function responsesGate(report: Report): ReportFinding {
+  const limit = (report.minor ?? 0) < 7 ? null : 'at most half of each kind';
+  return gate('Requests that fail', limit, () => {
+    const failing = failingKinds(report);
+    return failing.length > 0
+      ? { state: 'red', observed: failing.join(' ') }
+      : { state: 'green', observed: 'no kind of request mostly fails' };
+  });
+}
+
+export function copyGate({ operations }: Report): ReportFinding {
+  const troubles = operations?.copyTroubles;
+  return gate('Problems of replication', 'none', () => {
     if (troubles === null || troubles === undefined) return notInReport('whether replication has problems');
     const [first] = troubles;
     if (first === undefined) return { state: 'green', observed: 'replication has no problem' };
@@ -332,7 +317,6 @@ function copyGate(troubles: readonly string[] | null | undefined): Gate {
 
 /** A gate that one figure must not exceed. */
 interface Ceiling {
-  readonly name: ReportGateName;
   readonly title: string;
   readonly value: number | null | undefined;
   readonly max: number | null;
@@ -343,9 +327,12 @@ interface Ceiling {
   readonly lastAt?: string | undefined;
 }
 
-function ceilingGate(report: Report, { name, title, value, max, isTime, lastAt, ...texts }: Ceiling): Gate {
+function ceilingGate(
+  report: Report,
+  { title, value, max, isTime, lastAt, ...texts }: Ceiling,
+): ReportFinding {
   const limit = max === null ? null : `at most ${(isTime ? msText : count)(max)}`;
-  return gate(name, title, limit, () => {
+  return gate(title, limit, () => {
     if (value === null || value === undefined) return notInReport(`this figure (${title.toLowerCase()})`);
     const observed = texts.observed(value);
     if (value <= (max ?? 0)) return { state: 'green', observed };
@@ -356,76 +343,76 @@ function ceilingGate(report: Report, { name, title, value, max, isTime, lastAt, 
   });
 }
 
-function operationsGates(report: Report, limits: GateLimits): readonly Gate[] {
-  const { operations } = report;
-  const checkConsul = 'check that the gateways reach Consul';
-  return [
-    ceilingGate(report, {
-      name: 'repair-queue',
-      title: 'Keys waiting for repair',
-      value: operations?.repairQueue?.length,
-      max: limits.repairQueueMax,
-      observed: (keys) => `${plural(keys, 'key waits', 'keys wait')} for repair`,
-      remedy: checkConsul,
-    }),
-    ceilingGate(report, {
-      name: 'repair-oldest',
-      title: 'Oldest key waiting for repair',
-      value: operations?.repairQueue?.oldestMs,
-      max: limits.repairOldestMsMax,
-      isTime: true,
-      observed: (ms) => (ms === 0 ? 'no key waits for repair' : `a key has waited ${msText(ms)} for repair`),
-      remedy: checkConsul,
-    }),
-    ceilingGate(report, {
-      name: 'tail-lag',
-      title: 'Replication lag, p99',
-      value: operations?.tailLagP99Ms,
-      max: limits.tailLagP99MsMax,
-      isTime: true,
-      observed: (ms) =>
-        `replication was up to ${msText(ms)} late (${msText(limits.tailLagP99MsMax ?? 0)} is allowed)`,
-      remedy:
-        'check the link to Consul; a large Consul needs HTTPS, more connections or a higher migration.limits.lag',
-      lastAt: operations?.lastLateAt,
-    }),
-    copyGate(operations?.copyTroubles),
-    ceilingGate(report, {
-      name: 'bypass-writes',
-      title: 'Writes that bypass the gateways',
-      value: operations?.bypassWrites,
-      max: limits.bypassWritesMax,
-      observed: (writes) =>
-        writes === 0
-          ? 'no write bypassed the gateways'
-          : `writes bypassed the gateways (${seenWritesText(writes)})`,
-      remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
-      lastAt: operations?.lastBypassAt,
-    }),
-    ceilingGate(report, {
-      name: 'held-locks',
-      title: 'Locks held at Consul',
-      value: operations?.heldLocks,
-      max: limits.heldLocksMax,
-      observed: (locks) => `${plural(locks, 'lock is', 'locks are')} held at Consul`,
-      remedy: 'release them, or remove this limit, since held locks survive a cutover',
-    }),
-    ceilingGate(report, {
-      name: 'unsupported-calls',
-      title: 'Calls of endpoints that the gateways refuse',
-      value: operations?.unsupportedCalls,
-      max: limits.unsupportedCallsMax,
-      observed: (calls) =>
-        `clients made ${calls === 0 ? 'no call' : plural(calls, 'call')} of endpoints that only Consul has`,
-      remedy: 'those calls would fail after the cutover, and `grapevine migrate plan` names the endpoints',
-    }),
-  ];
-}
+const checkConsul = 'check that the gateways reach Consul';
 
-function droppedGate(report: Report, limits: GateLimits): Gate {
+export const repairQueueGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Keys waiting for repair',
+    value: report.operations?.repairQueue?.length,
+    max: limits.repairQueueMax,
+    observed: (keys) => `${plural(keys, 'key waits', 'keys wait')} for repair`,
+    remedy: checkConsul,
+  });
+
+export const repairOldestGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Oldest key waiting for repair',
+    value: report.operations?.repairQueue?.oldestMs,
+    max: limits.repairOldestMsMax,
+    isTime: true,
+    observed: (ms) => (ms === 0 ? 'no key waits for repair' : `a key has waited ${msText(ms)} for repair`),
+    remedy: checkConsul,
+  });
+
+export const tailLagGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Replication lag, p99',
+    value: report.operations?.tailLagP99Ms,
+    max: limits.tailLagP99MsMax,
+    isTime: true,
+    observed: (ms) =>
+      `replication was up to ${msText(ms)} late (${msText(limits.tailLagP99MsMax ?? 0)} is allowed)`,
+    remedy:
+      'check the link to Consul; a large Consul needs HTTPS, more connections or a higher migration.limits.lag',
+    lastAt: report.operations?.lastLateAt,
+  });
+
+export const bypassWritesGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Writes that bypass the gateways',
+    value: report.operations?.bypassWrites,
+    max: limits.bypassWritesMax,
+    observed: (writes) =>
+      writes === 0
+        ? 'no write bypassed the gateways'
+        : `writes bypassed the gateways (${seenWritesText(writes)})`,
+    remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
+    lastAt: report.operations?.lastBypassAt,
+  });
+
+export const heldLocksGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Locks held at Consul',
+    value: report.operations?.heldLocks,
+    max: limits.heldLocksMax,
+    observed: (locks) => `${plural(locks, 'lock is', 'locks are')} held at Consul`,
+    remedy: 'release them, or remove this limit, since held locks survive a cutover',
+  });
+
+export const unsupportedCallsGate: ReportJudge = (report, limits) =>
+  ceilingGate(report, {
+    title: 'Calls of endpoints that the gateways refuse',
+    value: report.operations?.unsupportedCalls,
+    max: limits.unsupportedCallsMax,
+    observed: (calls) =>
+      `clients made ${calls === 0 ? 'no call' : plural(calls, 'call')} of endpoints that only Consul has`,
+    remedy: 'those calls would fail after the cutover, and `grapevine migrate plan` names the endpoints',
+  });
+
+export function droppedGate(report: Report, limits: GateLimits): ReportFinding {
   const { droppedShareMax: max } = limits;
   const limit = max === null ? null : `below ${rateText(max)}`;
-  return gate('dropped', 'Comparisons dropped', limit, () => {
+  return gate('Comparisons dropped', limit, () => {
     const dropped = report.totals.dropped ?? 0;
     const of = report.totals.compared + dropped;
     if (of === 0) return unreadGate(report, limits);
@@ -436,10 +423,10 @@ function droppedGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function windowGate(report: Report, limits: GateLimits): Gate {
+export function windowGate(report: Report, limits: GateLimits): ReportFinding {
   const min = windowMsMin(limits);
   const limit = min === null ? null : `at least ${msText(min)} without a gap`;
-  return gate('window', 'Time compared', limit, () => {
+  return gate('Time compared', limit, () => {
     const { continuousMs } = report.coverage;
     if (continuousMs === undefined) return notInReport('for how long reads were compared');
     const observed = `reads were compared for ${msText(continuousMs)}, and ${msText(min ?? 0)} is required`;
@@ -450,8 +437,8 @@ function windowGate(report: Report, limits: GateLimits): Gate {
   });
 }
 
-function ageGate(report: Report, { reportAgeMsMax: max }: GateLimits, nowMs: number): Gate {
-  return gate('age', 'Age of this report', max === null ? null : `below ${msText(max)}`, () => {
+export function ageGate(report: Report, { reportAgeMsMax: max }: GateLimits, nowMs: number): ReportFinding {
+  return gate('Age of this report', max === null ? null : `below ${msText(max)}`, () => {
     // A report is as old as the oldest evidence of a live gateway in it.
     const told = (report.gateways ?? []).filter((each) => each.alive === true).map((each) => each.until);
     const oldest = Math.min(...[report.run.finishedAt, ...told].map((at) => Date.parse(at)));
@@ -465,8 +452,8 @@ function ageGate(report: Report, { reportAgeMsMax: max }: GateLimits, nowMs: num
   });
 }
 
-function completeGate(report: Report): Gate {
-  return gate('complete', 'Evidence of all gateways', 'every live gateway', () => {
+export function completeGate(report: Report): ReportFinding {
+  return gate('Evidence of all gateways', 'every live gateway', () => {
     const { absent } = report.coverage;
     if (absent === undefined) return notInReport('which gateways took part');
     if (absent.length === 0) return { state: 'green', observed: 'every gateway gave its evidence' };
@@ -475,9 +462,9 @@ function completeGate(report: Report): Gate {
   });
 }
 
-function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
+export function rehearsedGate(report: Report, { rehearsed }: GateLimits): ReportFinding {
   const limit = rehearsed ? 'a rehearsal since the last cutover or rollback' : null;
-  return gate('rehearsed', 'Rehearsed rollback', limit, () => {
+  return gate('Rehearsed rollback', limit, () => {
     const { phases: rules = [] } = report.run;
     const rehearsals = report.operations?.rehearsals;
     if (rules.length === 0 || rehearsals === null || rehearsals === undefined)
@@ -491,9 +478,9 @@ function rehearsedGate(report: Report, { rehearsed }: GateLimits): Gate {
   });
 }
 
-function sameTermGate(report: Report, { sameTerm }: GateLimits): Gate {
+export function sameTermGate(report: Report, { sameTerm }: GateLimits): ReportFinding {
   const limit = sameTerm ? 'every live gateway' : null;
-  return gate('same-term', 'Gateways that have applied this term', limit, () => {
+  return gate('Gateways that have applied this term', limit, () => {
     const { phases: rules } = report.run;
     const terms = report.operations?.terms;
     if (rules === undefined || terms === null || terms === undefined || terms.length === 0)

@@ -27,6 +27,7 @@ const kindNames: ReadonlyMap<string, string> = new Map(
 const makers = new Map([
   ['consul', 'Consul'],
   ['gateway', 'a gateway'],
+  ['acls', "a gateway, by Consul's ACLs"],
   ['agent', 'a light agent'],
 ]);
 
@@ -103,12 +104,17 @@ export function isMost(hits: Responses, rows: Responses): boolean {
   );
 }
 
+/** Clients would get these without the gateways, too. */
+const isConsulsRefusal: IsHit = ({ by, outcome }) =>
+  (by === 'consul' || by === 'acls') && outcome.startsWith('4');
+
 /** A sentence for each kind of request that mostly fails. Unknown names are ordinary, unless no name at all resolves. */
 export function failingKinds(report: Report): readonly string[] {
   return byKind(report).flatMap(([kind, rows]) => {
     const hasSuccess = rows.some(({ outcome }) => outcome === 'ok');
     const hits = rows.filter(
-      (row) => isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess),
+      (row) =>
+        !isConsulsRefusal(row) && (isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess)),
     );
     return isMost(hits, rows) ? `${kindTitle(kind)} mostly fail: ${hitsSentence(report, rows, hits)}.` : [];
   });

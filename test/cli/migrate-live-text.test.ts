@@ -26,7 +26,7 @@ const report: StepReport = {
 
 test('a step shows what blocks it first, and the command that follows', () => {
   const lines = renderStep(report).split('\n');
-  expect(lines.slice(1, 3)).toEqual(['  NO  second: not fine', '  ok  first: fine']);
+  expect(lines.slice(1, 4)).toEqual(['  NO  second: not fine', 'The other gates:', '  ok  first: fine']);
   expect(lines.at(-1)).toContain("grapevine migrate phase 'my app/' shadow -dry-run");
 });
 

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import type { MigrationOrder, MigrationQuestion } from '../../compat/routes/grapevine/migration-port.ts';
 import type { Method } from '../../compat/wire/http.ts';
 import type { Overview } from '../../migration/gates/gate-overview.ts';
-import { type Gate, remedyOf } from '../../migration/gates/gates.ts';
+import { type Gate, clearedBy } from '../../migration/gates/gates.ts';
 import { compareReports } from '../../migration/report/diff.ts';
 import type { Report } from '../../migration/report/model.ts';
 import { parseReport } from '../../migration/report/parse.ts';
@@ -209,7 +209,7 @@ test('lag counts only while reads are compared, and its gate passes by the time 
 
     await site.cutLinks(12_000);
     const late = await site.gate('report-tail-lag', 'local-reads');
-    expect([late.state, remedyOf(late)]).toEqual(['red', 'wait']);
+    expect([late.state, clearedBy(late)]).toEqual(['red', 'wait']);
     expect(late.detail).toMatch(
       /^replication was up to .* late .*, last at \d\d:\d\d:\d\d UTC; .* then wait 9 min/,
     );
@@ -442,7 +442,7 @@ test('a report does not say Yes while a kind of request mostly fails, or a serve
     fleet.migration.links.proxy = (_, request) => (request.includes('spared') ? refusal(502) : undefined);
     await send(site, 'Reads of the catalog', spared(12));
     expect(reportText(await site.report())).toMatch(
-      /^NOT READY: No.*\n +Reads of the catalog mostly fail: 12 of 12 got 502 from Consul[^]*Not seen: .*DNS queries/,
+      /^NOT READY: No.*\n +report-responses: Reads of the catalog mostly fail: 12 of 12 got 502 from Consul[^]*Not seen: .*DNS queries/,
     );
     await site.restart();
     const clean = await site.report();

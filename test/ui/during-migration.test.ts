@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
-import { reportGateNames } from '../../migration/report/gate-names.ts';
+import { reportGateNames } from '../../migration/report/gate-table.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { runCommand } from '../support/agent-process.ts';
 import { describeBrowser, startBrowser } from '../support/browser.ts';

@@ -1,16 +1,10 @@
 import { renderJson } from '../../../compat/wire/go-json.ts';
 import { count } from '../../../compat/text/format.ts';
-import {
-  askPause,
-  directChanges,
-  sendPart,
-  switchAcls,
-  SwitchInDoubt,
-} from '../../../migration/once/acl-switch.ts';
+import { directChanges, sendPart, switchAcls, SwitchInDoubt } from '../../../migration/once/acl-switch.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { ExitCode, Host } from '../host.ts';
 import { openSides, readSettings, withTokenHint, type CommonFlags } from './settings.ts';
-import { passAclGates, passAuthMethods, skippableGates } from '../../../migration/once/acl-gates.ts';
+import { passAclGates, skippableGates } from '../../../migration/gates/acl-gates.ts';
 import {
   type KnownEntries,
   type Lists,
@@ -95,10 +89,8 @@ export async function aclCommand(
     if (following !== undefined) await untilPrimaryMigrated(following);
     // Before the gates, because such a policy may be why one of them is red.
     for (const line of aclWarnings(reading.lists)) host.complain(`Warning: ${line}.`);
-    const { lines, unchecked } = await passAclGates(sides, target, skip);
+    const { lines, unchecked } = await passAclGates(sides, target, reading, how);
     for (const line of lines) host.progress.line(line);
-    passAuthMethods(reading, skip);
-    await askPause({ ...how, gateway: sides.target }, true);
     if (flags.dryRun !== true) {
       for (const each of reading.left) host.progress.line(`Will not import ${each}`);
       host.progress.line(noWayBack(reading.lists));

@@ -1,12 +1,13 @@
 import { inTime } from '../../../src/kernel/clock.ts';
 import type { Overview } from '../../gates/gate-overview.ts';
-import { remedyOf } from '../../gates/gates.ts';
+import { clearedBy } from '../../gates/gates.ts';
 import { isOver } from '../../ports/is-over.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { HostCounts } from '../../status.ts';
 import { decisionOf, nextRules } from '../../report/decision.ts';
 import { isSameRule } from '../../report/evidence/window.ts';
 import type { Report } from '../../report/model.ts';
+import { rowOf } from '../../gates/table.ts';
 
 /** What `migrate status` and the page Migration show. */
 export interface PresentState {
@@ -15,13 +16,6 @@ export interface PresentState {
 }
 
 const gatesMsMax = 15_000;
-/** The details of other gates may name keys, services or tokens, which a report does not reveal. */
-const shownDetails = new Set([
-  'gateways-act-on-this-step',
-  'source-reachable',
-  'mirror-lag',
-  'repair-queue-empty',
-]);
 
 /** Adds the hosts that a report cannot see and, before it says "Yes", the other gates of that step. */
 export async function withPresentState(
@@ -49,11 +43,11 @@ function redGatesOf(report: Report, overview: Overview | undefined): Report['red
     .flatMap(({ ways }) => ways[0]?.gates ?? [])
     // `migrate run` rehearses by itself.
     .filter(
-      (gate) => gate.state === 'red' && !gate.name.startsWith('report-') && remedyOf(gate) !== 'rehearse',
+      (gate) => gate.state === 'red' && !gate.name.startsWith('report-') && clearedBy(gate) !== 'rehearse',
     );
-  return [...new Map(red.map(({ name, detail }) => [name, detail]))].map(([name, detail]) => ({
+  return [...new Map(red.map((gate) => [gate.name, gate])).values()].map(({ name, detail }) => ({
     name,
-    detail: shownDetails.has(name)
+    detail: rowOf(name)?.isPublic
       ? detail
       : 'it is red; `grapevine migrate run` and the page Migration say why',
   }));

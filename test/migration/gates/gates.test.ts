@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { gatesOf, notGreen, type GateFacts } from '../../../migration/gates/gates.ts';
+import { gatesOf, type GateFacts } from '../../../migration/gates/gates.ts';
 import type { TailProgress } from '../../../migration/ports/parts.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 
@@ -44,7 +44,8 @@ const allGreen: GateFacts = {
   evidence: [{ name: 'mismatches', state: 'green', detail: 'none' }],
 };
 
-const red = (more: Partial<GateFacts>): readonly string[] => notGreen(gatesOf({ ...allGreen, ...more }));
+const red = (more: Partial<GateFacts>): readonly string[] =>
+  gatesOf({ ...allGreen, ...more }).flatMap(({ name, state }) => (state === 'green' ? [] : name));
 
 describe('the gates of a cutover', () => {
   test('are all green if nothing is in the way', () => {

@@ -1,6 +1,6 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-names.ts';
+import { reportGateNames } from '../../../migration/report/gate-table.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, newKey, type FleetGateway } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';

@@ -1,6 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { buildReport } from '../../../migration/report/build.ts';
-import { evaluateGates, gatesState } from '../../../migration/report/gates.ts';
+import { evaluateGates } from '../../../migration/report/gate-table.ts';
+import { gatesState } from '../../../migration/report/gates.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { defaultThresholds, type GateLimits } from '../../../migration/report/thresholds.ts';
 import { endMs, facts, syntheticEvidence } from './synthetic.ts';

@@ -11,14 +11,22 @@ const tones: Readonly<Record<Gate['state'], Tone>> = { green: 'good', red: 'bad'
 function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly label: string }) {
   return (
     <ul class="gates" aria-label={label}>
-      {gates.map(({ name, state, detail, warns }) => (
+      {gates.map(({ name, state, detail, warns, question, remedy }, at) => (
         <li key={name} data-state={state}>
+          {question !== null && question !== gates[at - 1]?.question && (
+            <em class="question">{visible(question)}</em>
+          )}
           <span>
             {warns ? <Chip tone="unknown">! warning</Chip> : <Chip tone={tones[state]}>{words[state]}</Chip>}
           </span>
           <strong>{visible(name)}</strong>
           <span class="hint">
             <Prose text={detail} />
+            {remedy !== null && (
+              <span class="remedy">
+                <Prose text={`Remedy: ${remedy}`} />
+              </span>
+            )}
           </span>
         </li>
       ))}
@@ -45,9 +53,11 @@ export function Gates({ gates, of }: { readonly gates: readonly Gate[]; readonly
   );
 }
 
-/** The gates that are not green, red ones first. */
+/** The gates that are not green, by their questions. Questions with a red gate come first. */
 export function stoppingOf(gates: readonly Gate[]): readonly Gate[] {
-  return gates.filter(({ state }) => state !== 'green').toSorted((a, b) => order(a) - order(b));
+  const open = gates.filter(({ state }) => state !== 'green').toSorted((a, b) => order(a) - order(b));
+  const questions = new Set(open.map(({ question }) => question));
+  return [...questions].flatMap((asked) => open.filter(({ question }) => question === asked));
 }
 
 function order({ state }: Gate): number {

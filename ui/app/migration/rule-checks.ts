@@ -6,6 +6,8 @@ export interface Gate {
   readonly name: string;
   readonly state: 'green' | 'red' | 'unknown';
   readonly detail: string;
+  readonly question: string | null;
+  readonly remedy: string | null;
   /** It is green, and the operator should read its detail. */
   readonly warns: boolean;
   /** What the step would open to everybody; the order has to name it. */
@@ -72,6 +74,8 @@ export function readGate(each: unknown): Gate {
   const gate = fields(each);
   return {
     name: text(gate['name']) ?? '?',
+    question: text(gate['question']),
+    remedy: text(gate['remedy']),
     // A state that this page does not know is not green.
     state: gate['state'] === 'green' || gate['state'] === 'red' ? gate['state'] : 'unknown',
     detail: text(gate['detail']) ?? '',

@@ -1,20 +1,22 @@
 import { z } from 'zod';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
 import type { Requester } from '../consul/http/connection.ts';
-import { answerBytesMax, answerTo, type Reading, type Target } from './acl-lists.ts';
+import { answerBytesMax, answerTo, type Reading, type Target } from '../once/acl-lists.ts';
+import { askPause, RedGate, type Switch } from '../once/acl-switch.ts';
+import { judgeRows, refusalLines, type Gate } from './gates.ts';
+import { gateTable } from './table.ts';
 
-export const [writePauseGate, authMethodsGate] = ['acl-write-pause', 'acl-auth-methods'];
+// The gates of the import of ACLs, as the command gathers them.
 
-/** The gates that no step has. */
-export const importGates: readonly string[] = [writePauseGate, authMethodsGate];
+export interface CommandFacts extends Pick<Reading, 'usedMethodsLeft'> {
+  readonly enterprise: string | undefined;
+  readonly lacksKeyListPolicy: boolean;
+}
 
 /** The gates of `migrate acl` that `-skip` takes. */
-export const skippableGates: readonly string[] = [
-  'acl-verdicts',
-  'no-other-datacenters',
-  'no-held-locks',
-  ...importGates,
-];
+export const skippableGates: readonly string[] = gateTable
+  .filter(({ steps, passedBy }) => steps.includes('import') && passedBy !== 'nothing')
+  .map(({ name }) => name);
 
 const checkPath = '/v1/grapevine/migration/acl-check';
 /** The gateways ask Consul about every token that they have seen. */
@@ -25,7 +27,7 @@ const checkForm = z.object({
     .array(
       z.object({
         name: z.string(),
-        state: z.string(),
+        state: z.enum(['green', 'red', 'unknown']).catch('unknown'),
         detail: z.string(),
         unchecked: z.array(z.string()).default([]),
       }),
@@ -45,27 +47,35 @@ export interface GatesPassed {
 export async function passAclGates(
   sides: { readonly source: Requester; readonly target: Requester },
   target: Target,
-  skip: readonly string[],
+  { usedMethodsLeft }: Reading,
+  how: Switch,
 ): Promise<GatesPassed> {
   const enterprise = await enterpriseProblem(sides.source);
-  if (enterprise !== undefined) throw new Error(enterprise);
   const request = { method: 'GET', path: checkPath, bytesMax: answerBytesMax, blocksMs: checkMs } as const;
   const { status, text } = await answerTo(sides.target, request);
   // An earlier release has no such endpoint, and a fleet without migration.source cannot ask Consul.
   if (![200, 404, 409, 501].includes(status))
     throw new Error(`${sides.target.address}: ${status} ${text.slice(0, 500)}`);
   const { gates, keyListPolicy } = checkForm.parse(status === 200 ? JSON.parse(text) : {});
-  if (keyListPolicy && !target.keyListPolicy) {
+  const lacksKeyListPolicy = keyListPolicy && !target.keyListPolicy;
+  const own = judgeRows(({ inCommand }) => {
+    const detail = inCommand?.({ enterprise, lacksKeyListPolicy, usedMethodsLeft });
+    return detail ? { state: 'red', detail } : undefined;
+  });
+  const ofPause = await askPause({ ...how, gateway: sides.target }, true).then(
+    () => [],
+    (error: unknown) => {
+      if (error instanceof RedGate) return [error.gate];
+      throw error;
+    },
+  );
+  const blocking = [...gates, ...own, ...ofPause].filter(
+    ({ name, state }) => state !== 'green' && !how.skip.includes(name),
+  );
+  if (blocking.length > 0)
     throw new Error(
-      "Consul's servers require the permission `list` for lists of keys, and these gateways would not: " +
-        'set acl { enable_key_list_policy = true } at all of them',
+      ['These gates block the import of the ACLs.', ...refusalLines(blocking, lineOf)].join('\n'),
     );
-  }
-  const blocking = gates.find(({ name, state }) => state !== 'green' && !skip.includes(name));
-  if (blocking !== undefined) {
-    const hint = skippableGates.includes(blocking.name) ? `. To continue anyway: -skip ${blocking.name}` : '';
-    throw new Error(`the gate ${blocking.name} is ${blocking.state}: ${blocking.detail}${hint}`);
-  }
   return {
     lines:
       gates.length === 0
@@ -79,11 +89,6 @@ export async function passAclGates(
   };
 }
 
-/** Throws if clients have logged in with an auth method that the gateways lack. They could not log in again. */
-export function passAuthMethods({ usedMethodsLeft }: Reading, skip: readonly string[]): void {
-  if (usedMethodsLeft.length === 0 || skip.includes(authMethodsGate)) return;
-  throw new Error(
-    `the gate ${authMethodsGate} is red: clients have logged in with ${usedMethodsLeft.join(', ')}, and the gateways have no such auth ` +
-      `method. Move them to a method of the type jwt or kubernetes, and delete the old one. To continue anyway: -skip ${authMethodsGate}`,
-  );
+function lineOf({ name, state, detail }: Gate): string {
+  return `${name} is ${state}: ${detail}${skippableGates.includes(name) ? `. To continue anyway: -skip ${name}` : ''}`;
 }
