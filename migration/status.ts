@@ -108,6 +108,8 @@ export interface GatewayStatus {
   /** False: it has just started, and serves no rule yet. */
   readonly known: boolean;
   readonly hasSource: boolean;
+  /** `migration.tls_server_name`. */
+  readonly sourceServerName?: string | undefined;
   readonly rules: readonly RuleStatus[];
   readonly steps?: StepsStatus;
   readonly parts?: Partial<PartsStatus>;
@@ -175,7 +177,12 @@ export interface PartsStatus {
     readonly problem: string | null;
   };
   /** `source` is null without `migration.source`. */
-  readonly dual: { readonly source?: { readonly takesTurns?: boolean } | null };
+  readonly dual: {
+    readonly source?: {
+      readonly takesTurns?: boolean;
+      readonly address?: string | undefined;
+    } | null;
+  };
   readonly founding: { readonly seenId: string | null; readonly problem: string | null };
   readonly bypass: {
     readonly looksAt: readonly string[];

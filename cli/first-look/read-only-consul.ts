@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { defaultAddress, readConsulEnvironment } from '../../compat/client/consul-environment.ts';
 import { Connection, ConnectionError, type Requester } from '../../migration/consul/http/connection.ts';
-import { withScheme } from '../../migration/terminal/tls-environment.ts';
+import { withScheme } from '../../compat/client/connection-settings.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';
 import { readSourceSettings, withTokenHint, type SourceSettings } from '../migrate/once/settings.ts';
 import type { ConsulFlags } from '../migrate/source-flags.ts';
@@ -26,25 +26,22 @@ export async function withReadOnlyConsul(
   const env = { ...host.env, ...(flags.httpAddr && { CONSUL_HTTP_ADDR: flags.httpAddr }) };
   const set = readConsulEnvironment(env);
   const from = flags.from ?? withScheme(set.address ?? defaultAddress, set);
-  const fromTokenFile = flags.fromTokenFile ?? flags.tokenFile;
-  const read = readSourceSettings({ ...flags, from, ...(fromTokenFile && { fromTokenFile }) }, env, true);
+  const read = readSourceSettings({ ...flags, from }, env, true);
   if (!read.ok) {
     host.complain(read.error);
     return 2;
   }
   const settings = read.value;
-  const { from: address, sourceToken, sourceTls: tls, timeoutMs, requestsPerSecondMax } = settings;
+  const { source, timeoutMs, requestsPerSecondMax } = settings;
   // Each request under way listens to it.
   setMaxListeners(0, host.signal);
   const opened: Connection[] = [];
-  const open = (concurrencyMax: number, token = sourceToken): Connection => {
+  const open = (concurrencyMax: number, token = source.token): Connection => {
     const limits = { timeoutMs, concurrencyMax, requestsPerSecondMax, attemptsMax };
     const { clock, signal } = host;
     const connection = new Connection({
-      address,
+      ...source,
       token,
-      tls,
-      authorization: settings.sourceAuthorization,
       ...limits,
       clock,
       signal,
@@ -61,7 +58,7 @@ export async function withReadOnlyConsul(
     return connection;
   };
   try {
-    return await command({ settings, token: sourceToken, withToken, open });
+    return await command({ settings, token: source.token, withToken, open });
   } catch (error) {
     host.progress.end();
     if (host.signal.aborted) return 130;

@@ -35,17 +35,11 @@ export function tryCommand(flags: TryFlags, host: Host): Promise<ExitCode> {
         `The token may not read all that a gateway copies. Add these rules to its policy:${rules}`,
       );
     }
-    const { from, sourceToken: token, sourceTls: tls, requestsPerSecondMax, timeoutMs } = consul.settings;
+    const { source, requestsPerSecondMax, timeoutMs } = consul.settings;
+    const { address, token, tls, authorization } = source;
     const trial = await startTrial({
       datacenter,
-      source: {
-        addresses: [from],
-        token,
-        tls,
-        authorization: consul.settings.sourceAuthorization,
-        requestsPerSecondMax,
-        timeoutMs,
-      },
+      source: { addresses: [address], token, tls, authorization, requestsPerSecondMax, timeoutMs },
       client: flags.client ?? '127.0.0.1',
       port: flags.httpPort ?? 8510,
       version: host.version,

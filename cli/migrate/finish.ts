@@ -10,10 +10,16 @@ import { finish } from '../../migration/operators/finish.ts';
 import { wholeStep } from '../../compat/client/interrupt.ts';
 import { gateNames } from '../../migration/gates/gates.ts';
 import { rowOf } from '../../migration/gates/table.ts';
+import { shellWord } from '../../compat/text/format.ts';
+import type { StatusBody } from '../../migration/status.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
   readonly fromTokenFile?: string;
+  readonly fromCaFile?: string;
+  readonly fromClientCert?: string;
+  readonly fromClientKey?: string;
+  readonly fromTlsServerName?: string;
 }
 
 export function registerFinish(migrate: Command): void {
@@ -33,6 +39,10 @@ export function registerFinish(migrate: Command): void {
           'A token with acl:write at Consul. Default: that of this command.',
         ),
       )
+      .addOption(textFlag('from-ca-file', 'file', 'For Consul, in place of -ca-file.'))
+      .addOption(textFlag('from-client-cert', 'file', 'For Consul, in place of -client-cert.'))
+      .addOption(textFlag('from-client-key', 'file', 'For Consul, in place of -client-key.'))
+      .addOption(textFlag('from-tls-server-name', 'name', 'For Consul, in place of -tls-server-name.'))
       .addOption(boolFlag('yes', 'Do not ask.'))
       .addOption(boolFlag('json', 'Print the steps that were made as JSON, and the progress on stderr.'))
       .addOption(listFlag('skip', 'gate', 'Continue although this gate is not green. Needs -reason.'))
@@ -59,6 +69,25 @@ export function registerFinish(migrate: Command): void {
     });
 }
 
+/** The gateway's address of Consul may name another server from here, and the command sends a management token. So it is only printed. */
+function withoutFromText({ gateways }: StatusBody): string {
+  const refusal = 'Consul has ACLs, which must be imported: name one of its servers with -from';
+  const { name, status } = gateways.find((each) => each.status?.parts?.dual?.source?.address) ?? {};
+  const [address, tlsServerName] = [status?.parts?.dual?.source?.address, status?.sourceServerName];
+  if (address === undefined) return refusal;
+  const typed = process.argv
+    .slice(2)
+    .map((word, at, all) =>
+      /^--?token$/.test(all[at - 1] ?? '') ? 'TOKEN' : word.replace(/^(--?token=).*/s, '$1TOKEN'),
+    );
+  const words = [
+    ...typed,
+    `-from=${address}`,
+    ...(tlsServerName ? [`-from-tls-server-name=${tlsServerName}`] : []),
+  ];
+  return `${refusal}. With the address that the gateway ${name} uses:\n  grapevine ${words.map(shellWord).join(' ')}`;
+}
+
 /** `said`: the lines that were printed. The import repeats the checks of its dry run, and prints only what is new. */
 async function importAcls(
   runner: StepRunner,
@@ -67,18 +96,18 @@ async function importAcls(
   said: Set<string>,
   state: ImportState,
 ): Promise<void> {
-  const { from, fromTokenFile, httpAddr, token, tokenFile, caFile, skip = [] } = flags;
-  if (from === undefined)
-    throw new CommandFailure('Consul has ACLs, which must be imported: name one of its servers with -from');
+  const { from, fromTokenFile, skip = [] } = flags;
+  if (from === undefined) throw new CommandFailure(withoutFromText(await runner.status()));
   const { aclCommand } = await import('./once/acl-command.ts');
   const { skippableGates } = await import('../../migration/gates/acl-gates.ts');
   const given = {
     from,
-    to: httpAddr,
-    token,
-    fromTokenFile: fromTokenFile ?? tokenFile,
-    caFile,
-    toCaFile: caFile,
+    fromTokenFile,
+    gateway: flags,
+    caFile: flags.fromCaFile,
+    clientCert: flags.fromClientCert,
+    clientKey: flags.fromClientKey,
+    tlsServerName: flags.fromTlsServerName,
   };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const once =

@@ -1,23 +1,11 @@
-import { readFileSync, readdirSync } from 'node:fs';
-import {
-  request as httpRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-  type RequestOptions,
-} from 'node:http';
-import { join } from 'node:path';
+import { request as httpRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
 import { addressHint, connectionHint, filteredHint, tokenHint } from '../text/hints.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { ClientFlags } from './client-flags.ts';
-import {
-  type ConsulEnvironment,
-  defaultAddress,
-  type Environment,
-  readConsulEnvironment,
-} from './consul-environment.ts';
+import { type Environment, readConsulEnvironment } from './consul-environment.ts';
 import { allowSlowAddresses } from './slow-addresses.ts';
-import { fileProblem } from './file-problem.ts';
+import { resolveConnection, type TlsSettings } from './connection-settings.ts';
 import { noteHint, type Hint } from './hints.ts';
 import { productName } from './program-name.ts';
 
@@ -32,6 +20,7 @@ export interface Target {
   /** Before the path of every request, for a proxy that serves the API below a path. Empty, or with a slash in front. */
   readonly pathPrefix: string;
   readonly headers: Readonly<Record<string, string>>;
+  readonly tls: TlsSettings;
 }
 
 export interface Answer {
@@ -65,19 +54,18 @@ export function openClient(
 ): Result<GatewayClient, string> {
   const target = findTarget(flags, env);
   if (!target.ok) return err(`Error connecting to ${productName()} agent: ${target.error}`);
-  const tls = target.value.secure ? readTls(flags, readConsulEnvironment(env)) : ok({});
-  if (!tls.ok) return err(`Error connecting to ${productName()} agent: ${tls.error}`);
-  return ok(clientOf(target.value, tls.value));
+  return ok(clientOf(target.value));
 }
 
 /** Where flags and environment point; nothing is connected. */
 export function findTarget(flags: ClientFlags, env: Environment): Result<Target, string> {
-  const set = readConsulEnvironment(env);
-  const address = firstSet(flags.httpAddr, set.gatewayAddress) ?? defaultAddress;
-  // The login belongs to CONSUL_HTTP_ADDR, or to the flag that stands in its place.
-  const isOther = !flags.httpAddr && set.address !== undefined && set.address !== address;
-  const headers = readHeaders(flags, isOther ? { ...set, authorization: undefined } : set);
-  if (!headers.ok) return headers;
+  const settings = resolveConnection(flags, readConsulEnvironment(env));
+  if (!settings.ok) return settings;
+  const { address, token, authorization, tls } = settings.value;
+  const headers = {
+    ...(token && { 'X-Consul-Token': token }),
+    ...(authorization && { Authorization: authorization }),
+  };
   const [, scheme, rest = ''] = /^(?:([A-Za-z][\w+.-]*):\/\/)?([\s\S]*)$/.exec(address) ?? [];
   if (scheme === 'unix') {
     const shown = `unix://${rest}`;
@@ -88,14 +76,14 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
       host: undefined,
       port: undefined,
       pathPrefix: '',
-      headers: headers.value,
+      headers,
+      tls,
     });
   }
   if (scheme !== undefined && scheme !== 'http' && scheme !== 'https') {
     return err(`Unknown protocol scheme: ${scheme} (use http, https or unix)`);
   }
-  // Who asks for TLS gets it, whatever the address says.
-  const secure = scheme === 'https' || set.isSecure;
+  const secure = scheme === 'https';
   const url = URL.parse(`${secure ? 'https' : 'http'}://${rest}`);
   if (url === null || url.hostname === '')
     return err(`cannot understand the address ${JSON.stringify(address)}`);
@@ -106,82 +94,9 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
     host: url.hostname.replaceAll(/^\[|\]$/g, ''),
     port: url.port === '' ? (secure ? 443 : 80) : Number(url.port),
     pathPrefix: url.pathname.replace(/\/+$/, ''),
-    headers: headers.value,
+    headers,
+    tls,
   });
-}
-
-function readHeaders(
-  flags: ClientFlags,
-  set: ConsulEnvironment,
-): Result<Readonly<Record<string, string>>, string> {
-  // Flags count more than the environment. Within each, a file counts more than a token.
-  const tokenFile = firstSet(flags.tokenFile, flags.token ? undefined : set.tokenFile);
-  let token = firstSet(flags.token, set.token);
-  if (tokenFile !== undefined) {
-    const read = readText(`token file ${tokenFile} `, tokenFile);
-    if (!read.ok) return read;
-    token = read.value.trim() === '' ? token : read.value.trim();
-  }
-
-  return ok({
-    ...(token === undefined ? {} : { 'X-Consul-Token': token }),
-    ...(set.authorization === undefined ? {} : { Authorization: set.authorization }),
-  });
-}
-
-function readTls(flags: ClientFlags, set: ConsulEnvironment): Result<RequestOptions, string> {
-  const files = {
-    caFile: firstSet(flags.caFile, set.caFile),
-    caPath: firstSet(flags.caPath, set.caPath),
-    cert: firstSet(flags.clientCert, set.clientCert),
-    key: firstSet(flags.clientKey, set.clientKey),
-  };
-  const servername = firstSet(flags.tlsServerName, set.serverName);
-  const ca = readCas(files.caFile, files.caPath);
-  const cert = readOptional('client certificate', files.cert);
-  const key = readOptional('client key', files.key);
-  if (!ca.ok) return ca;
-  if (!cert.ok) return cert;
-  if (!key.ok) return key;
-  return ok({
-    ...(ca.value.length === 0 ? {} : { ca: ca.value }),
-    ...(cert.value === undefined ? {} : { cert: cert.value }),
-    ...(key.value === undefined ? {} : { key: key.value }),
-    ...(servername === undefined ? {} : { servername }),
-    rejectUnauthorized: set.verifiesCertificate,
-  } as RequestOptions);
-}
-
-function readCas(file: string | undefined, directory: string | undefined): Result<readonly string[], string> {
-  let names: readonly string[] = [];
-  try {
-    names = directory === undefined ? [] : readdirSync(directory).map((name) => join(directory, name));
-  } catch (error) {
-    return err(`Error loading CA Path: ${fileProblem(error, directory ?? '')}`);
-  }
-  const texts: string[] = [];
-  for (const path of [...(file === undefined ? [] : [file]), ...names]) {
-    const text = readText('CA File', path);
-    if (!text.ok) return text;
-    texts.push(text.value);
-  }
-  return ok(texts);
-}
-
-function readOptional(what: string, path: string | undefined): Result<string | undefined, string> {
-  return path === undefined ? ok(undefined) : readText(what, path);
-}
-
-function readText(what: string, path: string): Result<string, string> {
-  try {
-    return ok(readFileSync(path, 'utf8'));
-  } catch (error) {
-    return err(`Error loading ${what}: ${fileProblem(error, path)}`);
-  }
-}
-
-function firstSet(...values: readonly (string | undefined)[]): string | undefined {
-  return values.find((value) => value !== undefined && value !== '');
 }
 
 /** Loaded for HTTPS alone: Node's TLS adds tens of milliseconds to the start of a command. */
@@ -194,7 +109,7 @@ async function loadHttps(): Promise<typeof httpRequest> {
   return request;
 }
 
-function clientOf(target: Target, tls: RequestOptions): GatewayClient {
+function clientOf(target: Target): GatewayClient {
   const open: GatewayClient['open'] = async (method, path, body, signal) => {
     allowSlowAddresses();
     const send = target.secure ? await loadHttps() : httpRequest;
@@ -219,7 +134,7 @@ function clientOf(target: Target, tls: RequestOptions): GatewayClient {
           ...(target.socketPath === undefined
             ? { host: target.host, port: target.port }
             : { socketPath: target.socketPath }),
-          ...tls,
+          ...target.tls,
         },
         (response) => resolve(ok(response)),
       );

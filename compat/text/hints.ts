@@ -3,8 +3,40 @@
 
 const usualPorts = 'the HTTP API is on port 8500 by default, and HTTPS usually on 8501';
 
+/** The flags or keys by which the TLS of a connection is set. */
+export type TlsNames = Readonly<Record<'ca' | 'serverName' | 'certificate', string>>;
+
+export const tlsNames = {
+  flags: {
+    ca: '-ca-file or CONSUL_CACERT',
+    serverName: '-tls-server-name',
+    certificate: '-client-cert and -client-key',
+  },
+  /** Of the gateway, in a command whose flags are Consul's. */
+  to: {
+    ca: '-to-ca-file or CONSUL_CACERT',
+    serverName: 'CONSUL_TLS_SERVER_NAME',
+    certificate: 'CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY',
+  },
+  /** Of Consul, in a command whose flags are the gateway's. */
+  from: {
+    ca: '-from-ca-file',
+    serverName: '-from-tls-server-name',
+    certificate: '-from-client-cert and -from-client-key',
+  },
+  migration: {
+    ca: 'migration.ca_file',
+    serverName: 'migration.tls_server_name',
+    certificate: 'migration.cert_file and migration.key_file',
+  },
+} satisfies Record<string, TlsNames>;
+
 /** For a request without a response. `code` is Node's. */
-export function connectionHint(code: string, address: string): string | undefined {
+export function connectionHint(
+  code: string,
+  address: string,
+  names: TlsNames = tlsNames.flags,
+): string | undefined {
   if (code.startsWith('HPE_')) return `what listens on this port does not speak HTTP: ${usualPorts}`;
   switch (code) {
     case 'ECONNREFUSED':
@@ -18,7 +50,7 @@ export function connectionHint(code: string, address: string): string | undefine
     case 'EPIPE':
       return address.startsWith('http://')
         ? `the server closed the connection. If this port needs TLS, use ${withScheme('https', address)}. Otherwise check the port: ${usualPorts}`
-        : `the server closed the connection. Check the port: ${usualPorts}`;
+        : `the server closed the connection. Check the port: ${usualPorts}. A server with verify_incoming needs ${names.certificate}`;
     case 'ECONNABORTED':
     case 'ETIMEDOUT':
       return `nothing responded in time. Check firewalls and the port: ${usualPorts}`;
@@ -26,13 +58,17 @@ export function connectionHint(code: string, address: string): string | undefine
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
-      return 'its certificate is signed by an unknown authority: name the CA with -ca-file or CONSUL_CACERT';
+      return `its certificate is signed by an unknown authority: name the CA with ${names.ca}`;
     case 'ERR_TLS_CERT_ALTNAME_INVALID':
-      return 'its certificate is for another name: give that one with -tls-server-name';
+      return `its certificate is for another name: give that one with ${names.serverName}. Consul's standard certificate is for server.DATACENTER.consul`;
+    case 'CERT_HAS_EXPIRED':
+    case 'CERT_NOT_YET_VALID':
+      return "its certificate is not valid now: renew the server's cert_file, or check the clocks";
+    case 'ERR_SSL_TLSV1_ALERT_UNKNOWN_CA':
     case 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED':
     case 'ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE':
     case 'ERR_SSL_SSL/TLS_ALERT_BAD_CERTIFICATE':
-      return 'the server requires a client certificate: give one with -client-cert and -client-key';
+      return `the server requires a client certificate of its CA: give one with ${names.certificate}`;
     default:
       return undefined;
   }

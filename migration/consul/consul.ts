@@ -10,7 +10,7 @@
 // C1. Only requests that a client waits for (`forClient`) bypass the budget. Their number follows the clients' traffic.
 // C2. A write is sent again only after Consul has refused it for its rate, or if it was unsent. A renewal counts as a read.
 
-import { connectionHint } from '../../compat/text/hints.ts';
+import { connectionHint, tlsNames } from '../../compat/text/hints.ts';
 import { tooLarge } from '../../compat/proxy/bodies.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -175,7 +175,7 @@ export class Consul implements Requester {
     if ((request.signal ?? this.#manner.signal)?.aborted === true)
       throw new ConnectionError('aborted', 'interrupted');
     if (answer.why === tooLarge) return { kind: 'too-large' };
-    const hint = connectionHint(answer.why, this.address);
+    const hint = connectionHint(answer.why, this.address, tlsNames.migration);
     const where = `${this.address}: ${request.path.split('?')[0] ?? ''}`;
     throw new ConnectionError(
       'unreachable',

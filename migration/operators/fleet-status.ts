@@ -27,6 +27,7 @@ export function openFleetStatus(
     node: gateway.nodeName,
     runner: copier.nodeName ?? null,
     hasSource: hasConsul(context),
+    sourceServerName: context.settings.source?.tls.servername,
     known: phases.known,
     rules: phases.rules.map(({ of, prefix, phase, step }) => {
       const { tail, ...facts } = ownGateFacts(context, parts, of, prefix);

@@ -50,9 +50,9 @@ export async function aclCommand(
     );
     return 2;
   }
-  const { sourceToken, targetToken } = settings.value;
+  const { source, target: gateway } = settings.value;
   // The gateways accept Consul's tokens for as long as they enforce Consul's ACLs.
-  const tokens = { ...settings.value, targetToken: targetToken || sourceToken };
+  const tokens = { ...settings.value, target: { ...gateway, token: gateway.token || source.token } };
   const { signal } = host;
   // An interrupt ends the requests of `sides`. Those of `lasting` end a write pause, or complete the import.
   const lasting = openSides(tokens, host.clock, new AbortController().signal, (_side, text) =>

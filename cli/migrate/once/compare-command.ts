@@ -47,10 +47,9 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
     const source = withoutGatewaysOwn(consul, own);
     const target = withoutGatewaysOwn(new HttpConsulReader(copy.requester), own);
     const [sourceSelf, targetSelf] = await Promise.all([source.self(), target.self()]);
-    const { sourceToken, targetToken } = settings.value;
     for (const [self, token, givenBy] of [
-      [sourceSelf, sourceToken, '-token, -from-token-file or CONSUL_HTTP_TOKEN'],
-      [targetSelf, targetToken, '-to-token or GRAPEVINE_HTTP_TOKEN'],
+      [sourceSelf, settings.value.source.token, '-token, -from-token-file or CONSUL_HTTP_TOKEN'],
+      [targetSelf, settings.value.target.token, '-to-token or GRAPEVINE_HTTP_TOKEN'],
     ] as const) {
       if (self.aclsEnabled && token === '')
         host.complain(`Hint: ${filteredHint({ isSent: false, givenBy })}.`);
@@ -91,7 +90,7 @@ export async function compareCommand(flags: CompareFlags, host: Host): Promise<E
     });
     await replaceFile(out, `${JSON.stringify(report, null, 2)}\n`);
     host.progress.end();
-    const next = nextCommand(report, settings.value.from, settings.value.to);
+    const next = nextCommand(report, settings.value.source.address, settings.value.target.address);
     host.print(flags.json === true ? JSON.stringify(report, null, 2) : compareText(report, out, next));
     return report.verdict.result === 'equal' ? 0 : 1;
   } catch (error) {

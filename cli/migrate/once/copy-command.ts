@@ -46,7 +46,7 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
       target,
       sourceId,
       sourceSelf,
-      tokenGiven: settings.value.sourceToken !== '',
+      tokenGiven: settings.value.source.token !== '',
       prefixes: settings.value.prefixes,
       kv: settings.value.kv,
       catalog: settings.value.catalog,
@@ -74,7 +74,9 @@ export async function copyCommand(flags: CopyFlags, host: Host): Promise<ExitCod
       return 130;
     }
     if (flags.json !== true)
-      host.print(nextStep(flags, settings.value.from, settings.value.to, needsDecision(summary)));
+      host.print(
+        nextStep(flags, settings.value.source.address, settings.value.target.address, needsDecision(summary)),
+      );
     return needsDecision(summary) ? 1 : 0;
   } catch (error) {
     host.progress.end();

@@ -1,4 +1,10 @@
-import { readFileSync } from 'node:fs';
+import tls from 'node:tls';
+import type { ClientFlags } from '../../../compat/client/client-flags.ts';
+import {
+  resolveConnection,
+  withScheme,
+  type ConnectionSettings,
+} from '../../../compat/client/connection-settings.ts';
 import {
   type ConsulEnvironment,
   defaultAddress,
@@ -6,18 +12,11 @@ import {
   readConsulEnvironment,
 } from '../../../compat/client/consul-environment.ts';
 import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
-import {
-  certificatesOf,
-  namesAddress,
-  verificationOf,
-  withScheme,
-} from '../../../migration/terminal/tls-environment.ts';
-import { errorText } from '../../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import { normalisePrefixes } from '../../../migration/consul/rules/leaves.ts';
-import { parseAddress, type HttpAddress, type TlsSettings } from '../../../migration/consul/http/address.ts';
+import { parseAddress } from '../../../migration/consul/http/address.ts';
 import { Connection, type ConnectionOptions } from '../../../migration/consul/http/connection.ts';
-import { tokenHint } from '../../../compat/text/hints.ts';
+import { tlsNames, tokenHint, type TlsNames } from '../../../compat/text/hints.ts';
 import type { SourceFlags } from '../source-flags.ts';
 import type { Clock } from '../../../src/kernel/clock.ts';
 
@@ -26,26 +25,24 @@ export type CommonFlags = SourceFlags & {
   readonly to?: string;
   readonly toToken?: string;
   readonly toCaFile?: string;
+  /** Of `migrate finish`, whose own flags name the gateway. Their TLS is also the default for Consul. */
+  readonly gateway?: ClientFlags;
   readonly prefix?: readonly string[];
   readonly kvOnly?: boolean;
   readonly catalogOnly?: boolean;
 };
 
+type Side = ConnectionSettings & { readonly tlsNames: TlsNames };
+
 export type SourceSettings = {
-  readonly from: string;
-  readonly sourceToken: string;
-  readonly sourceTls: TlsSettings;
-  readonly sourceAuthorization: string | undefined;
+  readonly source: Side;
   readonly timeoutMs: number;
   readonly requestsPerSecondMax: number;
   readonly concurrencyMax: number;
 };
 
 export type Settings = SourceSettings & {
-  readonly to: string;
-  readonly targetToken: string;
-  readonly targetTls: TlsSettings;
-  readonly targetAuthorization: string | undefined;
+  readonly target: Side;
   readonly prefixes: readonly string[];
   readonly kv: boolean;
   readonly catalog: boolean;
@@ -58,15 +55,15 @@ export type Settings = SourceSettings & {
  * belong to Consul if the command `hasOneSide`, and otherwise to the gateway.
  */
 export function readSourceSettings(
-  flags: SourceFlags,
+  flags: CommonFlags,
   env: Environment,
   hasOneSide = false,
 ): Result<SourceSettings, string> {
   const set = readConsulEnvironment(env);
   const from = flags.from ?? '';
   if (from === '') return err('-from is missing: the address of Consul, such as http://127.0.0.1:8500');
-  const source = parseAddress(from);
-  if (!source.ok) return err(`-from: ${source.error}`);
+  const address = parseAddress(from);
+  if (!address.ok) return err(`-from: ${address.error}`);
   const timeout = parseGoDuration(flags.timeout ?? '30s');
   if (!timeout.ok || timeout.value <= 0)
     return err(`-timeout=${flags.timeout ?? ''}: a duration such as 30s`);
@@ -74,28 +71,28 @@ export function readSourceSettings(
   if (rps < 1) return err(`-rps=${rps}: at least 1`);
   const concurrency = flags.concurrency ?? 8;
   if (concurrency < 1 || concurrency > 128) return err(`-concurrency=${concurrency}: from 1 to 128`);
-  const tokenFile = flags.fromTokenFile ?? (firstSet(flags.token) === undefined ? set.tokenFile : undefined);
   const isNamed = namesAddress(set, from) ?? hasOneSide;
-  return withFiles(() => ({
-    from,
-    sourceToken:
-      tokenFile === undefined
-        ? (firstSet(flags.token, set.token) ?? '')
-        : readFileSync(tokenFile, 'utf8').trim(),
-    sourceAuthorization: isNamed ? set.authorization : undefined,
-    sourceTls: {
-      ...certificatesFor(source.value, set),
-      ...(isNamed && verificationOf(set)),
-      ...fileSetting('ca', flags.caFile),
-      ...fileSetting('cert', flags.clientCert),
-      ...fileSetting('key', flags.clientKey),
-      ...(flags.tlsServerName === undefined ? {} : { servername: flags.tlsServerName }),
-      ...(flags.tlsSkipVerify === true ? { rejectUnauthorized: false } : {}),
+  const source = resolveSide(
+    {
+      ...flags.gateway,
+      ...flags,
+      httpAddr: from,
+      ...(flags.fromTokenFile && { tokenFile: flags.fromTokenFile }),
     },
+    {
+      ...set,
+      ...(!isNamed && { authorization: undefined, serverName: undefined, verifiesCertificate: true }),
+      ...(flags.tlsSkipVerify && { verifiesCertificate: false }),
+    },
+    flags.gateway ? tlsNames.from : tlsNames.flags,
+  );
+  if (!source.ok) return source;
+  return ok({
+    source: source.value,
     timeoutMs: timeout.value / 1e6,
     requestsPerSecondMax: rps,
     concurrencyMax: concurrency,
-  }));
+  });
 }
 
 /** As `readSourceSettings`, for a command that also has a gateway. */
@@ -103,8 +100,8 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   const source = readSourceSettings(flags, env);
   if (!source.ok) return source;
   const set = readConsulEnvironment(env);
-  const to = firstSet(flags.to) ?? withScheme(set.gatewayAddress ?? defaultAddress, set);
-  const [from, target] = [parseAddress(source.value.from), parseAddress(to)];
+  const to = flags.to || withScheme(flags.gateway?.httpAddr || set.gatewayAddress || defaultAddress, set);
+  const [from, target] = [parseAddress(source.value.source.address), parseAddress(to)];
   if (!target.ok) return err(`-to: ${target.error}`);
   if (from.ok && from.value.shown === target.value.shown) {
     const hint = flags.to === undefined ? ': name the gateway with -to or GRAPEVINE_HTTP_ADDR' : '';
@@ -112,33 +109,56 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
   }
   if (flags.kvOnly === true && flags.catalogOnly === true)
     return err('-kv-only and -catalog-only exclude each other');
-  return withFiles(() => ({
-    ...source.value,
-    to,
-    targetToken: firstSet(flags.toToken, env['GRAPEVINE_HTTP_TOKEN']) ?? '',
-    targetAuthorization: namesAddress(set, to) === false ? undefined : set.authorization,
-    targetTls: {
-      ...certificatesFor(target.value, set),
-      ...verificationOf(set),
-      ...fileSetting('ca', flags.toCaFile),
+  const hasLogin = Boolean(flags.gateway?.httpAddr) || namesAddress(set, to) !== false;
+  const side = resolveSide(
+    {
+      caFile: flags.toCaFile ?? '',
+      ...flags.gateway,
+      httpAddr: to,
+      token: flags.toToken ?? '',
+      tokenFile: '',
     },
+    {
+      ...set,
+      token: env['GRAPEVINE_HTTP_TOKEN'],
+      tokenFile: undefined,
+      ...(!hasLogin && { authorization: undefined }),
+    },
+    flags.gateway ? tlsNames.flags : tlsNames.to,
+  );
+  if (!side.ok) return side;
+  return ok({
+    ...source.value,
+    target: side.value,
     prefixes: normalisePrefixes(flags.prefix ?? ['']),
     kv: flags.catalogOnly !== true,
     catalog: flags.kvOnly !== true,
-  }));
+  });
 }
 
-/** The error says which file cannot be read. */
-function withFiles<T>(read: () => T): Result<T, string> {
-  try {
-    return ok(read());
-  } catch (error) {
-    return err(errorText(error));
-  }
+/** The CAs of the environment serve both sides, so they are trusted beside the default ones: one side may have a public certificate. */
+function resolveSide(flags: ClientFlags, set: ConsulEnvironment, names: TlsNames): Result<Side, string> {
+  const side = resolveConnection(flags, {
+    ...set,
+    isSecure: false,
+    ...(flags.caFile && { caPath: undefined }),
+  });
+  if (!side.ok) return side;
+  const own = side.value.tls;
+  // Node 22.14 can list only its own.
+  const defaults = (): readonly string[] =>
+    typeof tls.getCACertificates === 'function' ? tls.getCACertificates() : tls.rootCertificates;
+  const widened = own.ca !== undefined &&
+    !flags.caFile &&
+    !flags.caPath && { ca: [own.ca, ...defaults()].join('\n') };
+  return ok({ ...side.value, tls: { ...own, ...widened }, tlsNames: names });
 }
 
-function certificatesFor({ baseUrl }: HttpAddress, set: ConsulEnvironment): TlsSettings {
-  return baseUrl.startsWith('https:') ? certificatesOf(set) : {};
+/** Whether `CONSUL_HTTP_ADDR` names this address. Undefined: that variable is not set. */
+function namesAddress(set: ConsulEnvironment, address: string): boolean | undefined {
+  if (set.address === undefined) return undefined;
+  const [named, other] = [parseAddress(withScheme(set.address, set)), parseAddress(address)];
+  return named.ok && other.ok && named.value.shown === other.value.shown;
 }
 
 export type OpenSides = {
@@ -162,25 +182,19 @@ export function openSides(
   });
   const source = new Connection({
     ...shared,
-    address: settings.from,
-    token: settings.sourceToken,
-    tls: settings.sourceTls,
-    authorization: settings.sourceAuthorization,
+    ...settings.source,
     concurrencyMax: settings.concurrencyMax,
     requestsPerSecondMax: settings.requestsPerSecondMax,
     signal,
-    ...told('source', settings.from),
+    ...told('source', settings.source.address),
   });
   // No signal here: after an interrupt, `migrate copy` still writes what it has read.
   const target = new Connection({
     ...shared,
-    address: settings.to,
-    token: settings.targetToken,
-    tls: settings.targetTls,
-    authorization: settings.targetAuthorization,
+    ...settings.target,
     concurrencyMax: settings.concurrencyMax,
     requestsPerSecondMax: 100_000,
-    ...told('target', settings.to),
+    ...told('target', settings.target.address),
   });
   const close = (): void => {
     source.close();
@@ -204,22 +218,14 @@ export function parseDelays(text: string): Result<readonly number[], string> {
   return ok(delays);
 }
 
-function firstSet(...values: readonly (string | undefined)[]): string | undefined {
-  return values.find((value) => value !== undefined && value !== '');
-}
-
-function fileSetting(name: 'ca' | 'cert' | 'key', path: string | undefined): TlsSettings {
-  return path === undefined || path === '' ? {} : { [name]: readFileSync(path, 'utf8') };
-}
-
 /** Adds the cause and the next step to a message that quotes a refusal by ACLs: Consul's, or that of the gateway `to`. */
 export function withTokenHint(message: string, settings: SourceSettings & Partial<Settings>): string {
-  const gateway = settings.to === undefined ? undefined : parseAddress(settings.to);
+  const gateway = settings.target && parseAddress(settings.target.address);
   const hint = tokenHint(
     message,
     gateway?.ok === true && message.startsWith(`${gateway.value.shown}:`)
-      ? { isSent: settings.targetToken !== '', givenBy: '-to-token or GRAPEVINE_HTTP_TOKEN' }
-      : { isSent: settings.sourceToken !== '', givenBy: '-token, -from-token-file or CONSUL_HTTP_TOKEN' },
+      ? { isSent: settings.target?.token !== '', givenBy: '-to-token or GRAPEVINE_HTTP_TOKEN' }
+      : { isSent: settings.source.token !== '', givenBy: '-token, -from-token-file or CONSUL_HTTP_TOKEN' },
   );
   return hint === undefined ? message : `${message}\nHint: ${hint}.`;
 }

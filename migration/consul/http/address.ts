@@ -1,13 +1,6 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 
-/** Options of node:tls, as far as they can be set for a Consul. */
-export type TlsSettings = {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-  readonly servername?: string;
-  readonly rejectUnauthorized?: boolean;
-};
+export type { TlsSettings } from '../../../compat/client/connection-settings.ts';
 
 export type HttpAddress = {
   readonly baseUrl: string;

@@ -14,7 +14,7 @@ import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
-import { connectionHint } from '../../../compat/text/hints.ts';
+import { connectionHint, type TlsNames } from '../../../compat/text/hints.ts';
 import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
 import { tooLarge, wholeBody } from '../../../compat/proxy/bodies.ts';
@@ -47,6 +47,7 @@ export type ConnectionOptions = {
   readonly address: string;
   readonly token?: string;
   readonly tls?: TlsSettings;
+  readonly tlsNames?: TlsNames;
   /** The header `Authorization`, for a proxy. */
   readonly authorization?: string | undefined;
   readonly timeoutMs: number;
@@ -184,7 +185,10 @@ export class Connection implements Requester {
         verdict.notBeforeMs,
         backoffMs(attempt, backoffs.background, this.#options.chance()),
       );
-      const hint = answer.kind === 'none' ? connectionHint(answer.code, this.address) : undefined;
+      const hint =
+        answer.kind === 'none'
+          ? connectionHint(answer.code, this.address, this.#options.tlsNames)
+          : undefined;
       this.#options.onRetry?.({
         reason: verdict.reason,
         waitMs,
@@ -256,7 +260,7 @@ export class Connection implements Requester {
     if (code === 'ERR_CANCELED') return new ConnectionError('aborted', 'interrupted');
     const tries = attempts === 1 ? '' : ` after ${attempts} attempts`;
     const path = request.path.split('?')[0] ?? '';
-    const hint = connectionHint(code, this.address);
+    const hint = connectionHint(code, this.address, this.#options.tlsNames);
     return new ConnectionError(
       'unreachable',
       `${this.address}: ${request.method} ${path}: no answer${tries} (${code})${hint === undefined ? '' : `: ${hint}`}`,

@@ -74,7 +74,8 @@ const fatalCodes: ReadonlySet<string> = new Set([
 export function judgeAttempt(attempt: Attempt): RetryDecision {
   if (attempt.kind === 'too-large') return { retry: false };
   if (attempt.kind === 'none') {
-    if (fatalCodes.has(attempt.code)) return { retry: false };
+    if (fatalCodes.has(attempt.code) || /^ERR_SSL_.*_ALERT_(.*CERTIFICATE|UNKNOWN_CA)/.test(attempt.code))
+      return { retry: false };
     return { retry: true, reason: `no answer (${attempt.code})`, notBeforeMs: 0 };
   }
   const { status, header } = attempt;
