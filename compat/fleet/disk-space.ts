@@ -9,7 +9,8 @@ import type { RunningFleet } from './gossip-fleet.ts';
 import { isLive } from './member-status.ts';
 
 const reserveBytesMax = 256 * 1024 * 1024;
-const sampleMs = 1000;
+/** A standby's leader must hear of a full disk before the reserve is used up too. So little room is sampled more often. */
+const [sampleMsMin, sampleMsMax, fastestBytesPerMs] = [25, 1000, 500_000];
 
 export interface DatabaseSize {
   readonly usedBytes: number;
@@ -39,8 +40,18 @@ export function watchDisk(
   sizeOfDatabase: () => DatabaseSize,
   onError: (error: unknown) => void,
 ): () => void {
+  space.fellowsOf = (ownerId) =>
+    (machine.replica.groups.get(ownerId)?.seats ?? [])
+      .filter(({ nodeId }) => nodeId !== machine.nodeId)
+      .map(({ nodeId, name }) => {
+        const member = machine.swim.memberById(nodeId);
+        if (member?.state !== 'alive' && member?.state !== 'suspect') return { name, state: 'down' };
+        return { name, state: member.facts.tags[diskTag] === 'full' ? 'full' : 'room' };
+      });
   let isStopped = false;
+  let sampleMs = sampleMsMax;
   const sample = async (): Promise<void> => {
+    sampleMs = sampleMsMax;
     const file = await stat(join(dataDir, databaseFile));
     const { blocks, bavail, bsize } = await statfs(dataDir);
     // Some file systems report no size.
@@ -51,6 +62,8 @@ export function watchDisk(
     const disk = { bytes: blocks * bsize, freeBytes: bavail * bsize - dueBytes };
     const { roomBytes, level } = judgeDisk(disk, database);
     space.roomBytes = roomBytes;
+    if (level !== 'full')
+      sampleMs = Math.min(sampleMsMax, Math.max(sampleMsMin, roomBytes / fastestBytesPerMs));
     if (machine.swim.self.facts.tags[diskTag] !== level)
       loop.input({ kind: 'set-tag', name: diskTag, value: level });
   };

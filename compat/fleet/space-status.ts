@@ -12,7 +12,7 @@ export function spaceProblems({ LowDisks, Quotas }: SpaceStatus): readonly strin
   return [
     ...LowDisks.map(
       ({ Name, Full }) =>
-        `the disk of ${Name} ${Full ? 'is down to its reserve, so its zones refuse writes that add bytes' : 'is nearly full'}: delete keys, or free space`,
+        `the disk of ${Name} ${Full ? 'is down to its reserve, so its zones refuse writes that add bytes unless most of its group has room, and it stops when the disk is full' : 'is nearly full'}: delete keys, or free space`,
     ),
     ...Quotas.filter(({ Bytes, BytesMax }) => Bytes >= quotaShareWorrying * BytesMax).map(
       ({ Prefix, Bytes, BytesMax }) =>

@@ -1,5 +1,6 @@
 // Keeps one client from filling the disks: an owner refuses a client's write that adds bytes beyond a quota, or within the
-// reserve of its own disk. Merges and copies are never refused, since replicas would diverge.
+// reserve of its disk. Merges and copies are never refused, since replicas would diverge. So a group takes new data only while a
+// majority of its servers has room: those keep running, and can still grant locks and delete keys.
 
 import { prefixEnd } from '../kernel/utf8-order.ts';
 import { catalogKey } from './catalog/key.ts';
@@ -32,11 +33,18 @@ export const noSpaceText = 'Insufficient storage: ';
 /** A member has this tag while its disk is `low` or `full`. So every gateway can name the fullest ones. */
 export const diskTag = 'disk';
 
+export interface FellowDisk {
+  readonly name: string;
+  readonly state: 'room' | 'full' | 'down';
+}
+
 export class Space {
   readonly quotas: readonly Quota[];
   readonly usedBy: (prefix: string) => number;
   /** Free bytes above the reserve at the last sample, less what was admitted since. */
   roomBytes = Infinity;
+  /** The other servers of an owner that is a group. */
+  fellowsOf: (ownerId: string) => readonly FellowDisk[] = () => [];
   readonly #nodeName: string;
 
   constructor(nodeName: string, quotas: readonly Quota[], usedBy: (prefix: string) => number) {
@@ -46,7 +54,7 @@ export class Space {
   }
 
   /** Returns why the command does not fit, or takes its bytes from the room. */
-  admit(view: ReadView, command: Command): Refusal | undefined {
+  admit(view: ReadView, command: Command, ownerId: string): Refusal | undefined {
     const growths = growthsOf(view, command);
     for (const { prefix, bytesMax } of this.quotas) {
       const below = growths.filter(({ key }) => key?.startsWith(prefix));
@@ -61,12 +69,21 @@ export class Space {
     }
     // A write goes to SQLite's log first, and then to the database.
     const needed = 2 * Math.max(0, total(growths));
-    if (needed > this.roomBytes && addsData(growths))
+    const full = addsData(growths) ? this.#tooFull(ownerId, needed) : [];
+    if (full.length > 0)
       return noSpace(
-        `the disk of ${this.#nodeName} is down to its reserve: delete keys, or free space on that disk`,
+        `the disk of ${full.join(' and of ')} is down to its reserve: delete keys, or free space on that disk`,
       );
     this.roomBytes -= needed;
     return undefined;
+  }
+
+  /** The owner's servers that lack room, unless a majority has it. */
+  #tooFull(ownerId: string, neededBytes: number): readonly string[] {
+    const own = { name: this.#nodeName, state: neededBytes > this.roomBytes ? 'full' : 'room' };
+    const disks = [own, ...this.fellowsOf(ownerId)];
+    if (2 * disks.filter(({ state }) => state === 'room').length > disks.length) return [];
+    return disks.flatMap(({ name, state }) => (state === 'full' ? name : []));
   }
 }
 

@@ -89,6 +89,24 @@ test.each(['quota', 'reserve'])('at the %s only writes that add data are refused
   ]).toEqual(Array(8).fill(200));
 });
 
+test.each([
+  [-1, ['room', 'room'], 200],
+  [1e9, ['room', 'full'], 200],
+  [1e9, ['room', 'down'], 200],
+  [1e9, ['full', 'full'], 507],
+  [1e9, ['full', 'down'], 507],
+  [-1, ['room', 'down'], 507],
+  [1e9, ['full'], 507],
+  [1e9, ['room', 'room', 'full', 'down'], 200],
+] as const)(
+  'a leader with %d bytes of room and the standbys %j responds to new data with %d',
+  (roomBytes, states, status) => {
+    space.roomBytes = roomBytes;
+    space.fellowsOf = () => states.map((state) => ({ name: state, state }));
+    expect(put('k', 1)).toBe(status);
+  },
+);
+
 test("the reserve takes the catalog's compare-and-set, by which a cutover copies Consul's last changes", () => {
   space.roomBytes = -1;
   const node = { id: '', node: 'late', address: '10.0.0.1', taggedAddresses: null, meta: null };

@@ -37,7 +37,8 @@ export function decide(
   command: Command,
   writer: Writer = core,
 ): CommandOutcome {
-  const refusal = copyRefusal(scope.view, core.zones, command) ?? core.space?.admit(scope.view, command);
+  const refusal =
+    copyRefusal(scope.view, core.zones, command) ?? core.space?.admit(scope.view, command, writer.nodeId);
   if (refusal !== undefined) return refusal;
   switch (command.kind) {
     case 'kv-put':
