@@ -29,6 +29,8 @@ const registration = /^\/v1\/catalog\/(register|deregister)$/;
 
 /** How long the response to a registration waits until this gateway has stored it, milliseconds. Replication brings it anyway. */
 const relayMsMax = 250;
+/** The same in `local-reads`, where all readers of the catalog would have to ask Consul after an earlier response. */
+const localRelayMsMax = 5000;
 
 export interface CatalogRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -59,7 +61,12 @@ export class CatalogRouter {
       if (!isHere()) return source.pass(asked, [catalog], isHere);
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(asked, [catalog], source.pass(asked, [catalog]), peers.catalogArrives());
+      return source.orOwnCopy(
+        asked,
+        [catalog],
+        source.passUnobserved(asked, [catalog]),
+        peers.catalogArrives(),
+      );
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)
@@ -125,14 +132,15 @@ export class CatalogRouter {
    * succeeded.
    */
   async #relayInTime(request: ApiRequest): Promise<void> {
-    const { gateway } = this.#context;
+    const { gateway, phases } = this.#context;
+    const waitMs = phases.catalog?.phase === 'local-reads' ? localRelayMsMax : relayMsMax;
     const relayed = this.#relay(request).catch((error: unknown) =>
       gateway.log.warn(
         { why: String(error) },
         'a change of the catalog was not relayed: replication will copy it',
       ),
     );
-    await this.#parts.peers.announceCatalog((await inTime(gateway.clock, relayMsMax, relayed)) ?? undefined);
+    await this.#parts.peers.announceCatalog((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
   }
 
   /** Stores here what Consul holds of the node that a request changed there. Undefined: it could not. */

@@ -111,7 +111,7 @@ export class KeyRouter {
       if (routing.authority === 'here' || this.#parts.newerAtConsul(keysRead(request), asked) === 'no')
         return undefined;
       const atConsul =
-        routing.authority === undefined ? this.#list(asked) : source.pass(asked, routing.rules);
+        routing.authority === undefined ? this.#list(asked) : source.passUnobserved(asked, routing.rules);
       return source.orOwnCopy(asked, routing.rules, atConsul);
     }
     if (routing.authority === undefined) return this.#list(asked);

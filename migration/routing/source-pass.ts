@@ -15,6 +15,8 @@ import type { RequestsUnderWay } from './under-way.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import { ownIfSame } from './same-answer.ts';
+import { readKindOf } from '../report/shadow/answers/question.ts';
 
 /** How long Consul may take with a read that this gateway's copy could serve too. */
 const preferredMsMax = 1000;
@@ -70,6 +72,20 @@ export class SourcePass {
     rules: readonly PhaseRule[] = [],
     isHere?: () => boolean,
   ): ProxiedRequest | Reply {
+    return this.#pass(asked, rules, true, isHere);
+  }
+
+  /** For `orOwnCopy`, after which the client may not get this response. So the report does not count it yet. */
+  passUnobserved(asked: RoutedRequest, rules: readonly PhaseRule[]): ProxiedRequest | Reply {
+    return this.#pass(asked, rules, false);
+  }
+
+  #pass(
+    asked: RoutedRequest,
+    rules: readonly PhaseRule[],
+    isObserved: boolean,
+    isHere?: () => boolean,
+  ): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;
     const { request, route } = asked;
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
@@ -83,7 +99,7 @@ export class SourcePass {
       near === undefined
         ? proxy.pass(upstream, gone.signal)
         : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
-    if (request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
+    if (isObserved && request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }
     // A step does not wait for blocking queries, so they do not count as under way.
@@ -96,7 +112,7 @@ export class SourcePass {
   }
 
   /**
-   * Prefers Consul's response to a read in `local-reads`. If none comes soon, the copy serves it, as when Consul is down. So it does
+   * Prefers Consul's response to a read in `local-reads`. The copy serves it if it says the same, if no response comes soon, or
    * if `rules` were cut over meanwhile: a server that has stalled may get the request before the step.
    * `isCaughtUp` resolves with whether the copy has got what it lacked. It is then preferred: Consul has other names for swapped nodes.
    */
@@ -112,11 +128,23 @@ export class SourcePass {
       authorityOf((of === 'kv' ? phases.ofKey(prefix) : phases.catalog)?.phase ?? 'passthrough') === 'here';
     const cancel = (): void => atConsul.cancel?.();
     const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
+    const startedMs = gateway.clock.monoMs();
     const reply = inTime(gateway.clock, preferredMsMax, passed).then(async (response) => {
       // A denial stands: this gateway may not know yet that the token has lost a permission.
       const isUsable = response !== undefined && response.status < 500 && response.status !== 429;
       const prefersCopy = (await isCaughtUp) === true || (rules.length > 0 && rules.every(isCutOver));
-      if (isUsable && (response.status === 403 || !prefersCopy)) return response;
+      if (isUsable && (response.status === 403 || !prefersCopy)) {
+        // Consul's response proves that an equal copy is fresh.
+        const stale = { ...asked, options: { ...asked.options, consistency: 'stale' as const } };
+        const own = await ownIfSame(gateway, asked.request, response, () => ownReplyOf(stale, gateway));
+        if (
+          own === undefined &&
+          atConsul.kind === 'proxied' &&
+          readKindOf(asked.request, gateway.datacenter) !== undefined
+        )
+          this.#observer.follow(asked.request, rules, startedMs, passed);
+        return own ?? response;
+      }
       cancel();
       passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
       return ownReplyOf(asked, gateway);

@@ -237,3 +237,49 @@ test.each([
   };
   await play(script, 3, { gateways: 3, migratesCatalog: true });
 });
+
+test.each<[string, (scene: Scene) => unknown]>([
+  ['Consul is slow', ({ fleet }) => (fleet.migration.links.proxy = () => 400)],
+  ['another server is dead', ({ fleet }) => must(fleet.gateways[1]).crash('killed')],
+])('while %s, no index falls, and a blocking query sees the next registration', async (_, harm) => {
+  const script = async (scene: Scene): Promise<void> => {
+    const { fleet, other, pass } = scene;
+    const register = (Node: string, Service: string): Promise<string> =>
+      send(
+        scene,
+        other,
+        'PUT',
+        '/v1/catalog/register',
+        JSON.stringify({ Node, Address: '192.0.2.1', Service: { Service } }),
+      );
+    const paths = [
+      '/v1/health/service/db',
+      '/v1/catalog/service/api',
+      '/v1/catalog/services',
+      url,
+      `${url}?raw`,
+      `/v1/kv/${prefix}own/?recurse`,
+    ];
+    const indexes = async (): Promise<readonly number[]> => {
+      const found = paths.map(() => 0);
+      for (const [at, path] of paths.entries())
+        must(fleet.migration.process(other)).request('GET', path, undefined, ({ headers }) => {
+          found[at] = Number(headers['x-consul-index']);
+        });
+      await pass(1200);
+      return found;
+    };
+    await send(scene, other, 'PUT', url, 'old');
+    for (const name of ['db', 'api']) await register('n1', name);
+    await pass(2000);
+    const before = await indexes();
+    harm(scene);
+    await register('n2', 'db');
+    const after = await indexes();
+    expect(paths.filter((_path, at) => must(after[at]) < must(before[at]))).toEqual([]);
+    await register('n3', 'db');
+    expect(await send(scene, other, 'GET', `${paths[0]}?index=${after[0]}`)).toContain('"n3"');
+    fleet.migration.links.proxy = () => undefined;
+  };
+  await play(script, 3, { migratesCatalog: true });
+});
