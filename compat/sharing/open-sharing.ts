@@ -76,6 +76,10 @@ export function openSharing(parts: SharingParts): Sharing {
     valueBytesMax: parts.valueBytesMax,
     propose: (command) => new Promise((resolve) => parts.propose(command, resolve)),
     gatewaysOf: (datacenter) => sharers(datacenter).map(({ facts }) => facts),
+    hasLeft: (datacenter) => {
+      const known = fleet.members('wan').filter(({ facts }) => facts.datacenter === datacenter);
+      return known.length > 0 && known.every(({ state }) => state === 'left');
+    },
     call: (id, body, waitMs) => {
       const member = fleet.members('wan').find(({ facts }) => facts.id === id);
       if (member === undefined) return Promise.resolve({ ok: false, error: 'not a member now' });

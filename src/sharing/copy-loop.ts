@@ -5,16 +5,19 @@ import type { CopyWrite } from '../state/sharing/commands.ts';
 import { allServices, copyAgeMs, covers, followsOf, progressOf } from '../state/sharing/settings.ts';
 import type { CopyProgress, HomeFacts, StoredFollow } from '../state/sharing/settings.ts';
 import type { Allowance, Budgets } from './budgets.ts';
-import { CopyWriter } from './copy-writer.ts';
+import { commitsOf, CopyWriter } from './copy-writer.ts';
 import { FeedIndex } from './feed-index.ts';
 import { HomeLink, type Comparison, type WanPorts } from './home-link.ts';
 import { fetchRowsMax, watchMsMax } from './messages.ts';
 import { Wakeup, type SharingPorts } from './ports.ts';
 import type { RowLimits } from './row-checks.ts';
 import { copiedRows } from './row-sources.ts';
+import { departedText, failedInstances } from './departed-home.ts';
 
 export interface CopyPorts extends SharingPorts, WanPorts, RowLimits {
   readonly wallMs: () => number;
+  /** Whether all known gateways of a datacenter have left. One that has failed may only be cut off. */
+  readonly hasLeft: (datacenter: string) => boolean;
   readonly propose: (command: Command) => Promise<CommandOutcome>;
 }
 
@@ -25,6 +28,7 @@ const retries = { firstMs: 250, ceilingMs: 2000 };
 const fullPassMsMin = 2000;
 /** A gateway at home that is this far behind its own datacenter is left for another one. */
 const homeLagMsMax = 10_000;
+const problemLengthMax = 500;
 
 /**
  * Keeps one copy up to date, in passes: compare with the home, then fetch each bucket that differs. A pass assumes nothing about
@@ -47,6 +51,7 @@ export class CopyLoop {
   #problem: string;
   /** The problem is that no comparison succeeds. It ends with the next one, however long that pass then takes. */
   #isCutOff = true;
+  #hasFailedInstances = false;
   #waiters: ((problem: string | undefined) => void)[] = [];
 
   constructor(ports: CopyPorts, budgets: Budgets, follow: StoredFollow, onProgress: () => void) {
@@ -124,7 +129,7 @@ export class CopyLoop {
         }
         failures = 0;
       } catch (error) {
-        problem = errorText(error).slice(0, 500);
+        problem = errorText(error).slice(0, problemLengthMax);
         gapMs = monoMs() - startedMs + backoffMs(failures++, retries);
         this.#link.moveOn();
       }
@@ -144,6 +149,7 @@ export class CopyLoop {
     const wasCutOff = this.#isCutOff;
     this.#isCutOff = true;
     await this.index.refresh();
+    await this.#endIfHomeHasLeft();
     const comparison = await this.#compare(isConsistent);
     if (comparison === undefined) return;
     const { cluster, facts, asOfMs } = comparison;
@@ -177,6 +183,23 @@ export class CopyLoop {
     this.#asOfMs = Math.max(this.#asOfMs ?? -Infinity, asOfMs);
     if (comparison.differing.length === 0 && this.#ports.monoMs() - asOfMs > homeLagMsMax)
       this.#link.moveOn();
+  }
+
+  async #endIfHomeHasLeft(): Promise<void> {
+    const { hasLeft, gatewaysOf, scheduler } = this.#ports;
+    const { home, feed } = this.follow;
+    const problem = departedText(this.follow).slice(0, problemLengthMax);
+    // The WAN pool forgets those that have left, but the problem is stored.
+    if (!hasLeft(home) && (this.#problem !== problem || gatewaysOf(home).length > 0)) {
+      this.#hasFailedInstances = false;
+      return;
+    }
+    if (feed.of === 'services' && !this.#hasFailedInstances) {
+      const failed = await scheduler.run('failing copied instances', failedInstances(this.index.source));
+      for (const changes of commitsOf(failed)) await this.#commit({ changes });
+      this.#hasFailedInstances = true;
+    }
+    throw new Error(problem);
   }
 
   /** Undefined: somebody waits for `catchUp`, which takes a comparison that begins after the call. */

@@ -165,7 +165,7 @@ function bytesOf({ key, value }: FeedChange): number {
   return key.length + (value?.length ?? 0);
 }
 
-function* commitsOf(changes: readonly FeedChange[]): Iterable<readonly FeedChange[]> {
+export function* commitsOf(changes: readonly FeedChange[]): Iterable<readonly FeedChange[]> {
   let [batch, bytes]: [FeedChange[], number] = [[], 0];
   for (const change of changes) {
     batch.push(change);

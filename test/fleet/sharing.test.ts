@@ -399,4 +399,23 @@ describe('a datacenter that follows another one', () => {
     ]);
     expect((await cli(b2, 'follow', 'dc1', '-acl', '-prune')).code).toBe(0);
   });
+
+  test('shows the instances of a home that has left as critical, also after a restart, and keeps its ACLs, until it returns', async () => {
+    await a1.json('/v1/catalog/register', instance('last', 'last-1', '192.0.2.77'));
+    await cli(b2, 'follow', 'dc1', '-services');
+    const path = `/v1/health/service/last?dc=dc1&stale&${asMaster}`;
+    const untilShown = (query: string, pattern: RegExp) =>
+      b2.untilAnswer(path + query, ({ text }) => pattern.test(text));
+    // A copy has no check output.
+    await untilShown('&passing', /"Output":""/);
+    await cli(a1, 'leave');
+    await untilShown('&passing', /^\[\]$/);
+    for (const gateway of [b2, b1]) await gateway.restart();
+    await untilShown('', /last-1.*"critical"/);
+    await two.until('status has the remedy', async () =>
+      (await cli(b2, 'status')).stdout.includes('"grapevine follow -stop dc1 -services"'),
+    );
+    await a1.restart();
+    await untilShown('&passing', /"Output":""/);
+  });
 });

@@ -116,6 +116,7 @@ export class SimGateway {
         wallMs: () => datacenter.wallMs,
         isWriter: () => this.isWriter,
         propose: (command) => new Promise((resolve) => ports.after(2, () => resolve(this.do(command)))),
+        hasLeft: () => false,
         gatewaysOf: (name) => world.datacenter(name).gateways,
         call: (id, body, waitMs) => world.call(datacenter, id, body, waitMs),
         onProblem: () => undefined,
