@@ -28,3 +28,7 @@ export function withGateway(
     if (text !== '') console.log(terminalText(text));
   });
 }
+
+export const rejoinsText =
+  'Warning: a lost server rejoins by itself once it is reachable, even if it was pruned. A takeover on either side then applies to ' +
+  'both. To keep it out, empty its data_dir. For a test copy, see docs/recovery.md.';

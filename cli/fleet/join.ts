@@ -6,6 +6,8 @@ import { printFailure } from '../../compat/client/hints.ts';
 import { boolFlag } from '../../compat/client/flags.ts';
 import type { Api } from '../../compat/client/api.ts';
 import { readZones } from './zone.ts';
+import { calledAsConsul } from '../../compat/client/program-name.ts';
+import { rejoinsText } from './fleet-client.ts';
 
 export function registerJoin(program: Command): void {
   addConsulCommand<{ readonly wan?: boolean }>(program, 'join', {
@@ -78,6 +80,7 @@ export function registerForceLeave(program: Command): void {
         'Error force leaving',
         api.done('PUT', `/v1/agent/force-leave/${encodeURIComponent(node)}`, { query }),
       );
+      if (flags.prune === true && flags.wan !== true && !calledAsConsul()) console.error(rejoinsText);
       const zones = await zonesOf(api, node);
       return { text: zones === 0 ? undefined : stillOwns(node, zones), json: { Node: node, Zones: zones } };
     },

@@ -3,7 +3,7 @@ import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../compat/fleet/fleet-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
+import { jsonFlag, withGateway, type JsonFlag, rejoinsText } from './fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { CommandFailure } from '../../compat/client/failure.ts';
@@ -140,6 +140,7 @@ Example:
       process.exitCode = await withGateway(flags, 'Error taking over', (api) =>
         prefix === undefined ? takeAll(api, flags) : takeover(api, prefix, flags),
       );
+      if (process.exitCode === 0) console.error(rejoinsText);
     });
 }
 
