@@ -24,6 +24,11 @@ export interface SharedWaitsOptions {
   readonly gateway: GatewayPort;
   /** How many blocking queries may wait at Consul at once, if there are so many watches. It may change at any time. */
   readonly placesMax: (watches: number) => number;
+  /**
+   * Whether Consul must never have more queries than so many places. It keeps a cancelled query until its wait is over. So none is
+   * cancelled then, and half of the places get only short waits, which leaves room for turns.
+   */
+  readonly isStrict: (places: number) => boolean;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Forwards a request for one client. */
   readonly alone: (request: UpstreamRequest, signal: AbortSignal) => Promise<ProxiedReply>;
@@ -86,6 +91,9 @@ export class SharedWaits {
   readonly #queue = new Set<Watch>();
   readonly #polling = new Set<Watch>();
   readonly #count: Readonly<Record<'polls' | 'turns' | 'shared' | 'alone', (by?: number) => void>>;
+  /** Queries that nobody waits for, and that keep their places. */
+  readonly #abandoned = new Set<Poll>();
+  #isStrict = false;
   #watchers = 0;
   #places = 0;
   #turn: NodeJS.Timeout | undefined;
@@ -179,6 +187,10 @@ export class SharedWaits {
       for (const waiter of [...watch.waiters]) waiter.end(reply);
   }
 
+  get #taken(): number {
+    return this.#polling.size + this.#abandoned.size;
+  }
+
   #drop(watch: Watch): void {
     this.#watches.delete(watch.key);
     this.#queue.delete(watch);
@@ -190,7 +202,8 @@ export class SharedWaits {
     const { poll } = watch;
     watch.poll = undefined;
     this.#polling.delete(watch);
-    poll?.control.abort();
+    if (poll !== undefined && this.#isStrict && !this.#closed) this.#abandoned.add(poll);
+    else poll?.control.abort();
   }
 
   #again(watch: Watch): void {
@@ -203,8 +216,9 @@ export class SharedWaits {
     clearTimeout(this.#turn);
     if (this.#closed) return;
     this.#places = this.#options.placesMax(this.#watches.size);
+    this.#isStrict = this.#options.isStrict(this.#places);
     for (const watch of this.#queue) {
-      if (this.#polling.size >= this.#places) break;
+      if (this.#taken >= this.#places) break;
       this.#queue.delete(watch);
       this.#begin(watch);
     }
@@ -216,7 +230,7 @@ export class SharedWaits {
    * queries, ending one gains nothing.
    */
   #canEndQueries(): boolean {
-    return this.#polling.size <= this.#places && this.#turnMs() <= waitMsMax;
+    return !this.#isStrict && this.#polling.size <= this.#places && this.#turnMs() <= waitMsMax;
   }
 
   /** Ends the oldest query whose turn is over. If there is none, sets a timer for the end of the oldest turn. */
@@ -255,7 +269,8 @@ export class SharedWaits {
     if (index === undefined) return;
     const crowded = this.#queue.size > 0 && this.#watches.size > this.#places;
     const wantedMs = Math.min(waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
-    const waitMs = crowded ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
+    const isShort = crowded || (this.#isStrict && 2 * (this.#taken + 1) > this.#places);
+    const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
     const control = new AbortController();
     const poll: Poll = { index, startedMs, waitMs, isTurn: crowded, control };
     watch.poll = poll;
@@ -273,6 +288,7 @@ export class SharedWaits {
   }
 
   #ended(watch: Watch, poll: Poll, outcome: PollOutcome): void {
+    if (this.#abandoned.delete(poll)) this.#pump();
     if (watch.poll !== poll) return;
     watch.poll = undefined;
     this.#polling.delete(watch);

@@ -160,27 +160,31 @@ export class SourceProxy {
     const unsharedMax = Math.max(1, Math.floor(waitingMax * unsharedShare));
 
     const connections = Math.max(1, waitingMax - unsharedMax);
-    this.#transport = new Transport(gateway, settings, this.#stopping.signal, this.#sawHeader, {
-      gateway: this.#watchConnections,
-      clients: connections,
-    });
-    const streams = (): number => this.#transport.streams('clients')?.capacity() ?? 0;
-    const readLimit = async (): Promise<number | undefined> => {
+    const readSelf = async (): Promise<string> => {
       const self = await this.ask({
         method: 'GET',
         path: '/v1/agent/self',
         token: settings.token,
         isOwn: true,
       });
-      return self.kind === 'answer' && self.status === 200
-        ? connectionLimitOf(self.body.toString())
-        : undefined;
+      return self.kind === 'answer' && self.status === 200 ? self.body.toString() : '';
     };
+    this.#transport = new Transport(
+      gateway,
+      settings,
+      this.#stopping.signal,
+      this.#sawHeader,
+      { gateway: this.#watchConnections, clients: connections },
+      async () => !/"HTTPSAddrs":\s*\[\]/.test(await readSelf()),
+    );
+    const streams = (): number => this.#transport.streams('clients')?.capacity() ?? 0;
     const places = new WatchPlaces({
       gateway,
       connections,
       streams,
-      readLimit: settings.mayAddConnections === true ? readLimit : undefined,
+      mayBeProxied: () => this.#transport.streams('clients')?.isDirect() === false,
+      readLimit: async () => connectionLimitOf(await readSelf()),
+      mayAddConnections: settings.mayAddConnections === true,
     });
     this.#places = places;
     this.#own = { short: new Slots(own.short), waiting: new Slots(own.waiting) };
@@ -190,6 +194,7 @@ export class SourceProxy {
     this.#waits = new SharedWaits({
       gateway,
       placesMax: (watches) => places.count(watches),
+      isStrict: (count) => places.isStrict(count),
       poll: (request, signal) => {
         this.#count.requests();
         const isCrowded = this.#waits.watches > connections && streams() > 0;
@@ -241,7 +246,10 @@ export class SourceProxy {
   };
 
   get watchesMax(): number {
-    return Math.max(this.#watchConnections, this.#transport.streams('gateway')?.capacity() ?? 0);
+    return Math.max(
+      this.#places.forReplication(this.#watchConnections),
+      this.#transport.streams('gateway')?.capacity() ?? 0,
+    );
   }
 
   get status(): ProxyStatus {
@@ -286,7 +294,7 @@ export class SourceProxy {
     for (let attempt = 0; ; attempt += 1) {
       const answer = await send();
       if (!isLimitedByConsul(answer)) return answer;
-      if (isOverConnectionLimit(answer)) this.#places.refused(this.#waits.polling);
+      if (isOverConnectionLimit(answer)) this.#places.overLimit(this.#waits.polling);
       this.#onClientLimited();
       if (attempt + 1 >= limitedAttempts || !isRepeatable || signal.aborted) return answer;
       await this.#gateway.clock.sleep(backoffMs(attempt, backoffs.forClient, this.#gateway.random()), signal);

@@ -73,6 +73,7 @@ export class Transport {
     /** Called with the X-Consul-Index of each response. */
     onIndex: (header: string | string[] | undefined) => void,
     watchConnectionsMax: Readonly<Record<Watcher, number>>,
+    mayBeConsul: () => Promise<boolean>,
   ) {
     this.#gateway = gateway;
     this.#settings = settings;
@@ -93,6 +94,7 @@ export class Transport {
               tls: () => settings.tls,
               connectionsMax: watchConnectionsMax[watcher],
               waitsForCrowd: watcher === 'clients',
+              mayBeConsul,
             })
           : undefined,
       );

@@ -16,6 +16,8 @@ export interface WatchStreamsOptions {
    * their connections would send them all again. Replication cannot wait like that, because its lag relies on the pings.
    */
   readonly waitsForCrowd: boolean;
+  /** Resolves to false if Consul says that it has no HTTPS port. Never rejects. */
+  readonly mayBeConsul: () => Promise<boolean>;
 }
 
 export interface WatchRequest {
@@ -40,6 +42,8 @@ interface Connection {
 
 /** Consul allows 250 streams on a connection, and frees the place of one a moment after its response. */
 const [streamsMax, spareStreams] = [250, 4];
+/** What Go's server, and so Consul, announces beside that number. HAProxy, nginx and Envoy announce other values. */
+const goFrameBytes = 1 << 20;
 export const watchesPerConnection = streamsMax - spareStreams;
 /** A dead connection looks like a quiet Consul. So it is pinged, and closed after so many intervals without a reply. */
 const [pingMs, silentPingsMax] = [1000, 5];
@@ -48,11 +52,14 @@ const retryMs = 5000;
 const othersFailMs = 250;
 const [crowdedStreams, crowdedMs] = [100, 3_600_000];
 
-/** Blocking queries to one HTTPS address of Consul, over HTTP/2. Ten thousand of them take about forty connections. */
+/**
+ * Blocking queries to one HTTPS address of Consul, over HTTP/2. Ten thousand of them take about forty connections. A proxy gets no
+ * streams, because it may open a connection to Consul for each.
+ */
 export class WatchStreams {
   readonly #options: WatchStreamsOptions;
   readonly #connections = new Set<Connection>();
-  /** 0: the address does not speak HTTP/2. Undefined: that is not known yet. */
+  /** 0: the address is a proxy. Undefined: that is not known yet. */
   #perConnection: number | undefined;
   #askedMs = -Infinity;
   #failing: Promise<void> | undefined;
@@ -71,6 +78,12 @@ export class WatchStreams {
     let cancelled = 0;
     for (const connection of this.#connections) cancelled += connection.cancelled;
     return Math.max(0, (this.#perConnection ?? 0) * connectionsMax - cancelled);
+  }
+
+  /** Whether Consul itself is known to be at the address. The first call begins to find that out. */
+  isDirect(): boolean {
+    this.capacity();
+    return (this.#perConnection ?? 0) > 0;
   }
 
   /** Resolves when the response begins. Undefined: there is no stream for the request. */
@@ -169,15 +182,20 @@ export class WatchStreams {
     let [silent, idle] = [0, 0];
     const pings = setInterval(() => {
       idle = connection.open === 0 ? idle + 1 : 0;
-      if (session.destroyed) return;
+      // After a GOAWAY, Node sends no pings. The open watches end with their responses, or at their time limits.
+      if (session.destroyed || (session.closed && connection.open > 0)) return;
       const grace = this.#options.waitsForCrowd ? this.#connections.size - 1 : 0;
       if (++silent > silentPingsMax + grace || idle > silentPingsMax)
         session.destroy(new Error('the connection is silent'));
       else if (!session.connecting) session.ping((error) => (silent = error === null ? 0 : silent));
     }, pingMs).unref();
-    session.on('remoteSettings', ({ maxConcurrentStreams = streamsMax }) => {
-      this.#perConnection = Math.max(0, Math.min(streamsMax, maxConcurrentStreams) - spareStreams);
+    session.once('remoteSettings', ({ maxConcurrentStreams, maxFrameSize }) => {
       session.setLocalWindowSize(4 << 20);
+      if (maxConcurrentStreams !== streamsMax || maxFrameSize !== goFrameBytes) this.#perConnection = 0;
+      else if (this.#perConnection === undefined)
+        void this.#options
+          .mayBeConsul()
+          .then((may) => (this.#perConnection = may ? watchesPerConnection : 0));
     });
     // Each stream gets the error too.
     session.on('error', () => undefined);
