@@ -148,6 +148,7 @@ describe('zone takeover', () => {
   test('says what becomes of the writes of the old owner', async () => {
     fleet.zoneList = [zoneView('eu/', 'b', { reachable: false })];
     const ran = await grapevine('zone', 'takeover', 'eu/', '-reason=b burnt');
+    expect(ran.err).toContain('rejoins by itself');
     expect(ran.out).toBe(
       'eu/ is owned by b, since term 1. What b had written and nobody had seen turns up in ' +
         '`grapevine zone conflicts` when it returns.',
@@ -387,10 +388,11 @@ describe('join and force-leave', () => {
     const ran = await grapevine('force-leave', '-prune', 'b');
     expect(ran.code).toBe(0);
     expect(ran.out).toMatch(/^b still owns 1 zone, to which nobody can write/);
+    expect(ran.err).toContain('rejoins by itself');
     expect(fleet.asked).toEqual(['force-leave b prune']);
     expect(await grapevine('force-leave', 'nope')).toMatchObject({
       code: 1,
-      err: "Error force leaving: Unexpected response code: 500 (agent: No node found with name 'nope')",
+      err: `${ran.err}\nError force leaving: Unexpected response code: 500 (agent: No node found with name 'nope')`,
     });
   });
 });

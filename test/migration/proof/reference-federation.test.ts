@@ -332,4 +332,23 @@ describeRealConsul('a federation with a group and a light agent in each of three
     await expectOwnData('dc3');
     expect((await hostOf('dc3').api.get('/v1/kv/app/leader?raw')).text).toBe('dc3');
   });
+
+  test(
+    'shows the instances of a datacenter as critical once its last server has left',
+    async () => {
+      const { api } = hostOf('dc3');
+      for (const server of [...serversOf(fleet, 'dc1'), ...serversOf(fleet, 'dc2').slice(1)])
+        server.signal('SIGCONT');
+      await eventually(async () => {
+        const members = await firstOf(fleet, 'dc3').api.json<{ Name: string; Status: number }[]>(
+          '/v1/agent/members?wan=1',
+        );
+        return members.filter(({ Name, Status }) => Name.endsWith('.dc1') && Status === 1).length === 3;
+      });
+      for (const server of serversOf(fleet, 'dc1')) await fleet.run(['leave', '-force'], server);
+      await eventually(async () => (await api.get('/v1/health/service/db?passing&dc=dc1')).text === '[]');
+      expect(await api.json('/v1/query/db/execute')).toMatchObject({ Nodes: [] });
+    },
+    stepMsMax,
+  );
 });
