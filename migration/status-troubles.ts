@@ -37,7 +37,7 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
         'lists. Give them a token, or set acl.tokens.default at the gateways if every client may have it',
     crowded.length > 0 &&
       `blocking queries take turns on the connections to Consul at ${some(crowded)}, so watchers get changes seconds late. Give ` +
-        "migration.source an https:// address, or raise Consul's limits.http_max_conns_per_client and leave migration.limits.connections unset",
+        "migration.source an https:// address of Consul itself, or raise Consul's limits.http_max_conns_per_client and leave migration.limits.connections unset",
   ].flatMap((line) => (line ? [printable(line)] : []));
 }
 

@@ -29,9 +29,11 @@ export async function runAgent(
 
 /** A light agent loads none of a gateway's code. */
 async function startByConfig(options: GatewayOptions): Promise<RunningAgent> {
-  return options.config.gateways.length > 0
-    ? (await import('../light/light-agent.ts')).startLightAgent(options)
-    : (await import('./gateway.ts')).startGateway(options);
+  const { config } = options;
+  if (config.gateways.length > 0) return (await import('../light/light-agent.ts')).startLightAgent(options);
+  if (config.migration.sources.length > 0)
+    await (await import('./name-at-consul.ts')).checkNameAtConsul(config);
+  return (await import('./gateway.ts')).startGateway(options);
 }
 
 async function run(

@@ -18,6 +18,7 @@ import type { Federation } from './federation.ts';
 import type { LostLocks } from '../locks/lost-locks.ts';
 import { questions, type Gate, type GateFinding, type GateRow } from './gate.ts';
 import { gateTable, rowOf, type Row } from './table.ts';
+import type { HiddenServices } from './node-names.ts';
 
 export type { Gate };
 
@@ -72,6 +73,8 @@ export interface GateFacts {
   readonly dnsTokenless?: readonly string[];
   /** The gates of the report; empty: there is none. */
   readonly evidence: readonly Gate[];
+  /** Read only for the catalog's forward step into `local-reads` or `cutover`. */
+  readonly hiddenServices?: HiddenServices | undefined;
 }
 
 export interface GatewayFact {

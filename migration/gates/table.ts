@@ -15,6 +15,7 @@ import {
   judgeUncopiedKeys,
 } from './left-behind.ts';
 import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, judgeSettings } from './source-gates.ts';
+import { judgeNodeNames } from './node-names.ts';
 
 // Every gate. Steps, the import of ACLs, the plan, the report's answer, the UI and docs/gates.md come from these rows.
 
@@ -139,6 +140,16 @@ export const gateTable: readonly Row[] = [
     outlivesSkip: true,
     requires: 'No key is too large for the gateways, or has a name that they cannot store.',
     remedy: 'Rename, shrink or delete the keys that the gate names.',
+  },
+  {
+    name: 'node-names',
+    question: 'replication',
+    steps: upToCutover('local-reads'),
+    only: 'catalog',
+    passedBy: 'skip',
+    judge: ({ hiddenServices }) => judgeNodeNames(hiddenServices),
+    requires: 'No gateway has the name of a node with services at Consul, because it would hide them.',
+    remedy: 'Restart that gateway with another `node_name`, and `force-leave -prune` its old name.',
   },
   {
     name: 'access-control',

@@ -26,7 +26,7 @@ export interface Verification extends DifferenceCounts {
 
 export interface CatalogVerification extends DifferenceCounts {
   readonly kinds: Readonly<Record<CatalogKind, DifferenceCounts>>;
-  /** The first few entries that differ: kind and name, how they differ, and in which fields. */
+  /** The first few nodes that were left out, and entries that differ: kind and name, how they differ, and in which fields. */
   readonly entries: readonly string[];
   readonly tookMs: number;
   /** Why the comparison ended early; empty: it did not. */

@@ -13,7 +13,7 @@ import {
   type Verification,
 } from './verification.ts';
 
-const shownMax = 100;
+const [shownMax, leftOutMax] = [100, 10];
 
 /** Compares everything below a prefix. If that is a rule's prefix, the result counts for its gate. Never rejects. */
 export type SweepRule = (
@@ -87,7 +87,7 @@ async function verifyCatalog(sweep: SweepRule): Promise<CatalogVerification> {
   return {
     ...countedOf(rows),
     kinds,
-    entries: entries.slice(0, shownMax),
+    entries: [...(result?.nodesLeftOut ?? []).slice(0, leftOutMax), ...entries].slice(0, shownMax),
     tookMs: evidence.finishedMs - evidence.startedMs,
     failure:
       evidence.failure === '' && evidence.filtered ? 'the token may not see all entries' : evidence.failure,

@@ -38,7 +38,10 @@ export async function verify(
     nodes: gatewayNodes,
     ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
   };
-  const source = withoutGatewaysOwn(options.consul.reader, own);
+  // At Consul a gateway's node has a prefix. One with its plain name is somebody else's, and the sweep must see it.
+  const gatewayNames = gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase());
+  const nodes = { has: (name: string) => gatewayNodes.has(name) && !gatewayNames.includes(name) };
+  const source = withoutGatewaysOwn(options.consul.reader, { ...own, nodes });
   const startedMs = gateway.clock.fleetMs();
   let throughIndex = 0;
   const evidenceOf = (result: SweepResult | undefined, failure: string): SweepEvidence => ({
@@ -59,6 +62,7 @@ export async function verify(
       source,
       target: withoutGatewaysOwn(new HttpConsulReader(gatewayReader.connection), own),
       targetNode: gateway.nodeName,
+      gatewayNames,
       prefixes: [prefix],
       kv: of === 'kv',
       catalog: of === 'catalog',

@@ -57,6 +57,7 @@ const sweep =
       bytes: { source: 0, target: 0 },
       filtered: { source: false, target: false },
       ignored: {},
+      nodesLeftOut: [],
       leaves: 2,
     };
     if (failure === '') onDone?.(result);

@@ -51,6 +51,7 @@ describeRealConsul('a comparison of 220 hosts', () => {
       clock: jumpingClock(),
     }).run();
     expect(tally.total()).toMatchObject({ compared: 642, matched: 634, persistent: changes.length });
-    expect(new Set(read.mock.calls.flat())).toEqual(new Set(changes.map(([, { Node }]) => Node)));
+    const readHosts = read.mock.calls.flat().filter((name) => name.startsWith('host-'));
+    expect(new Set(readHosts)).toEqual(new Set(changes.map(([, { Node }]) => Node)));
   });
 });

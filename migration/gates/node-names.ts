@@ -1,0 +1,49 @@
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { getService } from '../../src/state/catalog/catalog.ts';
+import { decodeObject } from '../consul/read/decode.ts';
+import { hiddenServiceIds } from '../consul/rules/hidden-services.ts';
+import type { ConsulContext } from '../ports/parts.ts';
+import type { GateFinding } from './gate.ts';
+
+/** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */
+export type HiddenServices = Result<readonly string[], string>;
+
+export async function readHiddenServices({ gateway, consul }: ConsulContext): Promise<HiddenServices> {
+  const hidden: string[] = [];
+  for (const { nodeName } of gateway.gateways()) {
+    const answer = await consul.ask({
+      method: 'GET',
+      path: `/v1/catalog/node/${encodeURIComponent(nodeName)}`,
+    });
+    if (answer.kind !== 'answer') return err(answer.why);
+    const node =
+      answer.status === 200 ? decodeObject(answer.body.toString()) : err(`Consul responds ${answer.status}`);
+    if (!node.ok) return node;
+    for (const id of hiddenServiceIds(node.value))
+      if (getService(gateway.view, nodeName, id) === undefined) hidden.push(`${id} on ${nodeName}`);
+  }
+  return ok(hidden);
+}
+
+export function judgeNodeNames(hidden: HiddenServices | undefined): GateFinding {
+  if (hidden === undefined)
+    return {
+      state: 'green',
+      warns: true,
+      detail: 'the names of nodes could not be checked: this gateway has no migration.source',
+    };
+  if (!hidden.ok)
+    return {
+      state: 'unknown',
+      waitMs: 60_000,
+      detail: `the names of nodes could not be checked: ${hidden.error}`,
+    };
+  if (hidden.value.length === 0) return { state: 'green', detail: "no gateway hides a service of Consul's" };
+  return {
+    state: 'red',
+    namesCatalog: true,
+    detail:
+      `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.join(', ')}. Restart that gateway with ` +
+      'another node_name, and remove its old name with "grapevine force-leave -prune"',
+  };
+}
