@@ -27,6 +27,7 @@ import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
+import { helmChartLines } from './helm-chart.ts';
 
 export interface AssessOptions {
   readonly consul: AssessedConsul;
@@ -99,6 +100,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
     leftBehind: [
       ...(uncopied.count > 0 ? [`${uncopiedText(uncopied)}. Split, rename or delete them`] : []),
       ...(plan.leftBehind ?? []),
+      ...(await helmChartLines(context.consul)),
     ].map(sentence),
     needs: [
       ...(plan.needs ?? []),

@@ -84,6 +84,21 @@ export async function readServerServices(
   return ok([...found].toSorted());
 }
 
+/** The nodes that Consul's Helm chart has registered, by the metadata that it gives them. Empty: there are none, or Consul does not tell. */
+export async function readHelmNodes(
+  consul: Consul,
+): Promise<Record<'clients' | 'synced', readonly string[]>> {
+  const nodes = await readList(consul, '/v1/catalog/nodes');
+  const named = (has: (meta: JsonObject) => boolean): readonly string[] =>
+    (nodes.ok ? nodes.value : [])
+      .filter(({ Meta }) => isJsonObject(Meta) && has(Meta))
+      .map((node) => stringOf(node, 'Node'));
+  return {
+    clients: named((meta) => 'pod-name' in meta),
+    synced: named((meta) => meta['external-source'] === 'kubernetes'),
+  };
+}
+
 /** The names of all members in lower case, also of those that have failed or left. */
 export async function readMemberNames(consul: Consul): Promise<Result<ReadonlySet<string>, string>> {
   const members = await readList(consul, '/v1/agent/members');
