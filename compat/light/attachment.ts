@@ -28,6 +28,8 @@ export interface Attachment {
   /** The catalog lacked some of the entries after the last comparison. */
   isIncomplete: boolean;
   eventsSent: number;
+  /** When the agent's last two requests were read. */
+  heardMs: readonly [earlier: number, last: number];
   peersSent?: Peers;
   readonly digest: string | undefined;
   /** Why the token lacked `node:write` when it was last checked. */

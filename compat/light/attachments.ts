@@ -26,6 +26,7 @@ import {
 } from './admitted-entries.ts';
 import {
   answerMsMax,
+  heartbeatMs,
   type Answer,
   type AttachRequest,
   type HeartbeatRequest,
@@ -117,6 +118,8 @@ export class Attachments {
   readonly #fitness: Fitness;
   /** The hosts whose failure is being written. */
   readonly #failing = new Set<string>();
+  /** The hosts whose attachment is being written. That commit must not make them look left behind. */
+  readonly #attaching = new Set<string>();
   #peers: Peers;
 
   constructor(options: AttachmentsOptions, fitness: Fitness) {
@@ -154,7 +157,11 @@ export class Attachments {
   async attach(request: AttachRequest): Promise<Answer> {
     const { ports } = this.#options;
     const lateMs = ports.monoMs() + turnMsMax;
-    return must(await this.#turns.run(async () => (ports.monoMs() > lateMs ? busy : this.#attach(request))));
+    const answer = must(
+      await this.#turns.run(async () => (ports.monoMs() > lateMs ? busy : this.#attach(request))),
+    );
+    if (answer === busy || answer.kind === 'attached') this.#silent.attaching();
+    return answer;
   }
 
   async #attach(request: AttachRequest): Promise<Answer> {
@@ -209,16 +216,18 @@ export class Attachments {
     };
     const sameId = getNodeById(view, state.node.id);
     const borrowed = coordinate();
+    const key = catalogKey(node);
+    this.#attaching.add(key);
     const outcome = await this.#propose({
       ...publishing('attach', generation, entries, standing),
       ...(borrowed && { coordinate: borrowed }),
     });
+    this.#attaching.delete(key);
     if (outcome.kind === 'refused') {
       return outcome.status === 409
         ? { kind: 'generation', next: next() }
         : { kind: 'refused', problem: outcome.message };
     }
-    const key = catalogKey(node);
     const attachment = {
       id: newId(),
       key,
@@ -234,6 +243,7 @@ export class Attachments {
       isCheckingToken: false,
       ...standing,
       eventsSent,
+      heardMs: [ports.monoMs(), ports.monoMs()] as const,
     };
     this.#drop(this.#byNode.get(key));
     this.#byId.set(attachment.id, attachment);
@@ -281,6 +291,12 @@ export class Attachments {
     return this.#byNode.has(key);
   }
 
+  /** Whether the host's agent runs now. One heartbeat is no proof: it may have waited in a socket while this gateway stalled. */
+  hears(node: string): boolean {
+    const [earlierMs = -Infinity] = this.#byNode.get(catalogKey(node))?.heardMs ?? [];
+    return this.#options.ports.monoMs() - earlierMs < 2.5 * heartbeatMs;
+  }
+
   /** Whether this is the id of a present attachment. */
   has(id: string): boolean {
     return this.#byId.has(id);
@@ -320,6 +336,7 @@ export class Attachments {
     if (changes !== undefined && state === undefined) return detached;
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);
+    attachment.heardMs = [attachment.heardMs[1], this.#options.ports.monoMs()];
     void this.#checkToken(attachment);
     // A token that was refused, or could not be resolved, may be accepted by now.
     if (attachment.isIncomplete) this.#compare(attachment);
@@ -369,6 +386,7 @@ export class Attachments {
   nodeChanged(key: string): void {
     const attachment = this.#byNode.get(key);
     if (attachment !== undefined) return this.#compare(attachment);
+    if (this.#attaching.has(key)) return;
     const health = attachedHealth(this.#options.view, key);
     if (health !== undefined && !this.#options.isOwn(health)) this.#silent.arrived(key);
     const isOurs =

@@ -24,6 +24,7 @@ export interface LightAgentsPort {
   readonly lackingToken: readonly string[];
   readonly attachments: {
     has(id: string): boolean;
+    hears(node: string): boolean;
     nodeOf(id: string): string | undefined;
     /** During a mass failure, the number of silent hosts that keep their last state; else 0. */
     readonly inMassFailure: number;

@@ -11,6 +11,9 @@ export const massFailureMsMax = 300_000;
 /** A host counts towards a mass failure once it has missed two heartbeats. */
 const suspectMs = 2.5 * heartbeatMs;
 
+/** Attachments that are less than this apart are a crowd. */
+const crowdMs = 1000;
+
 interface Host {
   heardMs: number;
   /** False for a host that an earlier process of this gateway left behind. It is not part of a mass failure. */
@@ -31,9 +34,11 @@ export class SilentHosts {
   #silent = 0;
   /**
    * When the last of the hosts that an earlier process left behind has attached, here or elsewhere. The others' silence counts from
-   * then, because a thousand hosts need more than `silenceMsMax` for their TLS handshakes.
+   * then, because a thousand hosts need more than `silenceMsMax` for their TLS handshakes. It moves on while any hosts attach here in
+   * quick succession, since the awaited ones may be at the end of that crowd.
    */
-  #arrivedMs = -Infinity;
+  #arrivedMs = 0;
+  #attachedMs = -Infinity;
 
   /** `share`: more than this part of the hosts, from 0 to 1, are a mass failure. */
   constructor(share: number) {
@@ -48,6 +53,11 @@ export class SilentHosts {
   heard(node: string): void {
     this.arrived(node);
     this.#hosts.set(node, { heardMs: this.#runningMs, wasHeard: true });
+  }
+
+  /** Some host asks this gateway for an attachment, and gets it or is told to wait. */
+  attaching(): void {
+    this.#attachedMs = this.#runningMs;
   }
 
   /** Starts counting for a host, unless that is done already. */
@@ -66,7 +76,9 @@ export class SilentHosts {
 
   /** Returns the hosts that have failed, at every tick until they are forgotten. While `isPaused` silence does not count. */
   tick(nowMs: number, isPaused: boolean): readonly string[] {
-    if (!isPaused) this.#runningMs += Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
+    const passedMs = isPaused ? 0 : Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
+    if (this.#runningMs - this.#attachedMs < crowdMs) this.#arrivedMs += passedMs;
+    this.#runningMs += passedMs;
     this.#lastTickMs = nowMs;
     let [heard, silent] = [0, 0];
     for (const { heardMs, wasHeard } of this.#hosts.values()) {

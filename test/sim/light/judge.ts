@@ -5,11 +5,16 @@ import { topic } from '../../../src/state/topics.ts';
 import { decodeValue } from '../../../src/state/values.ts';
 import type { SimGateway } from '../lib/gateway.ts';
 import type { SimHost, World } from './world.ts';
+import { generationOf } from '../../../src/state/catalog/own-node-version.ts';
 
 /** What is promised for a dead host. */
 const deadMsMax = 12_000;
 /** If its gateway has died too: the time in which membership finds that out comes first. */
 const strandedMsMax = 45_000;
+/** While the other hosts of a restarted gateway keep arriving, a dead one may pass for this long. */
+const arrivingMsMax = 300_000;
+/** Any other attachment delays that by a second, and by up to one tick. */
+const crowdMs = 1500;
 /** After a fault a gateway needs this long to hear of the others and to catch up. */
 const recoveryMs = 25_000;
 /** A host that starts attaches within this time, also if some of its requests are lost. */
@@ -35,6 +40,12 @@ export class Judge {
   readonly #stoppedMs = new Map<SimGateway, number>();
   readonly #ranMs = new Map<SimGateway, number>();
   readonly #massFailureMs = new Map<SimGateway, number>();
+  /** The hosts that a gateway had when it crashed and that have not attached since, with their generations. */
+  readonly #awaited = new Map<SimGateway, Map<SimHost, number>>();
+  /** When a gateway last saw one of those attach, plus the time since in which it took other hosts or did not run. */
+  readonly #arrivedMs = new Map<SimGateway, number>();
+  readonly #attachedMs = new Map<SimGateway, number>();
+  readonly #attachments = new Map<SimHost, string | undefined>();
   /** Until then some gateways do not hear from each other, and may rightly show each other's hosts as critical. */
   splitUntilMs = 0;
 
@@ -45,6 +56,7 @@ export class Judge {
         const host = this.#byTopic.get(name);
         if (host === undefined) continue;
         this.#checkAlive(gateway, host);
+        this.#noteArrival(gateway, host);
         const changes = (this.#changes.get(host) ?? 0) + 1;
         this.#changes.set(host, changes);
         if (changes === changesMax * world.fleet.gateways.length)
@@ -64,13 +76,42 @@ export class Judge {
     this.#dead.add(host);
   }
 
+  /** To be called just before a gateway crashes. */
+  crashing(gateway: SimGateway): void {
+    const own = this.#world.hosts.flatMap((host) => {
+      const health = attachedHealth(gateway.store, host.name);
+      const isOwn = health && this.#world.fleet.writerOf(gateway, health)?.nodeId === gateway.nodeId;
+      return isOwn && this.#world.statusAt(gateway, host) === 'passing'
+        ? [[host, generationOf(health)] as const]
+        : [];
+    });
+    this.#awaited.set(gateway, new Map(own));
+    this.#arrivedMs.set(gateway, this.#world.nowMs);
+  }
+
+  #noteArrival(gateway: SimGateway, host: SimHost): void {
+    const awaited = this.#awaited.get(gateway);
+    const health = awaited?.has(host) && attachedHealth(gateway.store, host.name);
+    if (!health || generationOf(health) === awaited?.get(host)) return;
+    awaited?.delete(host);
+    this.#arrivedMs.set(gateway, this.#world.nowMs);
+  }
+
   /** To be called every 100 ms. */
   look(): void {
     const world = this.#world;
     const { nowMs, fleet } = world;
+    for (const host of world.hosts) {
+      const id = host.link?.attachment;
+      if (id === undefined || id === this.#attachments.get(host) || host.gateway === undefined) continue;
+      this.#attachments.set(host, id);
+      this.#attachedMs.set(host.gateway, nowMs);
+    }
     for (const gateway of fleet.gateways) {
       const isRunning = gateway.isUp && gateway.pausedUntilMs <= nowMs;
       (isRunning ? this.#ranMs : this.#stoppedMs).set(gateway, nowMs);
+      if (!isRunning || nowMs - (this.#attachedMs.get(gateway) ?? 0) <= crowdMs)
+        this.#arrivedMs.set(gateway, (this.#arrivedMs.get(gateway) ?? 0) + 100);
       if (world.agentsOf(gateway).attachments.inMassFailure > 0) this.#massFailureMs.set(gateway, nowMs);
     }
     const observer = world.rng.pick(fleet.gateways);
@@ -129,7 +170,11 @@ export class Judge {
     const gateway = world.fleet.gateways.find(({ nodeId }) => nodeId === writer);
     if (gateway === undefined) return;
     const silentMs = world.nowMs - Math.max(host.heardMs, this.#massFailureMs.get(gateway) ?? 0);
+
     const isStranded = world.nowMs - (this.#ranMs.get(gateway) ?? 0) > strandedMsMax;
+    const isAwaited =
+      !isStranded && this.#awaited.get(gateway)?.has(host) === true && silentMs < arrivingMsMax;
+    if (isAwaited && world.nowMs - (this.#arrivedMs.get(gateway) ?? -Infinity) <= deadMsMax) return;
     if (!isStranded && !(this.#isInformed(gateway) && silentMs > deadMsMax)) return;
     this.deadChecks[isStranded ? 'stranded' : 'silent'] += 1;
     if (world.statusAt(observer, host) === 'passing')

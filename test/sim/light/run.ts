@@ -92,12 +92,14 @@ export async function runLightSeed({ seed, gateways, hosts }: LightRun): Promise
     'crashes with some of its hosts': (gateway) => {
       const some = hostsOf(gateway);
       some.slice(0, Math.ceil(some.length / 20)).forEach(kill);
+      judge.crashing(gateway);
       gateway.crash('simulated');
       fleet.queue.after(55_000, () => world.restart(gateway));
       return 60_000;
     },
     'restarts at once': (gateway) => {
       hostsOf(gateway).slice(0, 1).forEach(kill);
+      judge.crashing(gateway);
       gateway.crash('simulated');
       fleet.queue.after(rng.range(100, 3000), () => world.restart(gateway));
       return 15_000;

@@ -420,3 +420,20 @@ test.each(['stays away', 'restarts'])(
     ]);
   },
 );
+
+test.each([
+  ['a crowd of other hosts keeps a silent host passing', 700, 'passing'],
+  ['a trickle of other hosts does not keep a silent host passing', 5000, 'critical'],
+])("after a gateway's restart, %s", async (_, apartMs, status) => {
+  const world = await worldWith(3, 30);
+  const own = world.gateway(1);
+  const silent = must(world.hosts.find((host) => host.gateway === own));
+  silent.die();
+  own.crash('simulated');
+  world.restart(own);
+  for (let ms = 0; ms < 30_000; ms += apartMs) {
+    world.addHost(own.region, [own]).start();
+    await world.pass(apartMs);
+  }
+  expect(world.statusAt(own, silent)).toBe(status);
+});
