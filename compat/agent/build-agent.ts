@@ -20,6 +20,7 @@ import type { AgentPort, ControlPort, LogPort } from './agent-port.ts';
 import { selfFacts, type SelfOptions } from './self-info.ts';
 import { timedWrites } from './write-metrics.ts';
 import { addressesOf } from '../../src/io/host/lookup.ts';
+import { LastRun } from './last-run.ts';
 
 export interface BuildAgentOptions {
   /** Returns the current configuration, which a reload may have changed. */
@@ -116,10 +117,12 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     propose,
     ports: systemPorts,
   });
+  const lastRun = new LastRun(config());
   return {
     local,
     start: async () => {
-      await local.start();
+      await local.start(lastRun.outageMs);
+      lastRun.start();
       membership.start();
       if (!gossip.disableCoordinates) ownCoordinate.start();
     },
@@ -127,6 +130,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
       membership.stop();
       ownCoordinate.stop();
       await local.stop();
+      await lastRun.stop(fleet.self('lan').leaving);
     },
     metrics,
     propose: timed,

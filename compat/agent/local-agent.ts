@@ -121,8 +121,9 @@ export class LocalAgent implements LocalPort {
   /**
    * Loads services and checks from the store and the configuration, publishes them with the node, and starts the
    * checks. Rejects with a StartupError if a definition is invalid or the node cannot be registered.
+   * `outageMs`: see `LastRun`.
    */
-  async start(): Promise<void> {
+  async start(outageMs?: number): Promise<void> {
     const tls = readCheckTls(this.#options.config.checks.agentTls);
     if (!tls.ok) throw new StartupError(tls.error);
     this.#runner.agentTls = tls.value;
@@ -135,6 +136,7 @@ export class LocalAgent implements LocalPort {
       this.#options.log.warn({ check: register.key, why }, 'A stored check was dropped');
     }
     const { deletes } = this.#held.applyDefinitions(definitions.value);
+    if (outageMs !== undefined) this.#held.forgetResults(outageMs);
     this.#held.adoptTags();
     const outcome = await this.#propose(
       [],

@@ -18,6 +18,7 @@ import { missingService } from './error-texts.ts';
 import { IdMap } from './id-map.ts';
 import type { Source } from './agent-port.ts';
 import { checkDeletes, serviceDeletes, tokenKey, type RegisterDelete } from './agent-registers.ts';
+import { nsPerMs } from '../wire/go-duration.ts';
 
 /** What applying the configuration's definitions removed: registers to delete, and checks to stop. */
 export interface ReplacedEntries {
@@ -153,6 +154,22 @@ export class LocalState {
     for (const { check, token } of definitions.checks) this.putCheck(check, 'config', token);
     deletes.push(...[...wantedCheckIds].flatMap(checkDeletes));
     return { deletes, droppedChecks };
+  }
+
+  /**
+   * Drops the results that an outage of the agent has outdated: all but those of TTLs that are longer than the outage. As in Consul,
+   * a configured check then has its configured status, and a registered check is critical.
+   */
+  forgetResults(outageMs: number): void {
+    for (const [id, check] of [...this.checks.entries()]) {
+      const { definition, source } = check;
+      if (definition.ttlNs / nsPerMs > outageMs) continue;
+      const published = firstResult(
+        definition,
+        source === 'api' ? { status: 'critical', output: '' } : undefined,
+      );
+      this.checks.set(id, { ...check, published });
+    }
   }
 
   /** Takes over tags that were changed in the catalog, for services with EnableTagOverride. */

@@ -1,5 +1,6 @@
 import { eventReaches, type EventPlace, type UserEvent } from './user-event.ts';
 import { unpooled } from '../wire/unpooled.ts';
+import { SeenEvents } from './seen-events.ts';
 
 /** Topic that reads of the event list depend on. */
 export const eventsTopic = 'events';
@@ -22,6 +23,7 @@ export interface EventLogOptions {
 export class EventLog {
   readonly #options: EventLogOptions;
   readonly #ring: UserEvent[] = [];
+  readonly #seen = new SeenEvents();
   /** Lamport clock. As in Serf, it starts at 1 and is advanced before each use. */
   #clock = 1;
 
@@ -31,13 +33,14 @@ export class EventLog {
 
   /** Delivers an event to this gateway and all others. */
   fire(event: UserEvent): void {
-    const timed = { ...event, lTime: this.#clock + 1 };
+    const timed = { ...event, lTime: event.lTime || this.#clock + 1 };
     this.receive(timed);
     this.#options.tell?.(timed);
   }
 
-  /** Takes an event in. If its filters exclude this gateway, it only advances the clock. */
+  /** Takes an event in, once. If its filters exclude this gateway, it only advances the clock. */
   receive(given: UserEvent): void {
+    if (!this.#seen.add(given.id)) return;
     const event = { ...given, payload: unpooled(given.payload) };
     this.#clock = Math.max(this.#clock, event.lTime);
     this.#options.onReceived?.(event);

@@ -4,7 +4,7 @@ import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../http/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
-import { ownReadHeader } from '../light/protocol.ts';
+import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts';
 import { failure, nodeHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
@@ -167,6 +167,12 @@ export class GatewayProxy {
     } finally {
       signal.removeEventListener('abort', journey.cancel);
     }
+  }
+
+  /** Empty: there are none, or the gateway does not tell. */
+  async rollbacks(): Promise<NonNullable<Readiness['rollbacks']>> {
+    const answer = await this.get(`${agentsPath}ready`, '');
+    return answer?.status === 200 ? ((JSON.parse(answer.body) as Readiness).rollbacks ?? []) : [];
   }
 
   /** Without a token of its own a request would get the gateway's default token. */

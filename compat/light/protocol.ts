@@ -1,6 +1,7 @@
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { ResponseCount } from '../wire/response-counts.ts';
+import type { Rollback } from '../../src/state/migration/rollbacks.ts';
 
 // What a light agent and its gateway exchange, as JSON below `agentsPath`:
 //
@@ -65,6 +66,8 @@ export interface Readiness {
   readonly isSound?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
   readonly keepsNodes?: true;
+  /** The recent ones, for the agent's watches. Gateways of release 0.6 do not tell. */
+  readonly rollbacks?: readonly Rollback[];
 }
 
 /** The APIs of a region's gateways. */
@@ -129,7 +132,7 @@ export type Answer =
       /** The state in the request is not published yet, or not all of it: the next heartbeat repeats it. */
       readonly isPending: boolean;
       readonly events: readonly SentEvent[];
-      /** During a migration Consul has the events, and the agent forwards requests for their list. */
+      /** The gateway cannot deliver Consul's events, so the agent forwards requests for their list. */
       readonly eventsAtSource: boolean;
       /** During a migration heartbeats are to have `responses`. */
       readonly countsResponses?: true;

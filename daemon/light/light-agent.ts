@@ -37,6 +37,9 @@ import { openLightMetrics } from '../../compat/host/light-metrics.ts';
 import { lightCluster, lightSelf } from '../../compat/host/light-self.ts';
 import { remoteAliases } from '../../compat/host/remote-aliases.ts';
 import { GatewayList } from '../../compat/light/gateway-list.ts';
+import { LastRun } from '../../compat/agent/last-run.ts';
+import type { EventPlace } from '../../compat/events/user-event.ts';
+import { unwritableFile } from '../../migration/swap/agent-paths.ts';
 
 /** A light agent whose checks run. It publishes nothing before `attach`, and opens no port before `listen`. */
 export interface LightAgent extends RunningAgent {
@@ -58,6 +61,9 @@ export async function startLightAgent(
   options: GatewayOptions,
   placeholder = new Placeholder(options.config),
 ): Promise<RunningAgent> {
+  // The pid file is written after the attachment. Starts that kept failing there would keep the host passing.
+  const problem = unwritableFile('pid_file', options.config.pidFile);
+  if (problem !== undefined) throw new StartupError(problem);
   const agent = await openLightAgent(options, placeholder);
   // The ports first: a second agent on this host must not replace the node of the first.
   try {
@@ -88,6 +94,9 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     log.warn(plaintextProblem);
   }
   const gateway = gatewayFacts(() => config, store.nodeId, options.version);
+  let hasPorts = false;
+  /** The heartbeat that publishes a change returns events from before it. So their filters see the services from before it too. */
+  let publishedServices: EventPlace['services'] = [];
   const link: GatewayLink = new GatewayLink({
     gateways: new GatewayList({
       seeds: () => config.gateways,
@@ -104,8 +113,8 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     keptNode: placeholder,
     generation: store.generation,
     onEvent: (event) => {
-      if (events.list().every(({ id }) => id !== event.id))
-        events.receive({ ...event, payload: Buffer.from(event.payload, 'base64') });
+      // Until a swap takes the ports, Consul's agent gives the events to the host's programs.
+      if (hasPorts) events.receive({ ...event, payload: Buffer.from(event.payload, 'base64') });
     },
     onMoved: (move) => proxy.moved(move),
     ports: systemPorts,
@@ -133,7 +142,10 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
       try {
         const outcome = store.apply(command);
         // The agent finishes its change first. A registration is answered once publishing it was tried.
-        const answer = (): void => done(outcome);
+        const answer = (): void => {
+          publishedServices = [...local.services().values()];
+          done(outcome);
+        };
         queueMicrotask(() => void link.changed().then(answer));
       } catch (error) {
         const message = fatalDatabaseError(error) ?? `the database failed: ${String(error)}`;
@@ -160,7 +172,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     onDefect: (error) => logDefect(log, 'in a read', error),
   });
   const events = new EventLog({
-    here: () => ({ nodeName: gateway.nodeName, services: [...local.services().values()] }),
+    here: () => ({ nodeName: gateway.nodeName, services: publishedServices }),
     onChange: () => live.touch([eventsTopic]),
   });
   const { metrics, stop: stopMetrics } = openLightMetrics(() => config, link, log);
@@ -234,6 +246,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
       () => store.unsaved,
     ),
   };
+  const lastRun = new LastRun(config);
   let isAttaching = false;
   const stop = async (leaving: boolean): Promise<void> => {
     serving?.watches.stop();
@@ -249,6 +262,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     stopMetrics();
     await serving?.dns?.close();
     await local.stop();
+    await lastRun.stop(leaving);
     await serving?.http.close(stopGraceMs);
     isStopped = true;
     live.close();
@@ -256,10 +270,11 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     await placeholderLeft;
     store.close();
   };
-  await local.start().catch(async (error: unknown) => {
+  await local.start(lastRun.outageMs).catch(async (error: unknown) => {
     await stop(false);
     throw error;
   });
+  publishedServices = [...local.services().values()];
   tokens.onSet = () => void link.changed();
 
   return {
@@ -267,12 +282,14 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     tokens,
     attach: () => {
       placeholder.hold(log);
+      lastRun.start();
       isAttaching = true;
       link.start();
     },
     published: () => link.published(),
     get: (path, token) => proxy.get(path, token),
     listen: async () => {
+      hasPorts = true;
       const { view } = store;
       const http = openLightHttp({
         config,
@@ -294,7 +311,11 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
           usesCache: () => config.given.dns_config?.use_cache === true,
           responses: () => link.responses,
         });
-        serving = { http, dns, watches: new Watches(ownApi(http.serveForwarded), log) };
+        serving = {
+          http,
+          dns,
+          watches: new Watches(ownApi(http.serveForwarded), log, () => proxy.rollbacks()),
+        };
       } catch (error) {
         await http.close(0);
         throw error;

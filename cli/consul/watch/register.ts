@@ -8,6 +8,7 @@ import { jsonOf, unexpected, type Api } from '../../../compat/client/api.ts';
 import { startChild, type Child } from '../child.ts';
 import { addConsulCommand } from '../command.ts';
 import { viewOf, watchTypes, type View, type WatchFlags } from './views.ts';
+import { isSameAcrossStep, type Watched } from '../../../compat/watch/across-step.ts';
 
 export function registerWatch(program: Command): void {
   addConsulCommand<WatchFlags>(program, 'watch', {
@@ -89,7 +90,7 @@ class Changes {
   #index = '0';
   /** The last answer, as text and as data. */
   #answer: string | undefined;
-  #before: JsonValue | undefined;
+  #before: Watched | undefined;
 
   constructor(api: Api, view: View) {
     this.#api = api;
@@ -134,7 +135,8 @@ class Changes {
     if (answer === this.#answer) return undefined;
     this.#answer = answer;
     const before = this.#before;
-    this.#before = status === 404 ? null : jsonOf<JsonValue>(body);
-    return this.#view.shown(this.#before, before);
+    this.#before = { index, data: status === 404 ? null : jsonOf<JsonValue>(body) };
+    if (before !== undefined && (await isSameAcrossStep(before, this.#before))) return undefined;
+    return this.#view.shown(this.#before.data, before?.data);
   }
 }

@@ -5,6 +5,8 @@ import type { WatchConfig } from '../../config/resolve-watches.ts';
 import { parseJson, renderJson } from '../../wire/go-json.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
+import { isSameAcrossStep, type Watched } from '../../watch/across-step.ts';
+import type { Rollback } from '../../../src/state/migration/rollbacks.ts';
 
 /** The answer of this gateway's own API. */
 export interface OwnAnswer {
@@ -24,9 +26,11 @@ const retryMsMax = 180_000;
 export class Watches {
   readonly #ask: AskOwnApi;
   readonly #log: Logger;
+  readonly #rollbacks: () => Promise<readonly Rollback[]>;
   #running = new AbortController();
 
-  constructor(ask: AskOwnApi, log: Logger) {
+  constructor(ask: AskOwnApi, log: Logger, rollbacks: () => Promise<readonly Rollback[]>) {
+    this.#rollbacks = rollbacks;
     this.#ask = ask;
     this.#log = log;
   }
@@ -72,10 +76,16 @@ export class Watches {
     if (index === before?.index) return before;
     const answer = isAbsentKey ? { ok: true as const, value: null } : parseJson(text);
     if (!answer.ok) throw new Error(answer.error);
-    const json = `${renderJson(dataOf(watch.type, answer.value, before?.index))}\n`;
+    const data = dataOf(watch.type, answer.value, before?.index);
+    const now = { index, data, json: `${renderJson(data)}\n` };
+    if (
+      before !== undefined &&
+      (now.json === before.json || (await isSameAcrossStep(before, now, this.#rollbacks)))
+    )
+      return now;
     // A hash is no index: as in Consul, its handler gets 0.
-    if (json !== before?.json) await this.#tell(watch, json, waited === 'hash' ? '0' : index);
-    return { index, json };
+    await this.#tell(watch, now.json, waited === 'hash' ? '0' : index);
+    return now;
   }
 
   async #tell({ type, handler }: WatchConfig, json: string, index: string): Promise<void> {
@@ -89,7 +99,6 @@ export class Watches {
   }
 }
 
-interface Seen {
-  readonly index: string;
+interface Seen extends Watched {
   readonly json: string;
 }

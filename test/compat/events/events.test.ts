@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from '@jest/globals';
 import { EventLog } from '../../../compat/events/event-log.ts';
 import {
@@ -10,7 +11,7 @@ import {
 
 function event(over: Partial<UserEvent> = {}): UserEvent {
   return {
-    id: '3029911c-7812-8929-f590-cc0ef6f5a58c',
+    id: randomUUID(),
     name: 'deploy',
     payload: new Uint8Array(),
     nodeFilter: '',
