@@ -10,6 +10,7 @@ import { IntentLog } from './dual-write/intent-log.ts';
 import { PhaseInterceptor } from './routing/phase-interceptor.ts';
 import type { WritePauses } from './routing/write-pauses.ts';
 import type { PartsStatus } from './status.ts';
+import type { ConsulEvents } from './hosts/consul-events.ts';
 
 /** For so long after a request without a token, the status counts on more of them. */
 const anonymousMs = 60_000;
@@ -19,6 +20,7 @@ export interface ClientRequestsParts {
   readonly zones: () => Zones;
   /** Undefined: this gateway has no `migration.source`. */
   readonly sessions: SessionStrategy | undefined;
+  readonly events?: ConsulEvents | undefined;
 }
 
 /** The part of a migration that answers clients. Without `migration.source` it refuses what Consul would answer. */
@@ -31,7 +33,7 @@ export class ClientRequests implements MigrationPart {
   readonly dual: DualWriter | undefined;
   readonly #context: PartContext;
 
-  constructor(context: PartContext, { pauses, zones, sessions }: ClientRequestsParts) {
+  constructor(context: PartContext, { pauses, zones, sessions, events }: ClientRequestsParts) {
     const { gateway } = context;
     this.#context = context;
     this.intents = new IntentLog(gateway);
@@ -41,6 +43,7 @@ export class ClientRequests implements MigrationPart {
     this.interceptor = new PhaseInterceptor(context, {
       pauses,
       sessions,
+      events,
       dual: this.dual,
       usage: this.usage,
     });

@@ -74,6 +74,10 @@ import { openConsul } from './consul/consul.ts';
 import { ConsulIdentity } from './consul/cluster/consul-identity.ts';
 import { openNewHosts, type NewHost } from './operators/new-hosts.ts';
 import type { PartsStatus } from './status.ts';
+import type { EventLog } from '../compat/events/event-log.ts';
+import { serve } from './calls/calls.ts';
+import { calls } from './calls/table.ts';
+import { ConsulEvents } from './hosts/consul-events.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -109,6 +113,8 @@ export interface MigratorHost extends ShadowOptions {
   readonly version: string;
   /** The migration is loaded while the gateway already answers clients. Left out: while the gateway starts. */
   readonly isLate?: boolean;
+  /** Gets Consul's user events. Left out: nothing does. */
+  readonly events?: EventLog | undefined;
 }
 
 /** Makes the parts of a migration and connects them. Nothing runs before `start()`. */
@@ -167,7 +173,8 @@ export function openMigrator(
   const reading = hasConsul(context) ? context : undefined;
   const writing = writesToConsul(context) ? context : undefined;
   const sessions = writing && openSessionPairs(writing, () => pauses.pauseOf('kv', ''));
-  const requests = new ClientRequests(context, { pauses, zones, sessions });
+  const events = writing && host.events && new ConsulEvents(writing, host.events);
+  const requests = new ClientRequests(context, { pauses, zones, sessions, events });
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   if (requests.dual !== undefined) requests.dual.onRefreshed = (record) => bypass.refreshed(record);
@@ -180,6 +187,15 @@ export function openMigrator(
     openCatalogReverseReplication(writing, {
       isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
     });
+  serve(gateway, calls.exportNow, async ({ head, waitMs }) => {
+    await gateway.untilSeen(head.origin, head.seq, waitMs);
+    await exported?.sendNow(waitMs);
+  });
+  serve(
+    gateway,
+    calls.hearsHost,
+    ({ node }) => host.routeContext()?.lightAgents?.attachments.hears(node) === true,
+  );
   const shadow: Shadow = openShadow(context, host);
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {
@@ -321,10 +337,12 @@ export function openMigrator(
       report.start();
       rehearsals.start();
       cleanup.start();
+      events?.task.start();
       consulClients.start();
     },
     stop: async () => {
       pauses.releaseAll();
+      await events?.task.stop();
       await cleanup.stop();
       await consulClients.stop();
       rehearsals.stop();

@@ -56,6 +56,8 @@ export interface Interceptor {
   ): RouteResult | ProxiedRequest | undefined;
   /** Whether `intercept` is also called for this path, which is no endpoint here. The route then has the path ''. */
   proxiesUnknownPath?(path: string): boolean;
+  /** Whether Consul serves the list of events, because this gateway may not read them there. */
+  forwardsEvents?(): boolean;
   /** Whoever answers those paths checks their methods and tokens, so that is not done here. */
   readonly judgesRequests?: boolean;
   /** For those paths, as `Route.short`. */

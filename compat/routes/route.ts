@@ -16,12 +16,13 @@ export type Handler<Context = RouteContext> = (
 /**
  * What an endpoint is about. A migration routes each family in its own way:
  *
- * - `own`: this gateway itself, its agent and its fleet: never forwarded;
+ * - `own`: this gateway itself, its agent and its fleet;
  * - `locks`: sessions with their keys, for the UI;
  * - `snapshot`: an archive of the whole datacenter;
  * - `query`: prepared queries, which move with the catalog;
  * - `acl`: access control lists, which move last;
- * - `rest`: the datacenter as a whole (events …).
+ * - `event`: user events, which reach the agents of both sides;
+ * - `rest`: the datacenter as a whole, such as its leader.
  */
 export type Family =
   | 'kv'
@@ -33,6 +34,7 @@ export type Family =
   | 'locks'
   | 'snapshot'
   | 'acl'
+  | 'event'
   | 'rest';
 
 /**

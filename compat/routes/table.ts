@@ -62,7 +62,8 @@ export const routeTable: readonly Route[] = [
   // ACLs have their own completeness, and ask all gateways before a 404. Their results are checked by `Read.scope`.
   ...section('acl', null, aclAuthMethodRoutes, aclBindingRuleRoutes, aclLegacyRoutes, aclLoginRoutes),
   ...section('acl', null, aclPolicyRoutes, aclRoleRoutes, aclSystemRoutes, aclTokenRoutes),
-  ...section('rest', null, eventRoutes, operatorRoutes, refusedRoutes, statusRoutes),
+  ...section('event', null, eventRoutes),
+  ...section('rest', null, operatorRoutes, refusedRoutes, statusRoutes),
   ...section('own', null, agentCheckRoutes, agentClusterRoutes, agentHealthRoutes, agentObserveRoutes),
   ...section('own', null, agentRefusedRoutes, agentSelfRoutes, agentServiceRoutes, agentTokenRoutes),
   ...section('own', null, aclTakeOverRoutes, fleetStatusRoutes, readinessRoutes, keyringRoutes),

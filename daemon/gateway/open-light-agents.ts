@@ -68,7 +68,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     datacenter: config.datacenter,
     problem: () => problemOf(fleet),
     coordinate: () => (config.gossip.disableCoordinates ? undefined : ownCoordinate(fleet)),
-    eventsAtSource: () => interceptor.proxiesUnknownPath?.('/v1/event/list') === true,
+    eventsAtSource: () => interceptor.forwardsEvents?.() === true,
     isConsulOff: parts.isConsulOff,
     claimName: parts.claimName,
     responses: () => interceptor.responses(),

@@ -79,6 +79,7 @@ export function openMigration(parts: MigrationOptions): Migration {
       responses: () => running?.interceptor.responses(),
       intercept: (...asked) => running?.interceptor.intercept(...asked),
       proxiesUnknownPath: (path) => running?.interceptor.proxiesUnknownPath?.(path) === true,
+      forwardsEvents: () => running?.interceptor.forwardsEvents?.() === true,
       observerOf: (...asked) => running?.interceptor.observerOf?.(...asked),
     },
     access: {

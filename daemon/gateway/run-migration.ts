@@ -18,6 +18,7 @@ import type { Leadership as GroupLeadership } from '../../src/node/groups/group-
 import type { Replica } from '../../src/node/replica/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
+import type { EventLog } from '../../compat/events/event-log.ts';
 
 export interface MigrationParts {
   readonly settings: MigrationSettings;
@@ -27,6 +28,8 @@ export interface MigrationParts {
   readonly metrics: Metrics;
   readonly log: Log;
   readonly keepBody: GatewayPort['keepBody'];
+  /** See `MigratorHost`. */
+  readonly events?: EventLog;
   /** What routes are called with; undefined while the gateway is not put together yet. */
   readonly routeContext: () => RouteContext | undefined;
   /** Undefined: the state is in memory, and so is evidence. */
@@ -72,6 +75,7 @@ export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMi
     store: parts.dataDir === undefined ? undefined : evidenceFile(join(parts.dataDir, 'evidence.json')),
     version: parts.gateway.version,
     secret: parts.secret,
+    events: parts.events,
     isLate,
   });
   return {

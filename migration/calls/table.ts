@@ -409,6 +409,20 @@ export const calls = {
     reply: z.object({ count: z.number(), names: z.array(z.string()) }).nullable(),
     limitMs: () => 1000,
   }),
+  /** Waits until the copier has sent Consul what hosts have published up to this place in a log. */
+  exportNow: call({
+    topic: 'export-now',
+    request: z.object({ head: logPosition, waitMs }),
+    reply: nothing,
+    limitMs: waitAndMargin,
+  }),
+  /** Whether a light agent sends its heartbeats to the called gateway. */
+  hearsHost: call({
+    topic: 'hears-host',
+    request: z.object({ node: z.string() }),
+    reply: z.boolean(),
+    limitMs: () => 1000,
+  }),
   /** Creates the node of a new host at Consul. Null: it has its own name there. Otherwise the reason why not. */
   claimHostName: call({
     topic: 'claim-host-name',

@@ -4,7 +4,7 @@ import type { Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
 import type { Peers } from '../fleet/peers.ts';
-import { missingHostRights } from '../reverse/rights.ts';
+import { missingEventRights, missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
@@ -37,6 +37,8 @@ export interface HostFacts {
     /** What Consul shows for the light agent: ids of services, and the status of checks by id. */
     readonly services: readonly string[];
     readonly checks: Readonly<Record<string, string>>;
+    /** Whether the gateways can deliver Consul's events. Those of release 0.6 cannot, and do not tell. */
+    readonly readsEvents?: boolean;
     /** What `-keep-node` needs to know. Gateways of release 0.5 do not tell. */
     readonly keeping?: {
       /** Of Consul's node of this name. Empty: there is none. */
@@ -52,14 +54,16 @@ export async function readHostFacts(
   peers: Pick<Peers, 'list'>,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
-  const [agent, shown, sessions, lightSessions, missingRights, missingToKeep] = await Promise.all([
-    readSourceNode(consul, node),
-    readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
-    readSessionNames(consul, node),
-    readSessionNames(consul, nameAtConsul(gateway.view, node)),
-    missingHostRights(consul, gatewayNodePrefix + node, services),
-    missingHostRights(consul, node, services),
-  ]);
+  const [agent, shown, sessions, lightSessions, missingRights, missingToKeep, missingForEvents] =
+    await Promise.all([
+      readSourceNode(consul, node),
+      readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
+      readSessionNames(consul, node),
+      readSessionNames(consul, nameAtConsul(gateway.view, node)),
+      missingHostRights(consul, gatewayNodePrefix + node, services),
+      missingHostRights(consul, node, services),
+      missingEventRights(consul),
+    ]);
   const phase = phases.catalog?.phase ?? null;
   if (
     agent === undefined ||
@@ -97,6 +101,7 @@ export async function readHostFacts(
       missingRights,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
+      readsEvents: missingForEvents?.length === 0,
       keeping: { nodeId: own.id, problems },
     },
   };

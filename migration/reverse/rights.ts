@@ -11,7 +11,7 @@ interface Right {
   readonly rule: string;
   readonly Resource: string;
   readonly Segment: string;
-  readonly Access: 'write' | 'write-prefix';
+  readonly Access: 'read' | 'write' | 'write-prefix';
 }
 
 function needed(of: MigrationKind, prefix: string): readonly Right[] {
@@ -58,6 +58,13 @@ export function missingHostRights(
   return missing(consul, [
     write('node', node),
     ...services.slice(0, 63).map((name) => write('service', name)),
+  ]);
+}
+
+/** The same for delivering Consul's events. */
+export function missingEventRights(consul: Consul): Promise<readonly string[] | undefined> {
+  return missing(consul, [
+    { rule: 'event_prefix "" { policy = "read" }', Resource: 'event', Segment: '', Access: 'read' },
   ]);
 }
 

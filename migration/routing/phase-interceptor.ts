@@ -51,6 +51,8 @@ import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import { OtherDatacenters } from '../fleet/other-datacenters.ts';
 import { GlobalAclWrites } from './global-acl-writes.ts';
 import { isBehindSource } from '../consul/read/source-datacenters.ts';
+import type { ConsulEvents } from '../hosts/consul-events.ts';
+import { HostRouter } from './host-router.ts';
 
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -59,6 +61,7 @@ export interface PhaseInterceptorParts {
   readonly dual: DualWriter | undefined;
   /** Routes `/v1/session/*`. Undefined: this gateway has no `migration.source`. */
   readonly sessions: SessionStrategy | undefined;
+  readonly events?: ConsulEvents | undefined;
 }
 
 const notHeard =
@@ -80,6 +83,7 @@ export class PhaseInterceptor implements Interceptor {
   readonly #source: SourcePass;
   readonly #catalog: CatalogRouter;
   readonly #queries: QueryRouter;
+  readonly #hosts: HostRouter;
   readonly #datacenters: DatacenterRouter;
   readonly #others: OtherDatacenters;
   readonly #globalAcls: GlobalAclWrites;
@@ -111,6 +115,7 @@ export class PhaseInterceptor implements Interceptor {
     this.keys = new KeyRouter(context, shared);
     this.#catalog = new CatalogRouter(context, shared);
     this.#datacenters = new DatacenterRouter(context, source);
+    this.#hosts = new HostRouter(context, source, parts.events);
     this.#queries = new QueryRouter(context, shared);
   }
 
@@ -159,6 +164,10 @@ export class PhaseInterceptor implements Interceptor {
     return this.#source.decidesAny && this.#context.proxy !== undefined && path.startsWith('/v1/');
   }
 
+  forwardsEvents(): boolean {
+    return this.#hosts.forwardsEvents;
+  }
+
   get isIdle(): boolean {
     const { phases } = this.#context;
     return phases.rules.length === 0 && phases.known;
@@ -181,9 +190,9 @@ export class PhaseInterceptor implements Interceptor {
     const isAboutKeys = family === 'kv' || family === 'txn';
     if (isTrial(this.#context) && !isAboutKeys && !route.path.startsWith('/v1/grapevine/'))
       return this.#source.pass(asked, this.#rulesOfRead(request, route));
-    if (family === 'own') return undefined;
+    if (family === 'own') return this.#hosts.own(asked);
     if (!phases.known) return failure(500, notHeard);
-    if (request.token === '' && family !== 'rest')
+    if (request.token === '' && family !== 'rest' && family !== 'event')
       this.lastTokenlessMs = this.#context.gateway.clock.monoMs();
     if (route.path === '/v1/catalog/datacenters') return this.#datacenters.list(asked);
     if (isOtherDatacenter(request, context)) {
@@ -209,6 +218,8 @@ export class PhaseInterceptor implements Interceptor {
         return this.#snapshot(asked);
       case 'acl':
         return this.#acl(asked);
+      case 'event':
+        return this.#hosts.event(asked);
       case 'rest':
         return this.#source.passUnruled(asked);
     }

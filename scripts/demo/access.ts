@@ -22,6 +22,7 @@ export const rightsOfGateways = `
   service_prefix "" { policy = "read" }
   session_prefix "" { policy = "write" }
   agent_prefix "" { policy = "read" }
+  event_prefix "" { policy = "read" }
   acl = "read"
 `;
 

@@ -5,5 +5,6 @@ service_prefix "" { policy = "write" }
 session_prefix "" { policy = "write" }
 query_prefix ""   { policy = "write" }
 agent_prefix ""   { policy = "read" }
+event_prefix ""   { policy = "read" }
 operator = "read"
 acl      = "read"

@@ -57,6 +57,8 @@ export interface CatalogReverseReplication extends MigrationPart {
    * What Consul refuses is in `state().problem`. `isCompared`: every exported node is read at Consul first.
    */
   drained(waitMs: number, isCompared?: boolean): Promise<boolean>;
+  /** Sends what has changed without the usual delay, for a client that waits. It does not wait for a Consul that fails or lags. */
+  sendNow(waitMs: number): Promise<void>;
   /** Consul has received every deregistration below this index. */
   readonly toldThrough: number;
 }
@@ -109,8 +111,12 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   /** Since when Consul may lack a change that the next round sends, and one that the present round sends. */
   #behindMs: number | undefined;
   #sendingMs: number | undefined;
-  /** How many rounds have begun. */
+  /** How many rounds have begun, and when the last one did. */
   #rounds = 0;
+  #begunMs = 0;
+  /** The last round that has ended, and the last one that a client waits for. */
+  #ended = 0;
+  #hurried = 0;
   /** The last round after which Consul had everything. */
   #complete = 0;
   toldThrough = 0;
@@ -121,7 +127,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     this.#task = new Task(context.gateway.clock, { round: () => this.#roundIfDue(), retryMs });
     this.#entries = new SourceEntries(context, context.consul);
     this.#queries = new QueryExport(context, this.#entries);
-    this.#nodes = new NodeExport(context.gateway.view, this.#entries);
+    this.#nodes = new NodeExport(context, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
   }
 
@@ -205,6 +211,17 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     return this.#complete >= awaited.round;
   }
 
+  async sendNow(waitMs: number): Promise<void> {
+    const { clock } = this.#context.gateway;
+    const isStuck = this.#ended < this.#rounds && clock.monoMs() - this.#begunMs > waitMs;
+    if (this.#problem !== undefined || isStuck) return;
+    const round = this.#rounds + (this.#behindMs === undefined ? 0 : 1);
+    this.#hurried = round;
+    if (round > this.#rounds) this.#soon(0);
+    await until(clock, () => this.#ended >= round, waitMs);
+    if (this.#hurried === round) this.#hurried = 0;
+  }
+
   #soon(ms = settleMs): void {
     this.#again = true;
     // Later changes do not postpone a round that is already scheduled.
@@ -228,9 +245,12 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   #pauseMs(): number {
     if ([...this.#awaited].some(({ round }) => round > this.#complete))
       return this.#problem === undefined ? 0 : waitedRetryMs;
-    if (this.#again) return settleMs;
+    if (this.#again) return this.#hurried > this.#ended ? 0 : settleMs;
     if (this.#problem !== undefined) return retryMs;
-    return Math.min(verifyMs, Math.max(settleMs, this.#entries.refusals.dueInMs));
+    return Math.min(
+      verifyMs,
+      Math.max(settleMs, Math.min(this.#entries.refusals.dueInMs, this.#nodes.dueInMs)),
+    );
   }
 
   /** Another copier may register something else meanwhile. */
@@ -265,6 +285,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     const before = this.#behindMs;
     const highestIndex = this.#context.gateway.view.highestIndex();
     this.#rounds += 1;
+    this.#begunMs = this.#context.gateway.clock.monoMs();
     const round = this.#rounds;
     try {
       const open = this.#context.openGateways.names();
@@ -291,6 +312,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
       this.#behindMs = before ?? this.#behindMs;
     }
     this.#sendingMs = undefined;
+    this.#ended = round;
   }
 
   /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */

@@ -5,9 +5,15 @@ import { lightAgentNames } from '../../ports/names-here.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import { changedNode, changedNodeNames, lightAgentNode, type WantedNode } from '../rules/wanted-nodes.ts';
 import type { SourceEntries } from './source-entries.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
+import type { ConsulContext } from '../../ports/parts.ts';
+import { yieldToAgent } from './returned-agents.ts';
+import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 
 /** Nodes that one round compares with Consul, so that a change does not wait behind thousands. */
 const comparedPerRound = 50;
+/** So many failed hosts are looked up at Consul in turn, at this interval, to find those on which Consul's agent is back. */
+const [failedPerLook, failedLookMs] = [10, 5000];
 
 /** Whether a row of the catalog was written at the gateways. Undefined: Consul owns the catalog, and only light agents are exported. */
 export type IsChanged = ((row: Row) => boolean) | undefined;
@@ -18,6 +24,7 @@ export type IsChanged = ((row: Row) => boolean) | undefined;
  * of a backlog. All names are in lower case.
  */
 export class NodeExport {
+  readonly #context: ConsulContext;
   readonly #view: ReadView;
   readonly #entries: SourceEntries;
   readonly #changed = new Set<string>();
@@ -27,9 +34,21 @@ export class NodeExport {
   /** The nodes of which Consul refuses an entry. */
   readonly #refused = new Set<string>();
 
-  constructor(view: ReadView, entries: SourceEntries) {
-    this.#view = view;
+  /** The failed hosts, beginning with the one that was looked up longest ago. */
+  readonly #failed = new Set<string>();
+  #lookedMs = -Infinity;
+
+  constructor(context: ConsulContext, entries: SourceEntries) {
+    this.#context = context;
+    this.#view = context.gateway.view;
     this.#entries = entries;
+  }
+
+  /** When a round is needed although nothing has changed. */
+  get dueInMs(): number {
+    return this.#failed.size === 0
+      ? Infinity
+      : this.#lookedMs + failedLookMs - this.#context.gateway.clock.monoMs();
   }
 
   get hasBacklog(): boolean {
@@ -51,7 +70,8 @@ export class NodeExport {
 
   /** Another gateway does the export now. */
   forget(): void {
-    for (const names of [this.#changed, this.#backlog, this.#known, this.#refused]) names.clear();
+    for (const names of [this.#changed, this.#backlog, this.#known, this.#refused, this.#failed])
+      names.clear();
   }
 
   /** Consul has owned the external nodes meanwhile. */
@@ -83,6 +103,9 @@ export class NodeExport {
       ...this.#refused,
       ...[...this.#backlog].slice(0, comparedPerRound),
     ]);
+    const isDue = this.#failed.size === 0 || this.dueInMs <= 0;
+    if (isDue) this.#lookedMs = this.#context.gateway.clock.monoMs();
+    const toLookUp = isDue ? [...this.#failed].slice(0, failedPerLook) : [];
     await someAtOnce([...names], async (name) => {
       this.#changed.delete(name);
       const isCompared = this.#backlog.delete(name);
@@ -93,11 +116,28 @@ export class NodeExport {
           if (!isCompared) this.#backlog.add(name);
           this.#refused.add(name);
         }
+        if (this.#hasFailed(name) && !this.#failed.has(name)) {
+          this.#failed.add(name);
+          toLookUp.push(name);
+        }
       } catch (error) {
         (isCompared ? this.#backlog : this.#changed).add(name);
         throw error;
       }
     });
+
+    await someAtOnce(toLookUp, (name) => this.#lookForAgent(name, isChanged));
+  }
+
+  #hasFailed(name: string): boolean {
+    return isAttachedNode(this.#view, name) && serfHealth(this.#view, name)?.status === 'critical';
+  }
+
+  async #lookForAgent(name: string, isChanged: IsChanged): Promise<void> {
+    this.#failed.delete(name);
+    if (!this.#hasFailed(name)) return;
+    this.#failed.add(name);
+    if (isChanged === undefined) await yieldToAgent(this.#context, name);
   }
 
   /** Returns whether Consul has taken everything. */

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { keptWrite } from '../rules/kept-node.ts';
+import { hasLiveAgent, keptWrite, type KeptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isFleetReading, nodeCreation, nodeRemoval } from '../rules/own-name.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
@@ -16,6 +16,7 @@ import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+import { isHeard } from './returned-agents.ts';
 
 /** In place of a version: Consul lacks the entry. */
 const lacking = '';
@@ -185,7 +186,7 @@ export class SourceEntries {
       found = await this.#readIfShown(host.name);
     }
     if (found === undefined) throw new Error(`node ${host.name} cannot be read at Consul`);
-    const { wanted, problem: why } = keptWrite(host, found, this.#openGateways.names());
+    const { wanted, problem: why } = await this.#allowedWrite(host, found);
     const what = `node ${host.name}`;
     if (why === undefined) this.refusals.delete(name);
     else if (
@@ -198,6 +199,14 @@ export class SourceEntries {
     this.#note(wanted, found);
     const isSent = await this.#send(wanted);
     return (!removesExtras || (await this.#removeExtras(wanted, found))) && isSent && why === undefined;
+  }
+
+  /** A host stays passing for a while after its light agent has gone, so that alone does not allow replacing an agent's entries. */
+  async #allowedWrite(host: WantedNode, found: NodeReading): Promise<KeptWrite> {
+    const write = keptWrite(host, found, this.#openGateways.names());
+    return write.wanted !== undefined && hasLiveAgent(found) && !(await isHeard(this.#gateway, host.name))
+      ? { problem: "Consul's agent has the node, and no light agent of that name is attached" }
+      : write;
   }
 
   /**

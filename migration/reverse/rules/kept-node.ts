@@ -6,7 +6,7 @@ import { isFleetReading, nameTakenText } from './own-name.ts';
 import type { WantedNode } from './wanted-nodes.ts';
 
 // The node of a host that was swapped with -keep-node is a member of Consul, and others can have its name or take it over. So it is
-// read before every write, and is never created or removed by a gateway.
+// read before every write, and no gateway creates it. Only force-leave removes it.
 //
 // `grapevine-health` marks the node as the light agent's. Consul's own agent removes that check when it is back.
 
@@ -20,6 +20,20 @@ export function otherOwner({ node, hasOwnName }: WantedNode, found: NodeReading)
   if (id === '' || id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
     return `Consul's node of this name has the ID ${JSON.stringify(id)}, and is another host's: rename one of them, or remove the one that is gone with force-leave`;
   return found.services.has('consul') ? "Consul's node of this name is a server: rename the host" : undefined;
+}
+
+/**
+ * Whether the node is a live member, and Consul's own agent was the last to write it. That also holds from a swap until its first
+ * export. A placeholder that joins gets a node without tagged addresses, because only an agent's sync adds those.
+ */
+export function hasLiveAgent({ node, checks }: NodeReading): boolean {
+  const addresses = node?.raw['TaggedAddresses'];
+  return (
+    checks.get('serfHealth')?.raw['Status'] === 'passing' &&
+    !checks.has(gatewayHealthCheck) &&
+    isJsonObject(addresses) &&
+    Object.keys(addresses).length > 0
+  );
 }
 
 export interface KeptWrite {

@@ -47,6 +47,8 @@ import {
 } from '../../support/real-consul.ts';
 import { apiRequest } from '../../support/state.ts';
 import { until } from '../../support/until.ts';
+import { serve } from '../../../migration/calls/calls.ts';
+import { calls } from '../../../migration/calls/table.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'grapevine-placeholder-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
@@ -157,6 +159,7 @@ describeRealConsul('a placeholder', () => {
   ): Promise<string | undefined> {
     const gateway = new LiveGateway();
     await attach(gateway, 1, name, nodeId);
+    serve(gateway, calls.hearsHost, () => state === 'alive');
     const health = failedHealth(must(attachedHealth(gateway.view, name)));
     if (state === 'dead') await gateway.propose({ kind: 'attached-node', op: 'fail', health });
     const openGateways = { names: () => open, onChange: () => () => undefined };

@@ -212,8 +212,9 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     await gateway.propose({ kind: 'attached-node', op: 'fail', health });
     await untilAtSource('/v1/health/service/light?passing', (text) => !text.includes('"grapevine-h7"'));
     expect(await exported.drained(20_000)).toBe(true);
-    // One for each of its checks.
-    expect(ask.mock.calls.map(([{ path }]) => path)).toEqual([
+    // One for each of its checks, and a look whether Consul's agent is back, which is repeated every few seconds.
+    const look = ['/v1/catalog/node/h7?consistent', '/v1/health/node/h7?consistent'];
+    expect(ask.mock.calls.map(([{ path }]) => path).filter((path) => !look.includes(path))).toEqual([
       '/v1/catalog/register',
       '/v1/catalog/register',
     ]);

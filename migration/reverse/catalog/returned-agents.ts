@@ -1,0 +1,33 @@
+// Consul's agent can return to a host without the gateways' knowledge: by an undo while they are down, or with a rebuilt machine.
+// The gateways then still have the node of the light agent, which must neither overwrite nor hide the node of Consul's agent.
+
+import { attachedHealth } from '../../../src/state/catalog/attached-nodes.ts';
+import { serfHealth } from '../../../src/state/catalog/find-check.ts';
+import { generationOf } from '../../../src/state/catalog/own-node-version.ts';
+import { askAll, liveGateways, olderAmong } from '../../calls/calls.ts';
+import { calls } from '../../calls/table.ts';
+import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
+import type { GatewayPort } from '../../ports/gateway-port.ts';
+import type { ConsulContext } from '../../ports/parts.ts';
+import { hasLiveAgent } from '../rules/kept-node.ts';
+
+/** Whether some gateway gets the heartbeats of a light agent. One of release 0.6 cannot tell, and is taken to get them. */
+export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const asked = liveGateways(gateway).map(async (member) => {
+      const answers = await askAll(gateway, [member], calls.hearsHost, { node });
+      if (answers.some((each) => each.ok && each.reply) || olderAmong(answers).length > 0) resolve(true);
+    });
+    void Promise.all(asked).then(() => resolve(false));
+  });
+}
+
+/** Removes the node of a failed light agent if Consul has a live agent of that name. Replication then copies Consul's node. */
+export async function yieldToAgent({ gateway, consul }: ConsulContext, node: string): Promise<void> {
+  const { view, log } = gateway;
+  const health = attachedHealth(view, node);
+  if (health === undefined || !isNodeNameMirrored(node)) return;
+  if (!hasLiveAgent(await consul.reader.node(node)) || serfHealth(view, node)?.status !== 'critical') return;
+  log.info({ node }, "Consul's agent runs on the host of a failed light agent, and has its node again");
+  await gateway.propose({ kind: 'attached-node', op: 'remove', node, generation: generationOf(health) });
+}
