@@ -19,6 +19,8 @@ users=$kept/user.conf
 bound=/run/grapevine-bound-units
 no_restart=/run/systemd/system/consul.service.d/zz-grapevine-swap.conf
 facts=/run/grapevine-consul-unit
+stand_in=/run/systemd/system.control/consul.service
+directories=/etc/systemd/system/$agent.d/consul-runtime-directory.conf
 
 consul() { systemctl show --value --property="$1" consul.service; }
 stand_in_runs() { grep -qsx sleep "/proc/$(consul MainPID)/comm"; }
@@ -30,7 +32,10 @@ replace() {
 
 # Units in the directory $1 win over those in /etc.
 generate() {
-  [ -L $swapped ] || return 0
+  if [ ! -L $swapped ]; then
+    rm -f $stand_in
+    return
+  fi
   cd "$1"
   mkdir -p consul.service.d $agent.d
   # No here-document: at boot the shell may have no place for its temporary file.
@@ -47,6 +52,8 @@ StartLimitIntervalSec=0
 ExecStartPre=/bin/systemctl is-active --quiet $agent
 ExecStart=/bin/sleep infinity
 ExecReload=/bin/systemctl reload $agent" >consul.service
+  # `systemctl enable` refuses a generated unit, and accepts this copy, which wins over it.
+  replace $stand_in 644 <consul.service || echo "cannot write $stand_in, so systemctl enable consul fails" >&2
   for file in /etc/systemd/system/consul.service.d/*.conf /run/systemd/system/consul.service.d/*.conf \
     /usr/local/lib/systemd/system/consul.service.d/*.conf /usr/lib/systemd/system/consul.service.d/*.conf \
     /lib/systemd/system/consul.service.d/*.conf; do
@@ -73,14 +80,26 @@ note_bound_units() {
   done >$bound
 }
 
+# The agent's socket or pid file may be in the RuntimeDirectory of Consul's unit, so the light agent's unit gets the same one.
+# It fails for a directory of another owner, which systemd would change.
+share_directories() {
+  [ -n "$(consul RuntimeDirectory)" ] || return 1
+  case $(consul User):$(consul Group) in consul: | consul:consul) ;; *) return 1 ;; esac
+  printf '[Service]\nRuntimeDirectory=%s\nRuntimeDirectoryMode=%s\nRuntimeDirectoryPreserve=yes\n' \
+    "$(consul RuntimeDirectory)" "$(consul RuntimeDirectoryMode)" | replace $directories 644
+}
+
 # `swap -keep-node` kills Consul's agent. systemd would start it again, and restart the units that require it. The swap checks
 # this, and reads the file $facts where it may not ask systemd.
 prevent_restart() {
-  [ "$(consul MainPID)" != 0 ] || return 0
-  printf '[Service]\nRestartPreventExitStatus=SIGKILL\n' | replace $no_restart 644
+  {
+    printf '[Service]\nRestartPreventExitStatus=SIGKILL\n'
+    if share_directories; then echo RuntimeDirectoryPreserve=yes; fi
+  } | replace $no_restart 644
   systemctl daemon-reload
   {
-    systemctl show --property=MainPID,Restart,RestartPreventExitStatus consul.service
+    systemctl show --property=MainPID,Restart,RestartPreventExitStatus,FragmentPath,DropInPaths,NeedDaemonReload \
+      --property=RuntimeDirectory,RuntimeDirectoryPreserve consul.service
     echo "BoundBy=$(tr '\n' ' ' <$bound)"
   } | replace $facts 644
 }

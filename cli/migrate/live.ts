@@ -19,6 +19,7 @@ import { bypassLines } from './bypass-text.ts';
 import { datacenterLines } from './datacenters-text.ts';
 import type { StatusBody } from '../../migration/status.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
+import { outsideWatchersText } from '../../migration/swap/swap-order.ts';
 
 // The commands that move a live Consul: operators order them of a running gateway, over its HTTP API.
 
@@ -162,6 +163,8 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
       const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
       if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
         console.log(`Warning: ${closeConnectionsText}`);
+      if (flags.json !== true && (phase === 'shadow' || phase === 'local-reads'))
+        console.log(`Warning: ${outsideWatchersText}`);
       // A step to local-reads may be a rollback, which must not wait for a report.
       if (flags.json !== true && (phase === 'cutover' || (phase === 'local-reads' && dryRun === true)))
         await warnOfUnserved(flags);

@@ -17,6 +17,9 @@ import { missingFile, startProblem } from '../gateway/start-problem.ts';
 import { openLightAgent, startLightAgent } from '../light/light-agent.ts';
 import { missingNodeText, plainSwapText, reconnectText } from '../../migration/swap/swap-order.ts';
 import { interruptible, wholeStep } from '../../compat/client/interrupt.ts';
+import { debugConfig } from '../../compat/agent/debug-config.ts';
+import { gatewayFacts } from '../gateway/gateway-facts.ts';
+import { packageVersion } from '../package-version.ts';
 
 export interface SwapOptions extends TokenFlags {
   readonly dryRun?: boolean;
@@ -53,6 +56,11 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
     tokens,
     agent,
     gateways: new Gateways(config),
+    settings: () =>
+      debugConfig(
+        config,
+        gatewayFacts(() => config, nodeIdOf(config), packageVersion()),
+      ),
     startProblems: async () => [
       sqliteProblem(),
       await notifyProblem(process.env),
@@ -76,14 +84,16 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   }
   if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   const placeholder = new Placeholder(config);
-  // Before anything else: without it, Consul ends the host's sessions within seconds.
-  if (!isConsulRunning && !dryRun) placeholder.holdWhileStarting();
+  if (!isConsulRunning && !dryRun) placeholder.assertOwner();
+
   if (!isConsulRunning && isSwapped(config)) {
     return dryRun
       ? done('This host is swapped already. Its light agent does not run.')
       : runAgent(config, (started) => startLightAgent(started, placeholder));
   }
 
+  // An interrupted swap has killed Consul's agent. Without the placeholder, Consul ends the host's sessions within seconds.
+  if (!isConsulRunning && !dryRun) placeholder.holdWhileStarting();
   const inspection = await inspect(sides, isConsulRunning ? await agent.identify() : undefined, {
     keepsNode: isConsulRunning ? keepNode : placeholder.isKept,
     isDryRun: dryRun,
@@ -107,11 +117,15 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
   if (!passes([...findings, ...notes], isForced)) return refuse();
   const { services, checks } = inspection.host;
   const moving = `${plural(services.length, 'service')} and ${plural(checks.length, 'check')}`;
-  if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
   if (consul !== undefined) {
-    const problem = await placeholder.prepare(consul.program, nodeIdOf(config));
+    const id = nodeIdOf(config);
+    const problem = await (dryRun
+      ? Placeholder.tryOut(config, consul.program, id)
+      : placeholder.prepare(consul.program, id));
     if (problem !== undefined && !passes([cannotKeep(problem)], isForced)) return refuse();
-  } else if (!placeholder.isKept || isConsulRunning) await placeholder.remove();
+  }
+  if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
+  if (consul === undefined && (!placeholder.isKept || isConsulRunning)) await placeholder.remove();
   if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
   // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
   setInterval(() => undefined, 60_000);
@@ -144,7 +158,8 @@ function done(text: string): number {
 /** Prints the findings, and returns whether the command may go on. */
 function passes(findings: readonly Finding[], isForced: boolean): boolean {
   const labels = { blocks: 'Error', loses: isForced ? 'Forced' : 'Loss', note: 'Warning' };
-  for (const { level, text } of findings) console.error(terminalText(`${labels[level]}: ${text}`));
+  for (const { level, text } of findings)
+    for (const line of `${labels[level]}: ${text}`.split('\n')) console.error(terminalText(line));
   if (!stops(findings, isForced)) return true;
   console.error(`Nothing was changed.${stops(findings, true) ? '' : ' To accept the losses, add -force.'}`);
   return false;

@@ -1,10 +1,10 @@
-import { existsSync, readdirSync, readlinkSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { BlockList, isIPv6 } from 'node:net';
 import { endianness } from 'node:os';
 import { basename, isAbsolute } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { argumentsOf, outputOf, processIds, statusOf, textOf } from './processes.ts';
+import { argumentsOf, openFiles, outputOf, processIds, statusOf, textOf } from './processes.ts';
 
 // The process of Consul's agent, and what would happen if it were killed.
 
@@ -61,27 +61,13 @@ function gossipSockets({
     });
 }
 
-/** Undefined: they are hidden. */
-function openFiles(pid: number): readonly string[] | undefined {
-  const target = (file: string): string => {
-    try {
-      return readlinkSync(`/proc/${pid}/${file}`);
-    } catch {
-      return '';
-    }
-  };
-  try {
-    return target('exe') === '' ? undefined : readdirSync(`/proc/${pid}/fd`).map((fd) => target(`fd/${fd}`));
-  } catch {
-    return undefined;
-  }
-}
-
 export interface Supervision {
   /** What would, or might, start a killed agent again. */
   readonly restarter?: string;
   /** Running units that stop with the agent. */
   readonly bound: readonly string[];
+  /** The agent's unit, with the directories that systemd deletes when the agent ends. */
+  readonly unit?: { readonly name: string; readonly deleted: readonly string[] };
 }
 
 const supervisors: ReadonlySet<string> = new Set([
@@ -110,17 +96,34 @@ export async function supervisionOf(pid: number): Promise<Supervision> {
   const shown = await outputOf(
     'systemctl',
     'show',
-    '--property=MainPID,Restart,RestartPreventExitStatus,BoundBy',
+    '--property=MainPID,Restart,RestartPreventExitStatus,BoundBy,FragmentPath,DropInPaths,NeedDaemonReload,RuntimeDirectory,RuntimeDirectoryPreserve',
     unit,
   );
   const text = shown.ok ? shown.value : textOf(unitFacts);
   const property = (name: string): string => new RegExp(`^${name}=(.*)$`, 'm').exec(text)?.[1] ?? '';
-  const staysDead =
-    property('Restart') === 'no' || /\b(SIG)?KILL\b/.test(property('RestartPreventExitStatus'));
+  const staysDead = property('Restart') === 'no' || /\b(SIG)?KILL\b/.test(finalStatuses(property));
   const bound: string[] = [];
   for (const each of property('BoundBy').split(' ').filter(Boolean))
     if (!shown.ok || (await outputOf('systemctl', 'is-active', each)).ok) bound.push(each);
-  return staysDead && property('MainPID') === String(pid) ? { bound } : { restarter: unit, bound };
+  const directories =
+    property('RuntimeDirectoryPreserve') === 'yes' ? [] : property('RuntimeDirectory').split(' ');
+  return {
+    bound,
+    unit: { name: unit, deleted: directories.filter(Boolean).map((name) => `/run/${name}`) },
+    ...(!(staysDead && property('MainPID') === String(pid)) && { restarter: unit }),
+  };
+}
+
+/** A unit's `RestartPreventExitStatus`. systemd 239 of RHEL 8 cannot print it, so it is read from the files that systemd has loaded. */
+function finalStatuses(property: (name: string) => string): string {
+  const shown = property('RestartPreventExitStatus');
+  if (shown !== '[unprintable]' || property('NeedDaemonReload') !== 'no') return shown;
+  const text = [property('FragmentPath'), ...property('DropInPaths').split(' ')].map(textOf).join('\n');
+  const values = Array.from(text.matchAll(/^\s*RestartPreventExitStatus *=(.*)$/gm), ([, value = '']) =>
+    value.trim(),
+  );
+  // An empty value resets the list.
+  return values.slice(values.lastIndexOf('') + 1).join(' ');
 }
 
 function controlGroup(pid: number): string {

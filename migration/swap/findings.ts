@@ -46,19 +46,30 @@ export function identityFindings(
 
 /** What the host's programs get from Consul's agent, by its configuration, and would not get from a light agent. */
 export function servingFindings({ given, httpsListeners }: AgentConfig): readonly Finding[] {
-  const { https = -1, grpc = -1, grpc_tls: grpcTls = -1 } = given.ports ?? {};
-  const lost = [
-    https > 0 &&
-      httpsListeners.length === 0 &&
+  const { https = -1 } = given.ports ?? {};
+  if (https <= 0 || httpsListeners.length > 0) return [];
+  return [
+    loses(
       `the HTTPS port ${https} closes, because a light agent gets no certificate by auto_encrypt or auto_config: set ` +
         'tls.https.cert_file and tls.https.key_file ("grapevine tls cert create -client" makes them)',
-    Math.max(grpc, grpcTls) > 0 &&
-      `the gRPC port ${Math.max(grpc, grpcTls)} closes, which proxies of the mesh use: move them off the mesh, and remove ` +
-        'ports.grpc and ports.grpc_tls',
-    (given.ui === true || given.ui_config?.enabled === true) &&
-      "this host's UI goes away: open the UI of a gateway, and remove ui and ui_config",
+    ),
   ];
-  return lost.flatMap((text) => (text === false ? [] : loses(text)));
+}
+
+/** The gateways learn of Consul's events from one of its servers, which drops those whose filters do not match itself. */
+export function eventFindings({ watches }: AgentConfig, facts: HostFacts | undefined): readonly Finding[] {
+  if (!facts?.consul || facts.phase === 'final' || watches.every(({ type }) => type !== 'event')) return [];
+  return [
+    facts.consul.readsEvents === true
+      ? note(
+          'this host has a watch of events. An event with a filter (-node, -service, -tag) that is fired directly at Consul ' +
+            'will not reach it: fire such events at a gateway or on a swapped host',
+        )
+      : loses(
+          "this host's watch of events would get old events again, and none with a filter: upgrade all gateways, and add " +
+            'event_prefix "" { policy = "read" } to the policy of the migration token',
+        ),
+  ];
 }
 
 /** For an undo. Only a warning, because Consul's unit may have the flag `-retry-join`, which this command was not given. */

@@ -62,12 +62,16 @@ export class Gateways {
     return [];
   }
 
-  /** Those that the token may not write. */
-  async denied(token: string, writes: readonly Write[]): Promise<Result<readonly Write[], string>> {
+  /** Those that the token may not write, or read. */
+  async denied(
+    token: string,
+    writes: readonly Write[],
+    Access: 'read' | 'write' = 'write',
+  ): Promise<Result<readonly Write[], string>> {
     const denied: Write[] = [];
     for (let from = 0; from < writes.length; from += questionsMax) {
       const part = writes.slice(from, from + questionsMax);
-      const questions = part.map(([Resource, Segment]) => ({ Resource, Segment, Access: 'write' }));
+      const questions = part.map(([Resource, Segment]) => ({ Resource, Segment, Access }));
       const answer = await this.#ask('POST', '/v1/internal/acl/authorize', token, questions);
       if (!answer.ok) return answer;
       const { status, text } = answer.value;

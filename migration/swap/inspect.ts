@@ -12,6 +12,7 @@ import {
   blocks,
   checkFindings,
   consulFindings,
+  eventFindings,
   type Finding,
   identityFindings,
   loses,
@@ -25,6 +26,9 @@ import type { Gateways, Write } from './gateways.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
 import { inspectKeeping } from './inspect-keeping.ts';
 import type { RunningAgent, Self } from './running-agent.ts';
+import { createdFiles, unwritableFile } from './agent-paths.ts';
+import { unitFindings } from './inspect-unit.ts';
+import { settingsFindings, tokenFindings } from './inspect-settings.ts';
 
 /** The two sides of a swap. */
 export interface Sides {
@@ -32,6 +36,8 @@ export interface Sides {
   readonly tokens: AgentTokens;
   readonly agent: RunningAgent;
   readonly gateways: Gateways;
+  /** The `DebugConfig` that the light agent would show. */
+  readonly settings: () => object;
   /** Why a light agent with this configuration would not start on this host. */
   readonly startProblems: () => Promise<readonly (string | undefined)[]>;
 }
@@ -68,8 +74,13 @@ export async function inspect(
     ...(self ? identityFindings(config, nodeIdOf(config), self) : []),
     ...(await startFindings(sides)),
   ];
+  const ofSettings =
+    self === undefined || self.Config.Server
+      ? []
+      : [...settingsFindings(config, self.DebugConfig, sides.settings()), ...(await tokenFindings(sides))];
   // Nothing else can be trusted, and the checks may be those of another host.
-  if (ofHost.length > 0) return { findings: ofHost, host, results: new Map(), facts: undefined };
+  if (ofHost.length > 0)
+    return { findings: [...ofHost, ...ofSettings], host, results: new Map(), facts: undefined };
 
   const writes = writesByToken(config, tokens, host);
   const running = self && (await agent.running([...writes.keys()]));
@@ -109,6 +120,9 @@ export async function inspect(
     ...(isBlocked
       ? []
       : (keeping?.findings ?? [...unneeded, ...consulFindings(facts, holders), ...nameFindings(facts)])),
+    ...(await unitFindings(config, isDryRun)),
+    ...eventFindings(config, facts),
+    ...ofSettings,
     ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...runningFindings(self, running, host, files),
@@ -139,7 +153,11 @@ export function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
 async function startFindings({ config, startProblems }: Sides): Promise<readonly Finding[]> {
   const { httpListeners, httpsListeners, dnsListeners, dataDir = '' } = config;
   const tcp = [...httpListeners, ...httpsListeners, ...dnsListeners].filter((each) => each.kind === 'tcp');
-  const problems = [...(await startProblems()), ...(await Promise.all(tcp.map(listenProblem)))];
+  const problems = [
+    ...(await startProblems()),
+    ...createdFiles(config).map((file) => unwritableFile(...file)),
+    ...(await Promise.all(tcp.map(listenProblem))),
+  ];
   try {
     if (existsSync(dataDir)) accessSync(dataDir, constants.W_OK);
   } catch {

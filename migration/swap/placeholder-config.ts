@@ -65,3 +65,12 @@ export function placeholderConfig(config: AgentConfig, nodeId: string, directory
     2,
   );
 }
+
+/** Whether two configurations describe one member. Consul refuses another name or address until the old member has left. */
+export function isSameMember(a: string, b: string): boolean {
+  return memberLines(a) === memberLines(b);
+}
+
+function memberLines(config: string): string | undefined {
+  return config.match(/"(node_name|datacenter|advertise_addr)": ".*"|"serf_lan": \d+/g)?.join();
+}

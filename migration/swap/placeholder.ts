@@ -24,8 +24,9 @@ import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { beatFile, placeholderConfig } from './placeholder-config.ts';
+import { beatFile, isSameMember, placeholderConfig } from './placeholder-config.ts';
 import { argumentsOf, outputOf, processIds, signal, statusOf, textOf } from './processes.ts';
+import { HangDetector } from './hang-detector.ts';
 
 // The placeholder is a mute Consul process that keeps the host's membership, and with it its node, sessions and locks.
 //
@@ -53,11 +54,17 @@ export class Placeholder {
   #startedMs = -Infinity;
   #isBeating = false;
 
-  constructor(config: AgentConfig) {
+  constructor(config: AgentConfig, name = 'placeholder') {
     const dataDir = resolve(config.dataDir ?? '');
     this.#config = config;
-    this.#directory = join(existsSync(dataDir) ? realpathSync(dataDir) : dataDir, 'placeholder');
+    this.#directory = join(existsSync(dataDir) ? realpathSync(dataDir) : dataDir, name);
     this.#isKept = !config.stateInMemory && existsSync(this.#file('kept'));
+  }
+
+  /** As `prepare`, for a dry run. It uses a directory of its own, and deletes that. */
+  static async tryOut(config: AgentConfig, program: string, nodeId: string): Promise<string | undefined> {
+    const trial = new Placeholder(config, 'placeholder-dry-run');
+    return trial.prepare(program, nodeId).finally(() => trial.remove());
   }
 
   /** Whether the host has kept its node at Consul. */
@@ -88,7 +95,8 @@ export class Placeholder {
     }
     if (problem === undefined) return undefined;
     await this.remove();
-    return `the placeholder cannot run in ${this.#directory}: ${problem}`;
+    const hint = problem.includes('EACCES') ? '. Mount the data directory without noexec' : '';
+    return `the placeholder cannot run in ${this.#directory}: ${problem}${hint}`;
   }
 
   /** From now on every start of the light agent starts the placeholder. @throws StartupError */
@@ -98,12 +106,12 @@ export class Placeholder {
   }
 
   /**
-   * As `hold`, for a start that may still fail. Starts that keep failing hold nothing: nobody runs the host's checks then, and
+   * As `hold`, for an interrupted swap, which may fail again. Starts that keep failing hold nothing: nobody runs the host's checks then, and
    * Consul must see it fail. @throws StartupError
    */
   holdWhileStarting(): void {
     if (!this.#isKept) return;
-    this.#assertOwner();
+    this.assertOwner();
     const mark = startMarks.find((name) => !existsSync(this.#file(name)));
     if (mark === undefined) return;
     try {
@@ -115,16 +123,18 @@ export class Placeholder {
     this.#keepRunning();
   }
 
-  /** Keeps the placeholder of a kept host running. It adopts one that runs. @throws StartupError */
+  /** Keeps the placeholder of a kept host running. It adopts one that runs, unless that is outdated or hangs. @throws StartupError */
   hold(log?: Log): void {
     this.#log = log;
     if (!this.#isKept) return;
-    this.#assertOwner();
+    this.assertOwner();
     this.#keepRunning();
     for (const name of startMarks) rmSync(this.#file(name), { force: true });
   }
 
-  #assertOwner(): void {
+  /** @throws StartupError if the host is kept, and this is not the user of Consul's files */
+  assertOwner(): void {
+    if (!this.#isKept) return;
     const owner = [this.#directory, this.#program]
       .map((file) => lstatSync(file, { throwIfNoEntry: false })?.uid)
       .find((uid) => uid !== undefined && uid !== process.getuid?.());
@@ -137,12 +147,35 @@ export class Placeholder {
 
   #keepRunning(): void {
     if (this.#timer !== undefined) return;
+    const detector = new HangDetector(this.#config.gossip.bindLan, this.#config.ports.serfLan);
     this.#timer = setInterval(() => {
       void this.#beat();
       this.#ensure();
+      if (detector.hangs()) this.#replace('it hangs', false);
     }, beatMs).unref();
+    const [running, wanted] = [textOf(this.#file('consul.json')), this.#configuration];
+    if (running !== wanted) this.#replace('its configuration has changed', !isSameMember(running, wanted));
     void this.#beat();
     this.#ensure();
+  }
+
+  /** Unless the old process `leaves`, Consul does not notice this, and the host keeps its sessions. */
+  #replace(why: string, leaves: boolean): void {
+    const pids = this.#running();
+    if (pids.length === 0) return;
+    this.#log?.warn({ why }, 'replacing the placeholder');
+    void this.#end(pids, leaves).then(() => this.#ensure());
+  }
+
+  async #end(pids: readonly number[], leaves: boolean): Promise<void> {
+    let left = pids;
+    for (const name of leaves ? (['SIGINT', 'SIGKILL'] as const) : (['SIGKILL'] as const)) {
+      left = left.filter((pid) => signal(pid, name));
+      for (const dueMs = performance.now() + leaveMsMax; left.length > 0 && performance.now() < dueMs;) {
+        await delay(50);
+        left = left.filter((pid) => this.#isPlaceholder(pid));
+      }
+    }
   }
 
   /** Unless a light agent holds it again soon, the placeholder ends, and Consul sees the host fail. */
@@ -155,13 +188,7 @@ export class Placeholder {
   async leave(): Promise<void> {
     this.release();
     if (!existsSync(this.#directory)) return;
-    for (const name of ['SIGINT', 'SIGKILL'] as const) {
-      let left = this.#running().filter((pid) => signal(pid, name));
-      for (const dueMs = performance.now() + leaveMsMax; left.length > 0 && performance.now() < dueMs;) {
-        await delay(50);
-        left = left.filter((pid) => this.#isPlaceholder(pid));
-      }
-    }
+    await this.#end(this.#running(), true);
     // Its check leads a process group, which would stay for another second.
     for (const pid of processIds()) {
       const args = argumentsOf(pid);
@@ -207,9 +234,13 @@ export class Placeholder {
     return processIds().filter((pid) => this.#isPlaceholder(pid) && statusOf(pid, 'Uid') === owner);
   }
 
+  get #configuration(): string {
+    return placeholderConfig(this.#config, textOf(this.#file('node-id')), this.#directory);
+  }
+
   /** The address may have changed since the last start. */
   #configure(): void {
-    const text = placeholderConfig(this.#config, textOf(this.#file('node-id')), this.#directory);
+    const text = this.#configuration;
     if (text !== textOf(this.#file('consul.json'))) replaceFile(this.#file('consul.json'), text);
   }
 

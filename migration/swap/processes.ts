@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
@@ -44,4 +44,20 @@ export function outputOf(program: string, ...args: readonly string[]): Promise<R
       resolve(error ? err((stderr + stdout).trim().slice(0, 500) || error.message) : ok(stdout)),
     ),
   ).catch((error: unknown) => err(errorText(error)));
+}
+
+/** Undefined: they are hidden. */
+export function openFiles(pid: number): readonly string[] | undefined {
+  const target = (file: string): string => {
+    try {
+      return readlinkSync(`/proc/${pid}/${file}`);
+    } catch {
+      return '';
+    }
+  };
+  try {
+    return target('exe') === '' ? undefined : readdirSync(`/proc/${pid}/fd`).map((fd) => target(`fd/${fd}`));
+  } catch {
+    return undefined;
+  }
 }

@@ -18,6 +18,15 @@ const selfForm = z.object({
     Server: z.boolean(),
     Version: z.string(),
   }),
+  DebugConfig: z.looseObject({
+    ACLsEnabled: z.boolean(),
+    DisableRemoteExec: z.boolean(),
+    EnableUI: z.optional(z.boolean()),
+    UIConfig: z.optional(z.looseObject({ Enabled: z.boolean() })),
+    GRPCPort: z.optional(z.number()),
+    GRPCTLSPort: z.optional(z.number()),
+    Watches: z.nullish(z.array(z.unknown())),
+  }),
   Member: z.object({ Addr: z.string() }),
   Stats: z.object({
     agent: z.object({ services: z.string(), checks: z.string() }),
@@ -127,6 +136,14 @@ export class RunningAgent {
       `no token may make the agent at ${this.address} leave: give one with agent:write on its node by -token-file or ` +
         'CONSUL_HTTP_TOKEN, or set acl.tokens.agent_recovery. Check http_config.allow_write_http_from, too',
     );
+  }
+
+  /** The secret that a request without a token gets. Undefined: the agent has none, or cannot tell. */
+  async defaultToken(): Promise<string | undefined> {
+    const { status, text } = await this.#ask('GET', '/v1/acl/token/self', '');
+    return status === 200
+      ? this.#decoded(z.object({ SecretID: z.string() }), status, text).SecretID
+      : undefined;
   }
 
   /** Each token sees at least what was registered with it. */

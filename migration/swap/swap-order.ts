@@ -1,4 +1,4 @@
-// What `assess` and `plan` say about a swap beforehand.
+// What commands say about hosts before a swap or a step.
 
 export const swapOrderText =
   'Swap with -keep-node, which keeps the locks whose holders use a Consul client agent. Without it a swap releases them, because their ' +
@@ -26,6 +26,11 @@ export const missingNodeText =
 
 export const reconnectText =
   'open connections to the agent break once. A Go program that holds a lock with MonitorRetries = 0 then gives it up, and takes it again';
+
+export const outsideWatchersText =
+  'a step between shadow and local-reads changes all indexes, and a rollback changes some. Each "consul watch" then runs its handler, ' +
+  'on all hosts at once, and so does any program that acts on a new index: pause those that restart an application. The watches in ' +
+  "an upgraded light agent's files run only if their data differs";
 
 export const plainSwapText =
   'Without -keep-node a swap renames the host at Consul, and ends its sessions. For that swap, put "SWAP_FLAGS=" into ' +

@@ -16,6 +16,7 @@ import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { Publication } from '../../compat/light/gateway-link.ts';
 import type { Placeholder } from './placeholder.ts';
+import { lastRunFile } from '../../compat/agent/last-run.ts';
 
 // A swap replaces the Consul agent of a host by a light agent.
 //
@@ -83,6 +84,8 @@ export async function takeOver<Agent extends NewAgent>(
   const { config, inspection, isConsulRunning, placeholder } = options;
   // Before the database exists, or a crash would leave an empty one that counts as swapped.
   replaceFile(progressFile(config), '');
+  // The results that the swap takes over are fresh, whenever an earlier light agent ran.
+  rmSync(join(config.dataDir ?? '', lastRunFile), { force: true });
   const light = await openAgent();
   const follower = new AgentFileFollower(config, light.local);
   try {

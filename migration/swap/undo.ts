@@ -1,4 +1,4 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { readDefinitions } from '../../compat/agent/configured-definitions.ts';
@@ -16,6 +16,8 @@ import { blocks, type Finding, joinFindings, lightSessionFindings, loses, note }
 import { nodeToken, userFindings, type Sides } from './inspect.ts';
 import { Placeholder } from './placeholder.ts';
 import { isSwapped, progressFile } from './take-over.ts';
+import { lastRunFile } from '../../compat/agent/last-run.ts';
+import { argumentsOf, openFiles, processIds, signal } from './processes.ts';
 
 const retryMs = 50;
 
@@ -47,18 +49,14 @@ export async function undoFindings(
 }
 
 /** Ends the light agent, and gives its registrations to Consul's. Returns lines for the operator. @throws StartupError */
-export async function undo(
-  { config, tokens, agent }: Sides,
-  isRunning: boolean,
-  timeoutMs: number,
-): Promise<readonly string[]> {
+export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number): Promise<readonly string[]> {
+  const { config, tokens } = sides;
   const database = join(config.dataDir ?? '', agentDatabaseFile);
   if (!existsSync(database)) {
     await new Placeholder(config).remove();
     throw new StartupError(`there is nothing to undo: ${database} does not exist`);
   }
-  const refusal = isRunning ? await agent.leave() : undefined;
-  if (refusal !== undefined) throw new StartupError(`the light agent refuses to leave: ${refusal}`);
+  if (isRunning) await endLightAgent(sides, database);
   const lines: string[] = [];
   const store = await openStore(config, isRunning ? timeoutMs : 0, lines);
   try {
@@ -82,6 +80,7 @@ export async function undo(
     `${database}-lock`,
     database,
     progressFile(config),
+    join(config.dataDir ?? '', lastRunFile),
   ])
     rmSync(file, { force: true });
   if (!isRunning)
@@ -93,6 +92,27 @@ export async function undo(
     "The swap is undone. Start Consul's agent now.",
     'With systemd: systemctl disable --now grapevine-agent && systemctl enable --now consul',
   ];
+}
+
+/** While the gateways are down, the light agent cannot check the token of a request to leave. It then gets a signal. */
+async function endLightAgent({ agent, gateways, tokens }: Sides, database: string): Promise<void> {
+  const areDown = !(await gateways.denied(nodeToken(tokens), [['node', '']])).ok;
+  if (areDown && interruptUserOf(realpathSync(database))) return;
+  const refusal = await agent.leave();
+  if (refusal !== undefined)
+    throw new StartupError(
+      `the light agent refuses to leave: ${refusal}. Stop it, as with "systemctl stop grapevine-agent", and repeat this command`,
+    );
+}
+
+/** Returns whether an agent has the database open, and got the signal. */
+function interruptUserOf(database: string): boolean {
+  return (
+    process.platform === 'linux' &&
+    processIds()
+      .filter((pid) => argumentsOf(pid).some((each) => each === 'swap' || each === 'agent'))
+      .some((pid) => openFiles(pid)?.includes(database) === true && signal(pid, 'SIGINT'))
+  );
 }
 
 /** A light agent that leaves keeps its database locked until it has ended. Dropped registrations are named in `lines`. */

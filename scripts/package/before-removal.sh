@@ -9,5 +9,6 @@ for unit in /opt/grapevine/deploy/systemd/*; do
   [ ! -d /run/systemd/system ] || systemctl stop "${unit##*/}"
   ! command -v systemctl >/dev/null || systemctl --quiet disable "${unit##*/}"
 done
+rm -f /run/systemd/system.control/consul.service /etc/systemd/system/grapevine-agent.service.d/consul-runtime-directory.conf
 rm -f /etc/systemd/system-generators/grapevine-consul /etc/sysusers.d/grapevine-consul.conf /var/lib/grapevine-consul/user.conf
 echo "Grapevine's configuration, its data and the user grapevine are kept."

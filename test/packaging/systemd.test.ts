@@ -167,6 +167,42 @@ function steps(): void {
     await host.run('cp -r /srv/tree/dist/koffi /srv/tree/dist/prebuilds /opt/grapevine/dist');
   });
 
+  test("a flag of Consul's unit that the files lack is refused, with the key to add", async () => {
+    host.write(
+      `${units}/consul.service.d/flags.conf`,
+      '[Service]\nExecStart=\nExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d -node-meta=rack:7\n',
+    );
+    // From here on the agent has files in a directory that systemd deletes with Consul's unit.
+    host.write(`${units}/consul.service.d/run.conf`, '[Service]\nRuntimeDirectory=consul\n');
+    host.write(
+      'etc/consul.d/run.hcl',
+      `pid_file = "/run/consul/pid"\naddresses { http = "${web.address} unix:///run/consul/http" }\n`,
+    );
+    await host.run('systemctl daemon-reload; systemctl restart consul');
+    await eventually(async () => (await web.api.put('/v1/agent/check/pass/service:database')).status === 200);
+    await expectServed('consul', 'database');
+    expect((await host.command('systemctl start grapevine-agent')).code).toBe(1);
+    const log = await host.run('journalctl --sync; journalctl -o cat -u grapevine-agent');
+    expect(log).toContain('systemd refuses "systemctl restart consul"');
+    expect(log).toContain('node_meta = { "rack" = "7" }');
+    host.write('etc/consul.d/meta.hcl', 'node_meta = { "rack" = "7" }');
+  });
+
+  test('a swap without the unit is refused for the RuntimeDirectory, and a dry run for a data directory with noexec', async () => {
+    const swap = 'grapevine swap -force -config-dir=/etc/consul.d -config-file=/etc/grapevine-agent.hcl';
+    expect(await host.command(swap)).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining('Error: systemd deletes /run/consul/http'),
+    });
+    const dryRun = `runuser -u consul -- ${swap} -keep-node -dry-run`;
+    await host.run(dryRun);
+    expect(
+      await host.command(
+        `unshare --mount sh -c 'mount --bind -o noexec /opt/consul /opt/consul && ${dryRun}'`,
+      ),
+    ).toMatchObject({ code: 3, stderr: expect.stringContaining('without noexec') });
+  });
+
   test('a host with a lock is refused while a bound unit runs, and systemd would restart Consul as before', async () => {
     expectKept = await lock('kept');
     const before = await pidOf(`consul ${applications}`);
@@ -194,6 +230,16 @@ function steps(): void {
     await host.run(`systemctl restart ${applications}; systemctl reload consul`);
     await register('later');
     await expectServed('grapevine', 'database', 'later');
+  });
+
+  test('consul.service can be enabled and started, a refused restart changes nothing, and its socket responds', async () => {
+    const before = await pidOf(`grapevine-agent ${applications}`);
+    await host.run(`systemctl enable consul; systemctl enable --now consul; systemctl is-enabled consul
+      ansible -i /srv/hosts -c local first -m systemd -a 'name=consul enabled=true state=started'
+      curl -sf --unix-socket /run/consul/http http://localhost/v1/grapevine/ready`);
+    expect((await host.command('systemctl restart consul')).code).not.toBe(0);
+    expect(await pidOf(`grapevine-agent ${applications}`)).toBe(before);
+    await expectKept();
   });
 
   test('the lock from before the swap and its placeholder outlast an upgrade and a restart', async () => {
@@ -245,10 +291,18 @@ function steps(): void {
     await expectServed('consul', 'database', 'later');
   });
 
-  test("a swap at boot waits for Consul's agent, and after the finish a reboot does not start that again", async () => {
+  test("a swap at boot, with the systemctl of RHEL 8, waits for Consul's agent, and after the finish a reboot does not start that again", async () => {
     await host.run(
-      `rm -r ${units}/consul.service ${units}/consul.service.d; systemctl reenable consul grapevine-agent`,
+      `rm -r ${units}/consul.service ${units}/consul.service.d/flags.conf; systemctl reenable consul grapevine-agent`,
     );
+    // This swap gets the output of systemd 239, which RHEL 8 has.
+    host.write(
+      'srv/systemctl',
+      '#!/bin/sh\n[ "$1" = show ] || exec /srv/real/systemctl "$@"\n' +
+        `out=$(/srv/real/systemctl "$@") && echo "$out" | sed -E 's/^(RestartPreventExitStatus=).*/\\1[unprintable]/'\n`,
+      0o755,
+    );
+    await host.run('mkdir /srv/real; mv /usr/bin/systemctl /srv/real; cp /srv/systemctl /usr/bin');
     // Consul's start ends when its servers show the host.
     const isShown = `curl -s ${web.url}/v1/health/service/later?passing -H X-Consul-Token:${consul.tokens.root} | grep -q serfHealth`;
     host.write(

@@ -97,15 +97,12 @@ test("a check that fails only in this process is named, and one that fails at Co
   ]);
 });
 
-test.each([
-  ['auto_encrypt { tls = true } ports { https = 8501 }', 'the HTTPS port 8501 closes'],
-  ['ports { grpc = 8502 }', 'the gRPC port 8502 closes'],
-  ['ui_config { enabled = true }', "this host's UI goes away"],
-])('with %s the swap names a loss', async (hcl, text) => {
+test('an HTTPS port with a certificate from auto_encrypt is a loss', async () => {
+  const hcl = 'auto_encrypt { tls = true } ports { https = 8501 }';
   const light = 'grapevine { gateways = ["https://127.0.0.1:1"] }';
   expect(servingFindings(await configOf(light))).toEqual([]);
   expect(servingFindings(await configOf(`${light} ${hcl}`))).toEqual([
-    { level: 'loses', text: expect.stringContaining(text) },
+    { level: 'loses', text: expect.stringContaining('the HTTPS port 8501 closes') },
   ]);
 });
 
