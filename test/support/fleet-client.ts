@@ -26,6 +26,8 @@ export interface Credentials {
   readonly token?: string;
   /** The CA of an `https` address, as PEM text. */
   readonly ca?: string;
+  /** The name in its certificate, if that may lack the address. */
+  readonly servername?: string | undefined;
 }
 
 /** Requests to one gateway over kept connections. An answer that did not come whole is an error. */
@@ -34,10 +36,10 @@ export class FleetClient {
   readonly #agent: Agent;
   readonly #headers: Readonly<Record<string, string>>;
 
-  constructor(url: string, { token, ca }: Credentials = {}) {
+  constructor(url: string, { token, ca, servername }: Credentials = {}) {
     this.#url = url;
     this.#agent = url.startsWith('https:')
-      ? new TlsAgent({ keepAlive: true, ca })
+      ? new TlsAgent({ keepAlive: true, ca, servername })
       : new Agent({ keepAlive: true });
     this.#headers = token === undefined ? {} : { 'X-Consul-Token': token };
   }

@@ -1,8 +1,9 @@
 import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
 import type { FleetClient } from '../../../test/support/fleet-client.ts';
 import type { Observations, Place } from '../clients/observations.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Workloads that log in all the time. Every second one logs out again. */
+/** Workloads that log in all the time. Most are short jobs, about five a second, which read once and log out a second later. */
 export class Logins {
   readonly #valid = new Set<string>();
   readonly #revoked = new Set<string>();
@@ -32,7 +33,7 @@ export class Logins {
       .sign(privateKey);
     for (const place of places) {
       let count = 0;
-      seen.repeat(1000, async () => {
+      const job = async (): Promise<void> => {
         const login = await seen.ask(
           place,
           'POST',
@@ -41,13 +42,16 @@ export class Logins {
         );
         if (login?.status !== 200) return;
         const { SecretID } = JSON.parse(login.text) as { SecretID: string };
-        if (count++ % 2 === 0) return void this.#valid.add(SecretID);
+        if (count++ % 5 === 0) return void this.#valid.add(SecretID);
         const client = clientOf(place, SecretID);
+        await seen.ask({ ...place, client }, 'GET', 'catalog/services');
+        await sleep(1000);
         // Without a response the token may be in either state.
         if ((await seen.ask({ ...place, client }, 'POST', 'acl/logout'))?.status === 200)
           this.#revoked.add(SecretID);
         client.close();
-      });
+      };
+      seen.repeat(333, () => seen.track(job()));
     }
   }
 

@@ -15,6 +15,9 @@ export class HastyOperator {
   readonly #rng: Rng;
   readonly #swapped = new Set<Machine>();
   #stepsBack = 0;
+  /** As a refusal has printed them. */
+  #finishFlags: readonly string[] = [];
+  #wasWatcherNamed = false;
 
   constructor(site: Site, rng: Rng) {
     this.#site = site;
@@ -43,9 +46,7 @@ export class HastyOperator {
         await this.#run(`-to=${this.#rng.pick(['dual', 'shadow', 'local-reads'])}`);
       else if (
         action === 'finish' &&
-        (await this.#confirmed('finish', `-from=${must(consul.servers[0]).url}`)).includes(
-          'Consul can be turned off',
-        )
+        (await this.#confirmed('finish', ...this.#finishFlags)).includes('Consul can be turned off')
       )
         return;
     }
@@ -88,6 +89,16 @@ export class HastyOperator {
 
   async #followAdvice(output: string): Promise<void> {
     const { fleet, consul, balancer } = this.#site;
+    this.#finishFlags =
+      /^ +grapevine migrate finish (.*)$/m.exec(output)?.[1]?.split(' ') ?? this.#finishFlags;
+    // Once the gate has seen the watcher, only its refusal moves it. So a command that waits the watcher out harms it.
+    this.#wasWatcherNamed ||= output.includes('/v1/health/service/');
+    if (
+      this.#wasWatcherNamed
+        ? /^Stopped: these gates[^]*\/v1\/health\/service\//m.test(output)
+        : output.includes('Idle blocking queries')
+    )
+      this.#site.watcher.pointAt(must(fleet.servers[2]));
     if (output.includes('close its connections')) balancer.closeOldConnections();
     if (output.includes('name servers that forward to Consul')) {
       this.#site.forwardDnsTo(must(fleet.servers[0]));
@@ -100,7 +111,7 @@ export class HastyOperator {
         'the plan has settings',
       );
       for (const server of fleet.servers) {
-        server.write('settings.hcl', block);
+        server.write(`settings-${Date.now()}.hcl`, block);
         await server.terminate();
         await server.restart();
         await fleet.untilWhole();

@@ -10,6 +10,12 @@ import { Observations, type Place } from '../clients/observations.ts';
 import { Logins } from './logins.ts';
 import { Semaphore } from './semaphore.ts';
 import { TcpBalancer } from './tcp-balancer.ts';
+import { execFileSync } from 'node:child_process';
+import { renameSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestAuthority } from '../../../test/support/certificates.ts';
+import { consulBinary } from '../../../test/support/real-consul.ts';
+import { Watcher } from './watcher.ts';
 
 /** A Consul with its clients, and gateways beside it that nobody uses yet. */
 export class Site {
@@ -23,17 +29,19 @@ export class Site {
   consul!: ReferenceFleet;
   fleet!: ReferenceFleet;
   semaphore!: Semaphore;
+  watcher!: Watcher;
   /** The first host holds it, and the second waits. */
   hostLock!: HeldLock;
 
   async start(): Promise<void> {
     const { seen } = this;
-    const serverConfig = { dns_config: { only_passing: true } };
+    const serverConfig = { dns_config: { only_passing: true }, max_query_time: '2m' };
     const consul = (this.consul = await ReferenceFleet.start({
       system: 'consul',
       layout: 'one region',
       hosts: ['eu', 'eu'],
       serverConfig,
+      prepare: giveStandardCertificate,
     }));
     await this.balancer.start(consul.balancer.url);
     const hosts = consul.hosts.map((machine): Place => ({
@@ -66,7 +74,12 @@ export class Site {
     seen.repeat(500, async () => {
       await this.#resolver.resolve4('web.service.consul').catch(() => []);
     });
-    this.fleet = await ReferenceFleet.start({ source: consul, layout: 'one region' });
+    this.watcher = new Watcher(seen, must(consul.servers[2]));
+    this.fleet = await ReferenceFleet.start({
+      source: consul,
+      serverConfig: { migration: { tls_server_name: 'server.dc1.consul' } },
+      layout: 'one region',
+    });
   }
 
   forwardDnsTo({ address }: Machine): void {
@@ -85,6 +98,7 @@ export class Site {
     const addresses = await this.#resolver.resolve4('web.service.consul').catch(() => []);
     const works = {
       writes: this.#ledger.allWroteSince(offMs + 30_000, []),
+      'the watcher': this.watcher.isServed,
       DNS: addresses.length === 2,
       'the semaphore': this.semaphore.isFull,
     };
@@ -112,4 +126,17 @@ export class Site {
     await this.fleet?.close();
     await this.consul?.close();
   }
+}
+
+/** Such a certificate names `server.dc1.consul` and localhost, but not the server's address. */
+function giveStandardCertificate({ isServer, directory }: Machine, authority: TestAuthority): void {
+  if (!isServer) return;
+  const cwd = join(directory, 'tls');
+  execFileSync(
+    consulBinary(),
+    ['tls', 'cert', 'create', '-server', '-ca=ca.pem', `-key=${join(authority.directory, 'ca-key.pem')}`],
+    { cwd },
+  );
+  for (const end of ['.pem', '-key.pem'])
+    renameSync(join(cwd, `dc1-server-consul-0${end}`), join(cwd, `server${end}`));
 }

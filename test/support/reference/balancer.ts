@@ -78,7 +78,12 @@ export class Balancer {
       return;
     }
     const { host: _, ...headers } = incoming.headers;
-    const options = { method: incoming.method, headers, agent: this.#agent };
+    const options = {
+      method: incoming.method,
+      headers,
+      agent: this.#agent,
+      servername: backend.server.servername,
+    };
     const sent = request(`${backend.server.url}${incoming.url}`, options, (response) => {
       outgoing.writeHead(response.statusCode ?? 502, response.headers);
       response.once('error', () => outgoing.destroy()).pipe(outgoing);

@@ -17,7 +17,7 @@ export interface MachineFacts extends Spot {
   /** It stands for /etc/grapevine.d, and is the working directory. */
   readonly directory: string;
   /** Of `api`. */
-  readonly credentials: Required<Credentials>;
+  readonly credentials: Required<Omit<Credentials, 'servername'>>;
 }
 
 /** A server or an application host of the reference fleet, with the agent that runs on it. */
@@ -38,6 +38,8 @@ export class Machine {
   command: readonly string[] = [];
   /** Further variables of the program's environment. `restart` reads them again. */
   readonly env: Record<string, string> = {};
+  /** Consul's standard certificate has this name, and no address. */
+  readonly servername: string | undefined;
   readonly #ca: string;
   readonly #clients: FleetClient[] = [];
   readonly #processes: AgentProcess[] = [];
@@ -52,6 +54,7 @@ export class Machine {
     this.directory = facts.directory;
     this.dataDir = join(facts.directory, 'data');
     this.url = facts.isServer ? `https://${facts.address}:8501` : `http://${facts.address}:8500`;
+    this.servername = facts.name.startsWith('consul-') ? `server.${facts.datacenter}.consul` : undefined;
     this.#ca = facts.credentials.ca;
     this.api = this.client(facts.credentials.token);
     mkdirSync(this.dataDir, { recursive: true });
@@ -63,7 +66,11 @@ export class Machine {
 
   /** A client of this machine's agent. It is closed with the machine. */
   client(token?: string): FleetClient {
-    const client = new FleetClient(this.url, { ca: this.#ca, ...(token !== undefined && { token }) });
+    const client = new FleetClient(this.url, {
+      ca: this.#ca,
+      servername: this.servername,
+      ...(token !== undefined && { token }),
+    });
     this.#clients.push(client);
     return client;
   }
