@@ -1,6 +1,7 @@
 import type { MigrationKind, Phase } from '../src/state/migration/phases.ts';
 import type { UncopiedKeys } from './consul/rules/uncopied-keys.ts';
 import type { ReadRate } from './consul/read-meter.ts';
+import type { Cause } from './ports/problem.ts';
 
 // The response of `GET /v1/grapevine/migration/status`. Gateways build it with these types, and the commands and the UI read it
 // with them. A fleet may mix releases, so a field is optional if an earlier release leaves it out. Fields that no program reads
@@ -149,6 +150,7 @@ export interface RuleStatus {
     readonly verifiedThroughIndex?: number;
     readonly uncopied?: UncopiedKeys | null | undefined;
     readonly problem?: string | null | undefined;
+    readonly cause?: Cause | null | undefined;
   } | null;
   readonly repairs?: { readonly keys: number; readonly oldestMs: number };
   readonly reverse?:
@@ -160,6 +162,7 @@ export interface RuleStatus {
         readonly lost: boolean;
         readonly uncopied?: UncopiedKeys | null | undefined;
         readonly problem?: string | null | undefined;
+        readonly cause?: Cause | null | undefined;
       }
     | null
     | undefined;

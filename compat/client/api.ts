@@ -109,7 +109,7 @@ export class Api {
   async #own(method: string, path: string, body?: object): Promise<Buffer> {
     const send = () => this.client.request(method, path, body && JSON.stringify(body));
     const answer = await (onlyReads(method, path, body) ? send() : wholeStep(send));
-    if (!answer.ok) throw new CommandFailure(answer.error);
+    if (!answer.ok) throw new CommandFailure(answer.error, 1, 'passing');
     const { status, body: bytes } = answer.value;
     if (status === 200) return bytes;
     const said = bytes.toString().trim();
@@ -118,7 +118,11 @@ export class Api {
         'the server is not a Grapevine gateway, or is an older one: it does not know this request',
       );
     }
-    throw new CommandFailure(said === '' ? `Unexpected response code: ${status}` : said);
+    throw new CommandFailure(
+      said === '' ? `Unexpected response code: ${status}` : said,
+      1,
+      kindOf(answer.value),
+    );
   }
 
   #target(method: string, path: string, request: Pick<ApiRequest, 'query'>): string {
@@ -138,6 +142,12 @@ export class Api {
     }
     return query.size === 0 ? path : `${path}?${query.toString()}`;
   }
+}
+
+function kindOf({ status, headers }: ApiAnswer): CommandFailure['kind'] {
+  const told = headers['x-grapevine-problem'];
+  if (told === 'passing' || status === 429 || (status >= 500 && status !== 501)) return 'passing';
+  return status === 409 && told === undefined ? 'untold' : 'lasting';
 }
 
 /** Dry runs and comparisons are sent with PUT. They can take minutes, and an interrupt need not wait for them. */

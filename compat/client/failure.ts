@@ -5,10 +5,13 @@ import { calledAsConsul } from './program-name.ts';
 /** A command could not do what it was asked to. The message is what stderr shows. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
+  /** `passing`: the same request may succeed later. `untold`: a conflict at a gateway that does not say which. */
+  readonly kind: 'lasting' | 'passing' | 'untold';
 
-  constructor(message: string, exitCode = 1) {
+  constructor(message: string, exitCode = 1, kind: CommandFailure['kind'] = 'lasting') {
     super(message);
     this.exitCode = exitCode;
+    this.kind = kind;
   }
 }
 
@@ -18,7 +21,7 @@ export async function during<T>(what: string, work: Promise<T>): Promise<T> {
     return await work;
   } catch (error) {
     if (error instanceof CommandFailure)
-      throw new CommandFailure(`${what}: ${error.message}`, error.exitCode);
+      throw new CommandFailure(`${what}: ${error.message}`, error.exitCode, error.kind);
     throw error;
   }
 }

@@ -10,10 +10,13 @@ import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../operators/report/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
-import type { GatewayAnswer, RuleStatus, StatusBody } from '../status.ts';
+import type { GatewayAnswer, HostCounts, RuleStatus, StatusBody } from '../status.ts';
+import { summaryOf, unknownCause, type Cause } from '../ports/problem.ts';
+import type { Report } from '../report/model.ts';
 
 // Operators see the names of keys, nodes and services that their token may read at Consul. Counts are of all: they are what
-// a step is decided by. Answers may come from a gateway of another release, so each field may be missing.
+// a step is decided by. Answers may come from a gateway of another release, so each field may be missing. A text whose
+// names are not known is shown only to a token that may read everything.
 
 /** What an operator is shown of a response that the migration made with the migration token. */
 export function shownTo(
@@ -46,13 +49,11 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
         },
       }),
     gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
-    ...(body.hosts?.left && {
+    ...(body.hosts && {
       hosts: {
         ...body.hosts,
-        left: {
-          ...body.hosts.left,
-          names: body.hosts.left.names.filter((name) => caller.rights.allows('node', name, 'read')),
-        },
+        left: nodesShown(body.hosts.left, caller),
+        prefixed: nodesShown(body.hosts.prefixed, caller),
       },
     }),
   }),
@@ -60,10 +61,24 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
     ...body,
     rules: body.rules.map((rule) => ({
       ...rule,
+      sweep: rule.sweep && failureShown(rule.sweep, caller),
       ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
     })),
   }),
-  step: (body: StepReport, caller) => ({ ...body, gates: gatesShown(body.gates, caller) }),
+  step: (body: StepReport, caller) => ({
+    ...body,
+    gates: gatesShown(body.gates, caller),
+    ...(body.result === 'called-off' && {
+      message: textShown(body.message, body.cause, caller, 'the step was aborted'),
+    }),
+  }),
+  report: (body: Report, caller) => ({
+    ...body,
+    coverage: { ...body.coverage, sweeps: body.coverage.sweeps?.map((sweep) => failureShown(sweep, caller)) },
+    marks: body.marks?.map((mark) =>
+      publicMarks.has(mark.what) || readsEverything(caller) ? mark : { ...mark, detail: hidden },
+    ),
+  }),
   plan: (body: Plan | PlanProgress | null, caller) =>
     body === null || !('prefixes' in body) ? body : planShown(body, caller),
   quarantine: (body: readonly { readonly key: string }[], caller) =>
@@ -72,15 +87,58 @@ const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, ca
     ...body,
     keys: body.keys.filter((key) => sees(caller, key)),
     catalog: body.catalog && {
-      ...body.catalog,
+      ...failureShown(body.catalog, caller),
       entries: body.catalog.entries.filter(() => readsCatalog(caller)),
     },
   }),
 };
 
-/** Whether a problem of replication names services or keys, some of which the caller may not read. */
-function hidesIn(problem: string, caller: Caller): boolean {
-  return /of the catalog cannot be copied|refuses the value of/.test(problem) && !readsEverything(caller);
+/** The marks of a report, and the fields of a status's parts, whose texts name no key, node or service. */
+const publicMarks = new Set('step pause resume rehearsal other-cluster gateway-up gateway-down'.split(' '));
+const publicFields = new Set(
+  'of kind prefix phase mode rollback paused looksAt throttledBy address trouble inTrouble id seenId expected found version datacenter'.split(
+    ' ',
+  ),
+);
+
+function textShown(
+  text: string,
+  cause: Cause | null | undefined,
+  caller: Caller,
+  summary = summaryOf(cause ?? unknownCause),
+): string {
+  const names = cause?.names;
+  const mayRead =
+    names === 'catalog'
+      ? readsCatalog(caller)
+      : (names?.every((key) => sees(caller, key)) ?? readsEverything(caller));
+  return mayRead ? text : `${summary}; a token that may read all keys, nodes and services is shown more`;
+}
+
+function failureShown<T extends { readonly failure: string }>(sweep: T, caller: Caller): T {
+  return { ...sweep, failure: sweep.failure && textShown(sweep.failure, { kind: 'unreadable' }, caller) };
+}
+
+function nodesShown(
+  nodes: HostCounts['left'] | undefined,
+  { rights }: Caller,
+): HostCounts['left'] | undefined {
+  return nodes && { ...nodes, names: nodes.names.filter((name) => rights.allows('node', name, 'read')) };
+}
+
+/** Parts report what they like, so every text is hidden unless its field is known. An entry about a key stays or goes as a whole. */
+function partShown(value: unknown, caller: Caller): unknown {
+  if (typeof value === 'string') return hidden;
+  if (typeof value !== 'object' || value === null) return value;
+  if (Array.isArray(value))
+    return value.map((each) => partShown(each, caller)).filter((each) => each !== undefined);
+  if ('key' in value) return sees(caller, String(value.key)) ? value : undefined;
+  return Object.fromEntries(
+    Object.entries(value).map(([name, each]) => [
+      name,
+      publicFields.has(name) ? each : partShown(each, caller),
+    ]),
+  );
 }
 
 function withoutNames(text: string): string {
@@ -114,29 +172,27 @@ function planShown(plan: Plan, caller: Caller): Plan {
       ...remark,
       some: remark.some.filter((key) => sees(caller, key)),
     })),
-    blind: plan.blind.map(shown),
+    blind: [...new Set(plan.blind.map((line) => textShown(line, { kind: 'unreadable' }, caller)))],
   };
 }
 
 /** A rule's replication in either direction. */
 type Replication = NonNullable<RuleStatus['tail' | 'reverse']>;
 
-/** Filters the parts of a status that name keys: writes that bypassed the gateways, and keys that cannot be copied. */
-function statusShown(gateway: GatewayAnswer, caller: Caller): GatewayAnswer {
-  if (!gateway.status) return gateway;
-  const { parts, rules } = gateway.status;
-  const seen = <T extends { readonly key: string }>(some: readonly T[]): readonly T[] =>
-    some.filter(({ key }) => sees(caller, key));
-  const shown = <T extends Replication>(side: T): T => ({
+function statusShown(gateway: GatewayAnswer, caller: Caller): object {
+  if (!gateway.status || readsEverything(caller)) return gateway;
+  const { parts, rules, steps } = gateway.status;
+  const shown = ({ cause, ...side }: Replication): object => ({
     ...side,
-    ...(side.uncopied && { uncopied: { ...side.uncopied, some: seen(side.uncopied.some) } }),
-    ...(side.problem && hidesIn(side.problem, caller) && { problem: withoutNames(side.problem) }),
+    uncopied: partShown(side.uncopied, caller),
+    problem: side.problem && textShown(side.problem, cause, caller),
+    ...('breaker' in side &&
+      side.breaker && { breaker: textShown(side.breaker, { kind: 'deletions' }, caller) }),
   });
   const status = {
     ...gateway.status,
-    ...(parts?.bypass?.some && {
-      parts: { ...parts, bypass: { ...parts.bypass, some: seen(parts.bypass.some) } },
-    }),
+    parts: partShown(parts, caller),
+    steps: steps && { ...steps, lastMove: steps.lastMove && hidden },
     ...(rules && {
       rules: rules.map((rule) => ({
         ...rule,
@@ -149,17 +205,18 @@ function statusShown(gateway: GatewayAnswer, caller: Caller): GatewayAnswer {
 }
 
 function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
-  return gates.map(({ keys = [], namesCatalog, ...gate }) => ({
-    ...gate,
-    detail: keys
+  return gates.map(({ keys, namesCatalog, cause, ...gate }) => {
+    // Release 0.6, whose gates have no question, does not say which of them quote a problem.
+    const isUntold = gate.state !== 'green' && gate.question === undefined && !keys && !namesCatalog;
+    if (cause || isUntold) return { ...gate, detail: textShown(gate.detail, cause, caller) };
+    const detail = (keys ?? [])
       .filter((key) => !sees(caller, key))
       .reduce(
         (text, key) => text.replaceAll(JSON.stringify(key), hidden),
-        (namesCatalog && !readsCatalog(caller)) || hidesIn(gate.detail, caller)
-          ? withoutNames(gate.detail)
-          : gate.detail,
-      ),
-  }));
+        namesCatalog && !readsCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+      );
+    return { ...gate, detail };
+  });
 }
 
 /** Consul shows the settings of its servers to such a token. */

@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { uncopiedReasons } from '../consul/rules/uncopied-keys.ts';
+import { problemKinds } from '../ports/problem.ts';
 
 // The larger schemas of the calls in table.ts, and the parts that several calls share. Gateways of earlier releases send and
 // read these messages too: add a field only with a default or as optional, and never rename one.
@@ -64,6 +65,13 @@ export type PeerFacts = z.infer<typeof peerFactsSchema>;
 export const maybe = <T extends z.ZodType>(schema: T) =>
   schema.nullish().transform((value): z.infer<T> | undefined => value ?? undefined);
 const text = z.string().max(4096);
+const cause = maybe(
+  z.object({
+    kind: z.enum(problemKinds).catch('other'),
+    names: maybe(z.array(z.string()).readonly().or(z.literal('catalog'))).optional(),
+    count: maybe(z.number()).optional(),
+  }),
+).optional();
 const uncopied = z.object({
   count: z.number(),
   some: z
@@ -91,6 +99,7 @@ export const ownGateFactsSchema = z.object({
       lost: z.boolean(),
       uncopied: maybe(uncopied).optional(),
       problem: maybe(text),
+      cause,
     }),
   ),
   tail: maybe(
@@ -107,6 +116,7 @@ export const ownGateFactsSchema = z.object({
       throttledBy: z.array(text).max(100).readonly(),
       breaker: maybe(text),
       problem: maybe(text),
+      cause,
       verifiedThroughIndex: z.number(),
       parts: z.object({ all: z.number(), read: z.number(), polled: z.number() }).optional(),
       uncopied: maybe(uncopied).optional(),
@@ -135,6 +145,8 @@ export const gatewayFactsSchema = z.object({
   keys: z.number().nullish(),
   /** Trouble with replication, of each rule. */
   copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
+  /** They name no key or service. Those of release 0.6 may. */
+  areTroublesPublic: z.boolean().optional(),
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),

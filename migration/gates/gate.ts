@@ -1,4 +1,5 @@
 import type { MigrationKind, Phase } from '../../src/state/migration/phases.ts';
+import type { Cause } from '../ports/problem.ts';
 
 /** What the gates ask. Refusals and docs/gates.md are grouped by these, in this order. */
 export const questions = {
@@ -39,6 +40,8 @@ export interface Gate {
   /** From the gate's row, while the gate is not green. Release 0.6 leaves both out. */
   readonly question?: string;
   readonly remedy?: string;
+  /** `detail` is the text of this problem. */
+  readonly cause?: Cause;
   /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
   readonly keys?: readonly string[];
   /** `detail` names nodes or services, in quotes. They are shown to a token that may read the whole catalog. */

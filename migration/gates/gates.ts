@@ -19,6 +19,7 @@ import type { LostLocks } from '../locks/lost-locks.ts';
 import { questions, type Gate, type GateFinding, type GateRow } from './gate.ts';
 import { gateTable, rowOf, type Row } from './table.ts';
 import type { HiddenServices } from './node-names.ts';
+import type { Cause } from '../ports/problem.ts';
 
 export type { Gate };
 
@@ -107,6 +108,7 @@ export interface ReverseFact {
   /** Left out for the catalog, and by gateways of earlier releases. */
   readonly uncopied?: UncopiedKeys | undefined;
   readonly problem: string | undefined;
+  readonly cause?: Cause | undefined;
 }
 
 /** Names of gates whose override changes what a step does. */

@@ -5,6 +5,7 @@ import { judgeUnmovedHolders } from '../locks/unmoved-holders.ts';
 import type { GateFinding } from './gate.ts';
 import type { GateFacts } from './gates.ts';
 import { judgeServers } from './left-behind.ts';
+import { unknownCause } from '../ports/problem.ts';
 
 // The judges of table.ts that have no file of their own. They are pure.
 
@@ -72,7 +73,7 @@ export function accessGate({ access, gateways, of, prefix }: GateFacts): GateFin
 
 export function mirrorGate({ tail, prefix }: GateFacts): GateFinding {
   if (tail === undefined) return unknown('no gateway replicates it yet');
-  if (tail.problem !== undefined) return red(tail.problem);
+  if (tail.problem !== undefined) return { ...red(tail.problem), cause: tail.cause ?? unknownCause };
   if (tail.backfilled && tail.items === 0 && prefix !== '') {
     return {
       ...green(`0 keys below ${JSON.stringify(prefix)} at Consul: check the spelling of the prefix`),
@@ -95,7 +96,9 @@ export function lagGate({ tail, lagMsMax }: GateFacts): GateFinding {
 }
 
 export function breakerGate({ tail }: GateFacts): GateFinding {
-  return tail?.breaker === undefined ? green('no mass deletion waits for your answer') : red(tail.breaker);
+  return tail?.breaker === undefined
+    ? green('no mass deletion waits for your answer')
+    : { ...red(tail.breaker), cause: { kind: 'deletions' } };
 }
 
 export function pausedGate({ paused }: GateFacts): GateFinding {
@@ -140,7 +143,8 @@ export function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
 export function wayBackGate({ reverse }: GateFacts): GateFinding {
   if (reverse === undefined) return unknown('reverse replication is not running');
   if (reverse.lost) return red('too many keys wait for reverse replication');
-  if (reverse.problem !== undefined) return redForNow(reverse.problem);
+  if (reverse.problem !== undefined)
+    return { ...redForNow(reverse.problem), cause: reverse.cause ?? unknownCause };
   return green(`${reverse.pending} keys wait for reverse replication`);
 }
 

@@ -41,7 +41,7 @@ export interface SourceSession {
 export type SessionList =
   | { readonly kind: 'sessions'; readonly sessions: readonly SourceSession[]; readonly index: number }
   /** The response does not prove that other sessions are gone. */
-  | { readonly kind: 'untrusted'; readonly why: string };
+  | { readonly kind: 'untrusted'; readonly why: string; readonly isDenied: boolean };
 
 /** A blocking query that times out sends the whole list, so that of a long list waits longer. Many proxies cut it at a minute. */
 const [shortWaitMs, longWaitMs, longList] = [20_000, 45_000, 500];
@@ -94,12 +94,15 @@ export class SourceSessions {
       ...(signal === undefined ? {} : { signal }),
     });
     if (answer.kind !== 'answer') return untrusted(`no answer (${answer.why})`);
-    if (answer.status !== 200) return untrusted(`status ${answer.status}`);
+    if (answer.status !== 200) return untrusted(`status ${answer.status}`, answer.status === 403);
     const index = Number(answer.header('x-consul-index') ?? Number.NaN);
     if (!(index > 0)) return untrusted('an answer without an index');
     if (answer.header('x-consul-knownleader') === 'false') return untrusted('no leader is known');
     if (answer.header('x-consul-results-filtered-by-acls') === 'true') {
-      return untrusted('the token may not see all sessions: give it session_prefix "" { policy = "read" }');
+      return untrusted(
+        'the token may not see all sessions: give it session_prefix "" { policy = "read" }',
+        true,
+      );
     }
     const sessions = await decodeInSlices(answer.body, decodeSessions);
     return sessions.ok ? { kind: 'sessions', sessions: sessions.value, index } : untrusted(sessions.error);
@@ -130,8 +133,8 @@ function decodeSessions(text: string): Result<readonly SourceSession[], string> 
   );
 }
 
-function untrusted(why: string): SessionList {
-  return { kind: 'untrusted', why };
+function untrusted(why: string, isDenied = false): SessionList {
+  return { kind: 'untrusted', why, isDenied };
 }
 
 function jsonOf(text: string): unknown {

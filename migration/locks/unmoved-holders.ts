@@ -81,7 +81,7 @@ export async function readUnmovedHolders(
   ]);
   if (list.kind === 'untrusted') {
     const doubts = [`the holders of locks could not be checked: ${list.why}`];
-    return { ...none, doubts, ...(!/token|status 403/.test(list.why) && { isPending: true }) };
+    return { ...none, doubts, ...(!list.isDenied && { isPending: true }) };
   }
   const byId = new Map(list.sessions.map((session) => [session.id, session]));
   const held = locks.flatMap(({ key, session: id }) => {

@@ -79,13 +79,18 @@ interface Asked {
   readonly handedOn: boolean;
 }
 
-/** What came of a command or a question. Only `status` and `body` reach the operator. */
-type Outcome = ReplyOf<typeof calls.operatorRequest>;
+/** What came of a command or a question. */
+type Outcome = ReplyOf<typeof calls.operatorRequest> & MigrationAnswer;
 
-const noSource: MigrationAnswer = { status: 409, body: 'no live gateway has migration.source' };
+const noSource: MigrationAnswer = {
+  status: 409,
+  isPassing: true,
+  body: 'no live gateway has migration.source',
+};
 const noOwner: Outcome = {
   status: 409,
   isMisdirected: true,
+  isPassing: true,
   body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
 };
 /** Gateways of earlier releases recognise a misdirected request by this ending. */
@@ -122,7 +127,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       // A request is forwarded only once, because two gateways may each consider the other responsible (rule O1). Any gateway
       // with `migration.source` may serve a request that only reads.
       if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
-      return { status: 409, body: `${nodeName} ${takenOver}`, isMisdirected: true };
+      return { status: 409, body: `${nodeName} ${takenOver}`, isMisdirected: true, isPassing: true };
     }
     try {
       return withMisdirected(await ask(gateway, nodeName, calls.operatorRequest, { what, body }));
@@ -162,7 +167,9 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     step: checked(stepOrder, (order, asked) =>
       atOwner(order.prefix, 'step', asked, async () => {
         const result = await coordinator.step(order);
-        return 'refused' in result ? { status: result.status, body: result.refused } : done(result);
+        return 'refused' in result
+          ? { status: result.status, body: result.refused, isPassing: result.isPassing === true }
+          : done(result);
       }),
     ),
     panic: checked(panicOrder, (order) => panic(gateway, phases, parts.panicked, order)),

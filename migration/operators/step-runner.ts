@@ -56,9 +56,9 @@ const patienceMsDefault = 120_000;
 /** While a run waits for the same gates, it repeats them with their progress: first after this time, then ever more rarely. */
 const [retellMsFirst, retellMsMax] = [30_000, 3_600_000];
 
-/** What a gateway, or the connection to it, says while a server restarts or a group elects its leader. */
-const passingTrouble =
-  /no leader|No cluster leader|leader of the zone|leadership|taken over this task|cannot be reached|a step is being made|in phase \S+ already|not as it was|no answer in time|connection (refused|reset)|ECONN|socket hang up|EOF|no live gateway|try again/i;
+/** Gateways up to release 0.6 tell only by these words that a refusal may pass. */
+const passingAtOlder =
+  /leader|cannot be reached|a step is being made|in phase \S+ already|no answer in time|ECONN|no live gateway|try again/i;
 
 /** A cutover that is called off changes nothing, and the cause is often gone a moment later. */
 const attemptsMax = 3;
@@ -78,6 +78,7 @@ export class StepRunner {
   readonly #warned = new Set<string>();
   /** How often in a row the step of each subject was refused. */
   readonly #refusals = new Map<string, number>();
+  #failedRehearsals = 0;
   #hasReachedGateway = false;
   #hasJudgedCutovers = false;
 
@@ -115,9 +116,11 @@ export class StepRunner {
       try {
         return await work();
       } catch (error) {
-        if (!(error instanceof CommandFailure) || error instanceof Stopped) throw error;
+        if (!(error instanceof CommandFailure)) throw error;
+        const isPassing =
+          error.kind === 'untold' ? passingAtOlder.test(error.message) : error.kind === 'passing';
         const leftMs = (first ??= performance.now()) + patienceMs - performance.now();
-        if (!this.#hasReachedGateway || !passingTrouble.test(error.message) || leftMs <= 0) throw error;
+        if (!this.#hasReachedGateway || !isPassing || leftMs <= 0) throw error;
         if (error.message !== said)
           this.say(
             `Waiting for up to ${duration(leftMs)}: ${error.message.replace('Error migrating: ', '')}`,
@@ -134,7 +137,7 @@ export class StepRunner {
       .map(({ Prefix, OwnerID }) => ({ prefix: Prefix, owner: OwnerID }));
     const [{ rules }, all] = [await this.status(), withZones(subjects, zones)];
     const next = nextStep(rules, all, to);
-    if (!next.ok) throw new Stopped(next.error);
+    if (!next.ok) throw new CommandFailure(next.error);
     if (next.value === undefined) {
       await this.#untilLastApplied();
       return false;
@@ -167,13 +170,13 @@ export class StepRunner {
     if (last?.result !== 'waiting') return;
     const { gates } = await this.#step({ ...last, phase: last.from }, true);
     const late = gates.find(({ name, state }) => name === 'gateways-act-on-this-step' && state !== 'green');
-    if (late !== undefined) throw new CommandFailure(`${last.message}. Then try again`);
+    if (late !== undefined) throw new CommandFailure(`${last.message}. Then try again`, 1, 'passing');
   }
 
   /** After a refusal the next step is chosen anew, because the cause may be a zone that was placed a moment ago. */
   async #make(step: RuleAt): Promise<void> {
     const report = await this.#step(step, false);
-    const { result, from, to, heldMs, message } = report;
+    const { result, from, to, heldMs, message, cause } = report;
     if (result === 'done' || result === 'waiting') {
       this.#refusals.delete(subjectText(step));
       this.steps.push(report);
@@ -183,9 +186,13 @@ export class StepRunner {
       if (report.directWrites !== undefined) this.#warnOnce(report.directWrites);
       return;
     }
-    if (passingTrouble.test(message) && !heldMs) throw new CommandFailure(message);
+    const isPassing = cause
+      ? cause.kind === 'unanswered'
+      : result === 'called-off' && passingAtOlder.test(message);
+    // Clients feel each write pause, so a step that has begun one gets only a few attempts.
+    if (isPassing && !heldMs) throw new CommandFailure(message, 1, 'passing');
     const attempts = (this.#refusals.get(subjectText(step)) ?? 0) + 1;
-    if (attempts === attemptsMax) throw new Stopped(message);
+    if (attempts === attemptsMax) throw new CommandFailure(message);
     this.#refusals.set(subjectText(step), attempts);
     this.say(`${subjectText(step)}: ${message}. Trying again`);
     await systemClock.sleep(pollMs);
@@ -225,7 +232,7 @@ export class StepRunner {
         const gates = blocking.filter((gate) => !isChore(gate) || tried.has(clearedBy(gate)));
         const others = await this.refusalsOf(othersThan(step, alike), gates);
         const next = `${advice} and run this command again, or accept a gate's risk with "-skip GATE -reason TEXT".`;
-        throw new Stopped([...refusalOf(step, gates), ...others, next].join('\n'));
+        throw new CommandFailure([...refusalOf(step, gates), ...others, next].join('\n'));
       };
       if (blocking.length === 0) {
         this.#warn(report.gates);
@@ -288,14 +295,20 @@ export class StepRunner {
   async #rehearse(): Promise<void> {
     this.say('Rehearsing a cutover and a rollback');
     const report = await this.ask<RehearsalReport>('PUT', 'rehearse', {});
-    if (!report.ok) throw new CommandFailure(this.#host.renderRehearsal(report));
+    // An election fails a rehearsal too.
+    if (!report.ok)
+      throw new CommandFailure(
+        this.#host.renderRehearsal(report),
+        1,
+        ++this.#failedRehearsals < attemptsMax ? 'passing' : 'lasting',
+      );
   }
 
   async #verify(subject: Subject): Promise<void> {
     this.say(`Comparing ${subjectText(subject)} with Consul`);
     const { kind, prefix } = subject;
     const found = await this.ask<Verification>('PUT', 'verify', kind === 'kv' ? { kind, prefix } : { kind });
-    if (!isEqual(found)) throw new Stopped(this.#host.renderVerification(found));
+    if (!isEqual(found)) throw new CommandFailure(this.#host.renderVerification(found));
   }
 
   #warn(gates: readonly Gate[]): void {
@@ -356,9 +369,6 @@ export class StepRunner {
     return answer;
   }
 }
-
-/** Waiting does not help: the operator has to act. */
-class Stopped extends CommandFailure {}
 
 function gateLine({ name, detail }: Gate): string {
   return `  ${name}: ${detail}`;

@@ -8,6 +8,7 @@ import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import type { Consul } from '../consul/consul.ts';
 import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
+import type { Cause } from './problem.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -186,6 +187,7 @@ export interface TailProgress {
   readonly uncopied?: UncopiedKeys | undefined;
   /** Why replication does not go on; undefined: it does. */
   readonly problem: string | undefined;
+  readonly cause?: Cause | undefined;
 }
 
 /** A part of the migration of one gateway. */

@@ -35,6 +35,7 @@ import type { RuleTail } from './rule-tail.ts';
 import { pollingAdvice } from './forecast.ts';
 import type { Role } from './follow/part.ts';
 import type { PartsStatus } from '../status.ts';
+import { firstProblem } from '../ports/problem.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, TailControl {
@@ -157,6 +158,7 @@ class LiveConsulReplication implements ConsulReplication {
     const trouble = run.agreement.other === undefined ? run.agreement.problem : 'other-cluster';
     const backfilled = parts.isCopied && tail.timeline === run.agreement.timeline;
     const counts = parts.counts;
+    const names = of === 'catalog' ? of : undefined;
     const rate = this.#rate(`${of} ${prefix}`, size.items, size.total ?? size.items);
     // Consul does not tell how many instances it has, only how many services.
     const { etaMs } = of === 'kv' ? rate : this.#rate('parts', counts.read, counts.all);
@@ -183,7 +185,11 @@ class LiveConsulReplication implements ConsulReplication {
       ],
       breaker: breaker?.question,
       verifiedThroughIndex: parts.verifiedThroughIndex,
-      problem: trouble ?? parts.problem ?? tail.uncertainty,
+      ...firstProblem(
+        [trouble, { kind: 'unanswered', names: [] }],
+        [parts.problem, { kind: 'unreadable', names }],
+        [tail.uncertainty, { kind: 'uncopied', names }],
+      ),
     };
   }
 

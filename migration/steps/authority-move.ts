@@ -1,6 +1,7 @@
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { LogPosition, PauseReply } from '../calls/schemas.ts';
+import type { Cause } from '../ports/problem.ts';
 
 // A cutover or a rollback, which moves the authority over a prefix between Consul and the gateways.
 //
@@ -96,6 +97,8 @@ export interface StepRefusal {
   readonly refused: string;
   /** The leader of the zone's group was deposed with the step in its slot. Its successor may still make the step. */
   readonly isInDoubt?: boolean;
+  /** The owner of the zone did not respond. */
+  readonly isPassing?: true;
 }
 
 export type MoveStage = 'prepare' | 'hold' | 'compare' | 'heads' | 'fence' | 'step' | 'done' | 'called-off';
@@ -114,6 +117,7 @@ export type MoveOutcome =
       readonly kind: 'called-off' | 'in-doubt';
       readonly at: MoveStage;
       readonly why: string;
+      readonly cause: Cause;
       readonly pausedMs: number;
     };
 
@@ -261,7 +265,9 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     return result;
   } catch (error) {
     const why = errorText(error);
-    const outcome = { kind: 'called-off', at, why, pausedMs: pausedMs() } as const;
+    // Any other error is that of a call to a gateway, or of its request to Consul.
+    const cause: Cause = error instanceof CalledOff ? { kind: 'other', names: [] } : { kind: 'unanswered' };
+    const outcome = { kind: 'called-off', at, why, cause, pausedMs: pausedMs() } as const;
     actions.stage('called-off');
     // Only the next leader knows whether anything must be undone (rule S4). The write pauses end by themselves (rule S1).
     if (isInDoubt) return { ...outcome, kind: 'in-doubt' };

@@ -37,6 +37,8 @@ import type { StepsStatus } from '../status.ts';
 import { plural } from '../../compat/text/format.ts';
 import { inTime, until } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import type { Cause } from '../ports/problem.ts';
+import { getAcl } from '../../src/state/acl/values.ts';
 
 /** What came of an order to make a step. */
 export interface StepReport {
@@ -62,18 +64,28 @@ export interface StepReport {
   /** Gateways that do not act on the step yet, and why. */
   readonly waitingFor: readonly LateGateway[];
   readonly message: string;
+  /** Of a step that was called off. Release 0.6 leaves it out. */
+  readonly cause?: Cause;
   /** How long writes were paused; null: they were not. */
   readonly heldMs: number | null;
   /** What a cutover has found out about writes that bypassed the gateways meanwhile. The message ends with it too. */
   readonly directWrites?: string;
 }
 
-export type StepResult = StepReport | { readonly refused: string; readonly status: number };
+export type StepResult =
+  | StepReport
+  | { readonly refused: string; readonly status: number; readonly isPassing?: boolean };
 
 /** What came of a change: the new rule, or why everything is as before. */
 type Change =
   | { readonly rule: PhaseRule; readonly pausedMs: number | null; readonly needsClosing?: boolean }
-  | { readonly calledOff: string; readonly pausedMs: number | null };
+  | { readonly calledOff: string; readonly cause: Cause; readonly pausedMs: number | null };
+
+const unanswered: Cause = { kind: 'unanswered', names: [] };
+
+function refusedChange({ refused, isPassing }: StepRefusal): Change {
+  return { calledOff: refused, cause: isPassing ? unanswered : { kind: 'other', names: [] }, pausedMs: null };
+}
 
 const stageTexts: Readonly<Record<MoveStage, string>> = {
   prepare: 'preparing',
@@ -125,7 +137,8 @@ export class StepCoordinator {
   async step(order: StepOrder, isPassedOver: (gate: Gate) => boolean = () => false): Promise<StepResult> {
     const { kind: of, prefix } = order;
     const what = ruleText(of, prefix);
-    if (this.#busy !== undefined) return { refused: `a step is being made: ${this.#busy}`, status: 409 };
+    if (this.#busy !== undefined)
+      return { refused: `a step is being made: ${this.#busy}`, status: 409, isPassing: true };
     const before = this.#before(of, prefix);
     const step = before.rule?.step ?? 0;
     if (order.expectStep !== undefined && !isUnchanged(before.rule, order.expectStep)) {
@@ -152,7 +165,7 @@ export class StepCoordinator {
       };
     }
     const wrong = orderProblem(what, before, order.phase);
-    if (wrong !== undefined) return { refused: wrong, status: 409 };
+    if (wrong !== undefined) return { refused: wrong, status: 409, isPassing: before.phase === order.phase };
     // The step checks this too, but a rollback would have given Consul the locks by then.
     const imported = importedProblem(
       this.#context.gateway.view,
@@ -160,7 +173,11 @@ export class StepCoordinator {
       before.phase,
     );
     if (imported !== undefined)
-      return { refused: isFinished(this.#context) ? finishedText : imported, status: 409 };
+      return {
+        refused: isFinished(this.#context) ? finishedText : imported,
+        status: 409,
+        isPassing: getAcl(this.#context.gateway.view, 'bootstrap', '') === undefined,
+      };
     this.#busy = `${what} to ${order.phase}`;
     try {
       return await this.#make(order, before, isPassedOver);
@@ -234,7 +251,13 @@ export class StepCoordinator {
     };
     if ('calledOff' in change) {
       log.info({ ...logged, why: change.calledOff }, 'a migration step was aborted');
-      return { ...report, result: 'called-off', message: change.calledOff, heldMs: change.pausedMs };
+      return {
+        ...report,
+        result: 'called-off',
+        message: change.calledOff,
+        cause: change.cause,
+        heldMs: change.pausedMs,
+      };
     }
     const { rule, pausedMs } = change;
     log.info({ ...logged, without }, 'a migration step was made');
@@ -299,29 +322,28 @@ export class StepCoordinator {
     const step = before.rule?.step ?? 0;
     if (authorityOf(before.phase) === authorityOf(to)) {
       const proposed = await this.#propose(order, step, overridden, []);
-      return 'refused' in proposed
-        ? { calledOff: proposed.refused, pausedMs: null }
-        : { rule: proposed.rule, pausedMs: null };
+      return 'refused' in proposed ? refusedChange(proposed) : { rule: proposed.rule, pausedMs: null };
     }
     let { rule } = before;
     if (rule === undefined) {
       // A write pause refers to the step of a rule. So a prefix without a rule first gets one, in its present phase.
       const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
-      if ('refused' in proposed) return { calledOff: proposed.refused, pausedMs: null };
+      if ('refused' in proposed) return refusedChange(proposed);
       ({ rule } = proposed);
       const [late] = await untilApplied(this.#context.gateway, rule, without);
-      if (late !== undefined) return { calledOff: `${late.gateway}: ${late.why}`, pausedMs: null };
+      if (late !== undefined)
+        return { calledOff: `${late.gateway}: ${late.why}`, cause: unanswered, pausedMs: null };
     }
     const outcome = await this.#move(order, rule, overridden, judged);
     const pausedMs = Math.round(outcome.pausedMs);
     if (outcome.kind === 'in-doubt') {
       this.#lastMove = `in doubt: ${outcome.why}`;
-      return { calledOff: outcome.why, pausedMs };
+      return { calledOff: outcome.why, cause: outcome.cause, pausedMs };
     }
     if (outcome.kind !== 'moved') {
       this.#lastMove = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}`;
       const calledOff = `aborted while ${stageTexts[outcome.at]}: ${outcome.why}. Writes continue in phase ${before.phase} as before`;
-      return { calledOff, pausedMs };
+      return { calledOff, cause: outcome.cause, pausedMs };
     }
     this.#lastMove = `to ${to}, writes were paused for ${pausedMs} ms`;
     return { rule: outcome.rule, pausedMs, needsClosing: !outcome.isWhole };
@@ -346,6 +368,7 @@ export class StepCoordinator {
         kind: 'called-off',
         at: 'prepare',
         why: "the leader of the zone's group has changed: try again",
+        cause: unanswered,
         pausedMs: 0,
       };
     const participants = this.#participants(order.without);
@@ -356,7 +379,7 @@ export class StepCoordinator {
       .map(({ nodeName }) => nodeName);
     if (missing.length > 0) {
       const why = `${missing.join(', ')} cannot be reached: start it again, or leave it out with -without and a reason`;
-      return { kind: 'called-off', at: 'prepare', why, pausedMs: 0 };
+      return { kind: 'called-off', at: 'prepare', why, cause: unanswered, pausedMs: 0 };
     }
     const isComplete = gateway.gateways().every(({ nodeName }) => participants.includes(nodeName));
     // One copier serves the whole move, because the gateway that compares must be the one that has received all logs.
@@ -516,7 +539,7 @@ export class StepCoordinator {
       return { refused, isInDoubt: true };
     }
     if (outcome.kind === 'not-owned')
-      return { refused: 'the gateway that owns the zone of the prefix cannot be reached' };
+      return { refused: 'the gateway that owns the zone of the prefix cannot be reached', isPassing: true };
     if (outcome.kind !== 'migration' || outcome.rule === undefined)
       return { refused: 'the step returned no rule' };
     return { rule: outcome.rule };

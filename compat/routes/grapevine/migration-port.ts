@@ -33,6 +33,8 @@ export type MigrationOrder =
 export interface MigrationAnswer {
   readonly status: number;
   readonly body: unknown;
+  /** Of a 409: whether the conflict may end by itself. Left out: a gateway of release 0.6 has made the response. */
+  readonly isPassing?: boolean | undefined;
 }
 
 /** Reads a path in another datacenter, with the caller's token. Rejects if no gateway there responds. */

@@ -57,8 +57,14 @@ function parameters({ query }: ApiRequest): Readonly<Record<string, string>> {
 
 function later({ query }: ApiRequest, answer: Promise<MigrationAnswer>): DeferredReply {
   const reply = async (): Promise<Reply> => {
-    const { status, body } = await answer;
-    if (typeof body === 'string') return failure(status, body);
+    const { status, body, isPassing } = await answer;
+    if (typeof body === 'string')
+      return {
+        ...failure(status, body),
+        ...(isPassing !== undefined && {
+          headers: { 'X-Grapevine-Problem': isPassing ? 'passing' : 'lasting' },
+        }),
+      };
     return { ...json(body, query.has('pretty')), status };
   };
   return { kind: 'deferred', reply: reply() };

@@ -12,6 +12,7 @@ import type { Lag, LagSamples } from './lag-samples.ts';
 import { askAll, liveGateways, repliesOf, serve } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import { problemLengthMax, type GatewayFacts } from '../../calls/schemas.ts';
+import { summaryOf, unknownCause, type Cause } from '../../ports/problem.ts';
 
 export interface ReportFactParts {
   readonly requests: ClientRequests;
@@ -45,12 +46,7 @@ export function openReportFacts(
     phases.rules.flatMap(({ of, prefix }) => {
       const problem = troubleOf(parts.tail, { of, prefix });
       if (problem === undefined || (of === 'catalog' && asked !== '')) return [];
-      // A report is shown to tokens that may not read the services.
-      const shown = problem.replace(
-        /(in a URL): .*?\. Rename/s,
-        '$1 ("grapevine migrate status" names them). Rename',
-      );
-      return [`${of} ${JSON.stringify(prefix)}: ${shown}`.slice(0, problemLengthMax)];
+      return [`${of} ${JSON.stringify(prefix)}: ${problem}`.slice(0, problemLengthMax)];
     });
   const keysBelow = (prefix: string): number =>
     phases.rules
@@ -99,6 +95,7 @@ export function openReportFacts(
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
       keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
+      areTroublesPublic: true,
       usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
       quarantined,
       contestedKeys:
@@ -112,7 +109,7 @@ export function openReportFacts(
   return async (prefix) => repliesOf(await askAll(gateway, liveGateways(gateway), calls.reportFacts, prefix));
 }
 
-/** Why the replication of a rule does not go on. */
+/** Why the replication of a rule does not go on. A report is passed around, so this names no key or service. */
 function troubleOf(
   tail: TailControl | undefined,
   { of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>,
@@ -120,8 +117,13 @@ function troubleOf(
   const progress = tail?.progress(of, prefix);
   if (progress === undefined) return undefined;
   if (tail?.paused !== undefined) return `replication is paused (${tail.paused})`;
-  const held = 'the mass-delete breaker holds deletions back ("grapevine migrate status" shows them)';
-  return progress.problem ?? (progress.breaker === undefined ? undefined : held);
+  const { problem, cause = unknownCause, breaker } = progress;
+  if (problem !== undefined) return cause.names?.length === 0 ? problem : troubleText(cause);
+  return breaker && troubleText({ kind: 'deletions' });
+}
+
+function troubleText(cause: Cause): string {
+  return `${summaryOf(cause)} ("grapevine migrate status" says more)`;
 }
 
 export function highest(values: readonly (number | null | undefined)[]): number | null {
@@ -141,7 +143,12 @@ export function operationsOf(
     return ms === null ? undefined : new Date(ms).toISOString();
   };
   const contested = facts.reduce((sum, { quarantined }) => sum + quarantined, 0);
-  const troubles = known(facts.map(({ copyTroubles }) => copyTroubles ?? null));
+  const troubles = known(
+    facts.map(
+      ({ copyTroubles, areTroublesPublic }) =>
+        copyTroubles?.map((text) => (areTroublesPublic ? text : troubleText(unknownCause))) ?? null,
+    ),
+  );
   const terms = peers.list().flatMap(({ member, facts: told }) =>
     (told?.rules ?? []).map(({ of, prefix, step }) => {
       const rule = rules.find((each) => each.of === of && each.prefix === prefix);

@@ -37,6 +37,7 @@ import { Task } from '../../../src/kernel/task.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { ReplicatedMark, type Span } from './replicated-mark.ts';
+import { firstProblem, unknownCause, type Cause } from '../../ports/problem.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -65,6 +66,7 @@ export interface KeyCopyBackState {
   /** Too many keys waited: there is no rollback until everything was compared. */
   readonly lost: boolean;
   readonly problem: string | undefined;
+  readonly cause?: Cause | undefined;
   /** Keys that only Consul has, as the last sweep found them. */
   readonly uncopied: UncopiedKeys;
 }
@@ -191,7 +193,13 @@ export class RuleCopyBack {
       pending: this.#queue.size,
       lagMs: this.lagMs,
       lost: this.#lost,
-      problem: this.#problem ?? this.#sweepProblem ?? this.#oversizedProblem,
+      ...firstProblem(
+        [this.#problem ?? this.#sweepProblem, unknownCause],
+        [
+          this.#oversizedProblem,
+          { kind: 'refused', names: [...this.#oversized].slice(0, 5), count: this.#oversized.size },
+        ],
+      ),
       uncopied: this.#uncopied,
     };
   }

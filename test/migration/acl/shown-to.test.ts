@@ -69,3 +69,54 @@ test('keys are overwritten at the source only by order of somebody who may write
   expect(lacksForKeys(operatorWith('key_prefix "app/" { policy = "write" }'), ['app/a'])).toBeUndefined();
   expect(lacksForKeys(ofApp, ['app/a'])).toMatch(/^Permission denied: .*'key:write' on "app\/a"$/);
 });
+
+const text = 'anything about secret';
+const statusWith = (status: object): object => ({ gateways: [{ name: 'g1', status }] });
+const red = { name: 'way-back', state: 'red', detail: text };
+
+test.each<[Parameters<typeof shownTo>[1], object]>([
+  ['status', statusWith({ rules: [{ tail: { problem: text } }] })],
+  ['status', statusWith({ rules: [{ tail: { breaker: text } }] })],
+  [
+    'status',
+    statusWith({ rules: [{ reverse: { problem: text, cause: { kind: 'refused', names: 'catalog' } } }] }),
+  ],
+  [
+    'status',
+    statusWith({
+      rules: [{ reverse: { problem: text, cause: { kind: 'refused', names: ['app/a', 'secret'] } } }],
+    }),
+  ],
+  ['status', statusWith({ parts: { catalog: { refused: [{ what: text, why: text }] } } })],
+  ['status', statusWith({ parts: { ofLaterRelease: { rules: [{ locks: { remark: text } }] } } })],
+  ['status', statusWith({ steps: { lastMove: text } })],
+  ['status', { hosts: { left: null, prefixed: { count: 1, names: ['secret'] } } }],
+  ['step', { gates: [red] }],
+  ['step', { gates: [{ ...red, question: 'Why?', cause: { kind: 'other' } }] }],
+  ['step', { result: 'called-off', message: text, gates: [] }],
+  ['gates', { rules: [{ ways: [], sweep: { failure: text } }] }],
+  ['verify', { keys: [], catalog: { entries: [], failure: text } }],
+  ['plan', { prefixes: [], remarks: [], blind: [text] }],
+  ['report', { coverage: { sweeps: [{ failure: text }] }, marks: [{ what: 'fork', detail: text }] }],
+])(
+  'a problem is hidden whatever its words, unless the token may read all that it can name: %s %j',
+  (what, body) => {
+    const readsAll = operatorWith(
+      ['key', 'node', 'service'].map((of) => `${of}_prefix "" { policy = "read" }`).join(' '),
+    );
+    const sees = (caller: Caller): boolean =>
+      JSON.stringify(shownTo(caller, what, { status: 200, body })).includes('secret');
+    expect([sees(ofApp), sees(readsAll)]).toEqual([false, true]);
+  },
+);
+
+test('a problem is shown to a token that may read the keys that it names, and counted for others', () => {
+  const body = statusWith({
+    rules: [
+      { reverse: { problem: 'app/a is large', cause: { kind: 'refused', names: ['app/a'], count: 1 } } },
+    ],
+  });
+  const shown = (caller: Caller): string => JSON.stringify(shownTo(caller, 'status', { status: 200, body }));
+  expect(shown(ofApp)).toContain('app/a is large');
+  expect(shown(operatorWith(''))).toContain('Consul refuses writes (1 entry)');
+});

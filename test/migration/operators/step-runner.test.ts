@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { RuleAt } from '../../../migration/operators/run-steps.ts';
 import { StepRunner, type RunOptions } from '../../../migration/operators/step-runner.ts';
+import { CommandFailure } from '../../../compat/client/failure.ts';
 
 function runnerOf(respond: (path: string, body?: object) => unknown, options: RunOptions = {}): StepRunner {
   return new StepRunner(
@@ -84,5 +85,55 @@ test('the rehearsal waits until Consul responds', async () => {
     'step',
     'rehearse',
     'step',
+  ]);
+});
+
+test.each([
+  ['passing', 'any words', true],
+  ['lasting', 'no leader: try again', false],
+  ['untold', 'a step is being made', true],
+  ['untold', 'the ACLs are imported', false],
+] as const)('a failure that is %s and says %j is tried again: %s', async (kind, words, isRetried) => {
+  const failures = [new CommandFailure(words, 1, kind)];
+  const respond = (path: string): unknown => {
+    if (path.endsWith('/zones')) return [];
+    for (const failure of failures.splice(0)) throw failure;
+    return { rules: [] };
+  };
+  const ended = runnerOf(respond).all([{ kind: 'kv', prefix: '' }], 'passthrough');
+  expect(
+    await ended.then(
+      () => true,
+      () => false,
+    ),
+  ).toBe(isRetried);
+});
+
+test('a refusal names the gates of all subjects by their questions, each once and with its remedy', async () => {
+  const red = {
+    kv: ['copying-runs', 'mirror-lag', 'mass-delete-breaker', 'rollback-rehearsed'],
+    catalog: ['copying-runs', 'no-service-mesh'],
+  };
+  const runner = runnerOf((_, body) => ({
+    overridden: [],
+    gates: red[(body as RuleAt).kind].map((name) => ({ name, state: 'red', detail: 'why' })),
+  }));
+  const keys = { kind: 'kv', prefix: '', phase: 'cutover' } as const;
+  const refusal = await runner.untilGreen(keys, [keys, { ...keys, kind: 'catalog' }]).then(() => '', String);
+  expect(refusal).toContain('copying-runs: why\n    Remedy: Run `grapevine migrate resume`.');
+  expect(
+    refusal
+      .replaceAll(/: why\n +Remedy: .*/g, '')
+      .split('\n')
+      .slice(1, -1),
+  ).toEqual([
+    'Is everything replicated?',
+    '  copying-runs',
+    '  mass-delete-breaker',
+    'Does replication keep up?',
+    '  mirror-lag',
+    'Stopped: these gates block the step of the catalog to cutover.',
+    'Does anything still need Consul?',
+    '  no-service-mesh',
   ]);
 });
