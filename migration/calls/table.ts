@@ -378,6 +378,8 @@ export const calls = {
       body: z.unknown(),
       /** The gateway is not responsible, and did nothing: the request may be repeated. Earlier releases leave it out. */
       isMisdirected: z.boolean().optional(),
+      /** As in `MigrationAnswer`. */
+      isPassing: z.boolean().optional(),
     }),
     limitMs: () => 600_000,
     isLong: true,

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { ok, type Result } from '../../src/kernel/result.ts';
+import { ok } from '../../src/kernel/result.ts';
 import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';
 import type { SourceContext } from '../ports/parts.ts';
-import { isUnanswered, readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
+import { readAclPrimary, readDatacenters, type Reading } from '../consul/read/inventory.ts';
 import type { GateFinding } from './gate.ts';
 
 // The other datacenters of Consul's federation, and the steps that have to wait for them.
@@ -25,7 +25,7 @@ export interface Datacenter {
   readonly problem: string;
 }
 
-export type Federation = Result<readonly Datacenter[], string>;
+export type Federation = Reading<readonly Datacenter[]>;
 
 const statusForm = z.object({
   rules: z.array(z.object({ phase: z.enum(phases), rehearsal: z.boolean().optional() })),
@@ -110,7 +110,7 @@ export async function judgeAclReplication(context: SourceContext): Promise<GateF
   const { gateway, consul } = context;
   const federation = await readFederation(context);
   // The import needs Consul anyway, and cannot be rolled back.
-  if (!federation.ok && isUnanswered(federation.error))
+  if (!federation.ok && federation.isUnanswered)
     return { state: 'unknown', detail: `${federation.error}. Run this command again when Consul responds` };
   if (!federation.ok) return notChecked(federation);
   const early = federation.value.filter((each) => !isCutOver(each));

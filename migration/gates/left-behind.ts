@@ -1,6 +1,12 @@
-import { ok, type Result } from '../../src/kernel/result.ts';
+import { ok } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
-import { readAgents, readMesh, readServerServices, type Agents } from '../consul/read/inventory.ts';
+import {
+  readAgents,
+  readMesh,
+  readServerServices,
+  type Agents,
+  type Reading,
+} from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { GateFinding } from './gate.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
@@ -13,8 +19,8 @@ import type { RowView } from '../../src/state/store.ts';
 
 /** What stays at Consul of its catalog. */
 export interface LeftBehind {
-  readonly agents: Result<Agents, string>;
-  readonly serverServices: Result<readonly string[], string>;
+  readonly agents: Reading<Agents>;
+  readonly serverServices: Reading<readonly string[]>;
   readonly mesh: Awaited<ReturnType<typeof readMesh>>;
 }
 

@@ -43,7 +43,7 @@ export function judgeNodeNames(hidden: HiddenServices | undefined): GateFinding 
     state: 'red',
     namesCatalog: true,
     detail:
-      `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.join(', ')}. Restart that gateway with ` +
+      `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.map((name) => JSON.stringify(name)).join(', ')}. Restart that gateway with ` +
       'another node_name, and remove its old name with "grapevine force-leave -prune"',
   };
 }

@@ -1,11 +1,10 @@
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
-import type { Result } from '../../src/kernel/result.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { askAll, liveGateways, olderAmong, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
-import { isUnanswered } from '../consul/read/inventory.ts';
+import type { Reading } from '../consul/read/inventory.ts';
 import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import type { GateFinding } from '../gates/gate.ts';
@@ -64,7 +63,7 @@ function isGatewayNode({ gateway }: PartContext, node: string, checks: readonly 
 export async function readUnmovedHolders(
   context: ConsulContext,
   locks: readonly HeldLock[],
-  readHosts: () => Promise<Result<readonly string[], string>>,
+  readHosts: () => Promise<Reading<readonly string[]>>,
 ): Promise<UnmovedHolders> {
   const { gateway, consul } = context;
   const none = {
@@ -137,7 +136,7 @@ export async function readUnmovedHolders(
     unrenewed: older.length > 0 ? [] : renewed,
     doubts: doubts.filter((doubt) => doubt !== false),
     doubted: [...lasting.slice(0, shownMax), ...untold.slice(0, shownMax)].map(({ key }) => key),
-    ...(!hosts.ok && isUnanswered(hosts.error) && { isPending: true }),
+    ...(hosts.isUnanswered && { isPending: true }),
   };
 }
 

@@ -80,7 +80,7 @@ interface Asked {
 }
 
 /** What came of a command or a question. */
-type Outcome = ReplyOf<typeof calls.operatorRequest> & MigrationAnswer;
+type Outcome = ReplyOf<typeof calls.operatorRequest>;
 
 const noSource: MigrationAnswer = {
   status: 409,

@@ -24,10 +24,6 @@ export interface Cause {
   readonly count?: number | undefined;
 }
 
-export interface Problem extends Cause {
-  readonly text: string;
-}
-
 export const unknownCause: Cause = { kind: 'other' };
 
 /** The first of these that has a text. */

@@ -45,14 +45,10 @@ const configKinds = [
 /** How Consul says that it is too old for a feature, or has it turned off. */
 const lacksFeature = /invalid config entry kind|must be enabled/i;
 
-const unanswered = 'Consul does not respond';
+/** `isUnanswered`: the failure may pass. It is a lost response, a rate limit, or an error of a server or proxy. */
+export type Reading<T> = Result<T, string> & { readonly isUnanswered?: true };
 
-/** Whether a reader has failed for a reason that may pass: a lost response, a rate limit, or an error of a server or proxy. */
-export function isUnanswered(error: string): boolean {
-  return error.includes(unanswered);
-}
-
-export async function readAgents(consul: Consul): Promise<Result<Agents, string>> {
+export async function readAgents(consul: Consul): Promise<Reading<Agents>> {
   const members = await readList(consul, '/v1/agent/members');
   if (!members.ok) return members;
   const named = (role: string): readonly string[] =>
@@ -71,7 +67,7 @@ export async function readAgents(consul: Consul): Promise<Result<Agents, string>
 export async function readServerServices(
   consul: Consul,
   servers: readonly string[],
-): Promise<Result<readonly string[], string>> {
+): Promise<Reading<readonly string[]>> {
   const found = new Set<string>();
   for (const server of servers) {
     const body = await read(consul, `/v1/catalog/node/${encodeURIComponent(server)}`);
@@ -100,17 +96,21 @@ export async function readHelmNodes(
 }
 
 /** The names of all members in lower case, also of those that have failed or left. */
-export async function readMemberNames(consul: Consul): Promise<Result<ReadonlySet<string>, string>> {
+export async function readMemberNames(consul: Consul): Promise<Reading<ReadonlySet<string>>> {
   const members = await readList(consul, '/v1/agent/members');
   if (!members.ok) return members;
   if (members.value.length === 0) return err('the migration token may not read nodes');
   return ok(new Set(members.value.map((member) => stringOf(member, 'Name').toLowerCase())));
 }
 
-/** `unread`: why some sorts are missing. */
+/** `unread`: why some sorts are missing. `unanswered`: one of these reasons that may pass. */
 export async function readMesh(
   consul: Consul,
-): Promise<{ readonly found: readonly MeshParts[]; readonly unread: readonly string[] }> {
+): Promise<{
+  readonly found: readonly MeshParts[];
+  readonly unread: readonly string[];
+  readonly unanswered?: string | undefined;
+}> {
   const name = (each: JsonObject): string => stringOf(each, 'Name');
   const lists: readonly (readonly [string, string, (each: JsonObject) => string | undefined])[] = [
     [
@@ -132,28 +132,30 @@ export async function readMesh(
   const answers = await Promise.all(lists.map(([, path]) => readList(consul, path)));
   const found = new Map<string, string[]>();
   const unread = new Map<string, string>();
+  let unanswered: string | undefined;
   for (const [at, [sort, , nameOf]] of lists.entries()) {
     const answer = answers[at];
-    // One error stands for all kinds of config entries, and one that may pass counts most.
-    if (answer?.ok === false && !isUnanswered(unread.get(sort) ?? ''))
-      unread.set(sort, `${sort} (${answer.error})`);
+    // One error stands for all kinds of config entries.
+    if (answer?.ok === false) unread.set(sort, `${sort} (${answer.error})`);
+    if (answer?.isUnanswered) unanswered ??= unread.get(sort);
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
   }
-  return { found: [...found].map(([sort, names]) => ({ sort, names })), unread: [...unread.values()] };
+  return {
+    found: [...found].map(([sort, names]) => ({ sort, names })),
+    unread: [...unread.values()],
+    unanswered,
+  };
 }
 
 /** All datacenters of the federation, Consul's own among them. */
-export async function readDatacenters(consul: Consul): Promise<Result<readonly string[], string>> {
+export async function readDatacenters(consul: Consul): Promise<Reading<readonly string[]>> {
   const body = await read(consul, '/v1/catalog/datacenters');
   return body.ok ? decodeNames(body.value.toString()) : body;
 }
 
 /** The names of the sessions on a node. */
-export async function readSessionNames(
-  consul: Consul,
-  node: string,
-): Promise<Result<readonly string[], string>> {
+export async function readSessionNames(consul: Consul, node: string): Promise<Reading<readonly string[]>> {
   const sessions = await readList(consul, `/v1/session/node/${encodeURIComponent(node)}`);
   return sessions.ok ? ok(sessions.value.map((each) => stringOf(each, 'Name'))) : sessions;
 }
@@ -169,23 +171,26 @@ export async function readAclPrimary(consul: Consul, datacenter: string): Promis
   return ok(status.value?.['Enabled'] === true ? stringOf(status.value, 'SourceDatacenter') : '');
 }
 
-async function readList(consul: Consul, path: string): Promise<Result<readonly JsonObject[], string>> {
+async function readList(consul: Consul, path: string): Promise<Reading<readonly JsonObject[]>> {
   const body = await read(consul, path);
   return body.ok ? decodeInSlices(body.value, decodeObjects) : body;
 }
 
 /** A feature that this Consul does not have is an empty list. */
-async function read(consul: Consul, path: string): Promise<Result<Buffer, string>> {
+async function read(consul: Consul, path: string): Promise<Reading<Buffer>> {
   const answer = await consul.ask({ method: 'GET', path });
   // Without the name of a node, which not every operator may read.
   const endpoint = path.split('/', 4).join('/');
-  if (answer.kind !== 'answer')
-    return err(answer.why === tooLarge ? tooLarge : `${unanswered}: ${endpoint}: ${answer.why}`);
+  const unanswered = (why: string): Reading<Buffer> => ({
+    ...err(`Consul does not respond: ${endpoint}: ${why}`),
+    isUnanswered: true,
+  });
+  if (answer.kind !== 'answer') return answer.why === tooLarge ? err(tooLarge) : unanswered(answer.why);
   if (answer.status === 200) return ok(answer.body);
   const text = answer.body.toString().slice(0, 200).trim();
   if (answer.status === 404 || lacksFeature.test(text)) return ok(Buffer.from('[]'));
   const { retry } = judgeAttempt(answer);
-  if (retry && answer.status !== 501) return err(`${unanswered}: ${endpoint}: ${answer.status} ${text}`);
+  if (retry && answer.status !== 501) return unanswered(`${answer.status} ${text}`);
   return err(
     answer.status === 403
       ? 'the migration token may not read them'

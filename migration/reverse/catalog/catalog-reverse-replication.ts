@@ -30,6 +30,7 @@ import { someAtOnce } from '../../ports/some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { until } from '../../../src/kernel/clock.ts';
+import { firstProblem, type Cause } from '../../ports/problem.ts';
 
 /** Changes that come close together are sent together. Guess. */
 const settleMs = 200;
@@ -69,6 +70,7 @@ export interface ExportState {
   readonly lagMs: number;
   /** Why Consul lacks something, with the registrations that it refuses. */
   readonly problem: string | undefined;
+  readonly cause?: Cause;
 }
 
 /**
@@ -185,7 +187,15 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     const lagMs = sinceMs === undefined ? 0 : gateway.clock.monoMs() - sinceMs;
     const pending =
       (sinceMs === undefined ? 0 : Math.max(1, this.#nodes.pending)) + this.#entries.refusals.size;
-    return { pending, lagMs, problem: this.#problem ?? this.#entries.refusals.problem };
+    const { problem, size } = this.#entries.refusals;
+    return {
+      pending,
+      lagMs,
+      ...firstProblem(
+        [this.#problem, { kind: 'other', names: 'catalog' }],
+        [problem, { kind: 'refused', names: 'catalog', count: size }],
+      ),
+    };
   }
 
   status(): object {

@@ -29,6 +29,7 @@ const catalog = { kind: 'catalog' };
 
 /** These need a second datacenter, or an auth method of a cloud. */
 const testedElsewhere = {
+  'node-names': 'test/migration/proof/node-names.test.ts',
   'no-other-datacenters': 'test/migration/proof/federation.test.ts',
   'acl-auth-methods': 'test/migration/once/acl-command.test.ts',
 };
