@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { packNative } from '../../scripts/package/native.ts';
 import { type Arch, layOut, manifest } from '../../scripts/package/tree.ts';
-import { patientConsulConfig } from '../support/patience.ts';
+import { patientConsulConfig, shortQueries } from '../support/patience.ts';
 import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../support/reference/fleet.ts';
 import type { Machine } from '../support/reference/machine.ts';
@@ -41,7 +41,7 @@ async function setUp(): Promise<void> {
     layout: 'one region',
     serversMax: 1,
     hosts: ['eu'],
-    serverConfig: patientConsulConfig,
+    serverConfig: { ...patientConsulConfig, ...shortQueries },
   });
   fleet = await ReferenceFleet.start({ source: consul, layout: 'one region', serversMax: 1 });
   web = consul.machine('web-1');

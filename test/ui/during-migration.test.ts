@@ -9,6 +9,7 @@ import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 import { until } from '../support/until.ts';
+import { shortQueries } from '../support/patience.ts';
 
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const short = [
@@ -57,7 +58,7 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     const acl = { enabled: true, default_policy: 'deny' };
     const tokens = { master: root, agent: root, default: root };
     [consul, browser] = await Promise.all([
-      startRealConsul({ config: { acl: { ...acl, tokens } } }),
+      startRealConsul({ config: { acl: { ...acl, tokens }, ...shortQueries } }),
       startBrowser(),
     ]);
     fleet = await FleetProcess.start({

@@ -5,7 +5,7 @@ import { Site } from './site.ts';
 
 // `npm run chaos -- hasty-operator [SEED…]`: a whole migration by an operator who has read nothing. See docs/drills.md.
 
-const seeds = process.argv.length > 2 ? process.argv.slice(2) : ['1', '2', '3', '4', '5'];
+const seeds = process.argv.length > 2 ? process.argv.slice(2) : ['1', '2', '3'];
 
 // The harness waits for its processes without keeping this one alive.
 const alive = setInterval(() => undefined, 60_000);

@@ -104,9 +104,7 @@ export async function readMemberNames(consul: Consul): Promise<Reading<ReadonlyS
 }
 
 /** `unread`: why some sorts are missing. `unanswered`: one of these reasons that may pass. */
-export async function readMesh(
-  consul: Consul,
-): Promise<{
+export async function readMesh(consul: Consul): Promise<{
   readonly found: readonly MeshParts[];
   readonly unread: readonly string[];
   readonly unanswered?: string | undefined;

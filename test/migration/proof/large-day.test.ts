@@ -2,9 +2,17 @@ import { afterAll, expect, test } from '@jest/globals';
 import { LargeDay } from '../../../bench/large/day.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
+import { shortQueries } from '../../support/patience.ts';
 
 describeRealConsul('the day of `npm run bench -- large`, at a small scale', () => {
-  const day = new LargeDay({ scale: 0.1, rate: 3, windowMs: 3000, gateways: {}, say: () => undefined });
+  const day = new LargeDay({
+    scale: 0.1,
+    rate: 3,
+    windowMs: 3000,
+    gateways: {},
+    consulConfig: shortQueries,
+    say: () => undefined,
+  });
   afterAll(() => day.close(), 120_000);
 
   test('loses no write and no lock, and costs Consul only what changes', async () => {
