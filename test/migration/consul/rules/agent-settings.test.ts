@@ -118,7 +118,11 @@ describeRealConsul("the settings of Consul's agents", () => {
     expect(departures.map(({ key }) => key)).toEqual(keysSetBy(everything));
 
     const both = [await configOf(settingsBlock(departures)), await configOf([], everything)];
-    const [got, wanted] = both.map(({ given, loadOptions: _, ...config }) => ({ ...config, set: keysSetBy(given) }));
+    const [got, wanted] = both.map((config) => ({
+      ...config,
+      loadOptions: undefined,
+      given: keysSetBy(config.given),
+    }));
     expect(got).toEqual(wanted);
   });
 
