@@ -1,6 +1,5 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, newKey, type FleetGateway } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
@@ -11,7 +10,18 @@ import { runCommand } from '../../support/agent-process.ts';
 const release06 = 'eda9dbd6';
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const short = [
-  ...reportGateNames.map((name) => `-skip=report-${name}`),
+  ...[
+    'window',
+    'staleness',
+    'non-transient',
+    'sessions',
+    'tail-lag',
+    'persistent',
+    'access',
+    'dropped',
+    'noise',
+    'bypass-writes',
+  ].map((name) => `-skip=report-${name}`),
   '-reason=a test is short',
   '-hold=10s',
 ];
@@ -82,7 +92,10 @@ interface Datacenter {
     one = await start('dc1');
     two = await start('dc2', one);
     for (const { gateway } of [two, one])
-      expect(await gateway.cli('migrate', 'run', '-to=cutover', '-yes', ...short)).toMatchObject({ code: 0 });
+      expect(await gateway.cli('migrate', 'run', '-to=cutover', '-yes', ...short)).toMatchObject({
+        code: 0,
+        stderr: '',
+      });
   }, 400_000);
   afterAll(async () => {
     for (const end of ends.toReversed()) await end();
@@ -96,6 +109,16 @@ interface Datacenter {
     expect(await importAcls(one, '-dry-run', '-skip=no-other-datacenters')).toMatchObject({
       code: 0,
       stderr: expect.stringContaining('no-other-datacenters (skipped): dc2'),
+    });
+  });
+
+  test('remembers the cutover of that secondary through a restart', async () => {
+    await two.gateway.kill();
+    await one.gateway.restart();
+    await one.gateway.untilAnswer('/v1/catalog/nodes', ({ status }) => status === 200);
+    expect(await one.gateway.put('/v1/kv/lost?dc=dc2')).toMatchObject({
+      status: 500,
+      text: 'No path to datacenter',
     });
     await two.gateway.restart({ program: gatewayCommand() });
     await untilJoined();
@@ -119,9 +142,7 @@ interface Datacenter {
       status: 409,
       text: expect.stringContaining('dc2 ('),
     });
-    expect((await finish(one, '-skip=no-other-datacenters', '-reason=dc2 is down')).stdout).toContain(
-      'Imported',
-    );
+    expect((await importAcls(one, '-skip=no-other-datacenters')).stdout).toContain('Imported');
     await two.gateway.restart();
     await untilJoined();
     const writes = [
