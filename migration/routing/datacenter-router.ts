@@ -6,7 +6,7 @@ import { isBehindSource } from '../consul/read/source-datacenters.ts';
 import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 import { cutOverDatacenters } from '../ports/heard-datacenters.ts';
-import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
+import { followsOf } from '../../src/state/sharing/settings.ts';
 import { noPathToDatacenter } from '../../compat/routes/datacenter.ts';
 
 /** Keeps the datacenters that are still Consul's reachable. Their phases are their own, so this one's do not count. */
@@ -33,7 +33,8 @@ export class DatacenterRouter {
   list(asked: RoutedRequest): Routed {
     const { gateway, phases, datacenters } = this.#context;
     const joined = [
-      ...knownDatacenters(gateway.datacenter, asked.context.agent.fleet, gateway.view).slice(1),
+      ...(gateway.wan?.datacenters() ?? []),
+      ...followsOf(gateway.view).map(({ home }) => home),
       ...cutOverDatacenters(gateway.view),
     ];
     const { catalog } = phases;
