@@ -9,7 +9,7 @@ import type {
 } from '../../src/state/values.ts';
 import { newerJson, parseServiceExtra } from './catalog-extra.ts';
 import { renderJson, renderJsonString } from './go-json.ts';
-import { defaultPort } from './service-ports.ts';
+import { defaultPort, portsOf } from './service-ports.ts';
 
 // Renders catalog entries as Consul does. The text is built by hand because it is needed often, because a part
 // goes into several answers, and because JSON.stringify would put names that look like numbers first.
@@ -58,13 +58,28 @@ export function renderNode(node: NodeValue, datacenter: string, row: Indexes): s
   );
 }
 
-/** A service of a node, as in `/v1/catalog/node/` and `/v1/health/service/`. `noTags`: how it shows that it has none. */
+/** A service as in `/v1/health/service/`. */
+export function renderHealthService(service: ServiceValue, row: Indexes): string {
+  return renderService(service, row, '[]', defaultPort(service));
+}
+
+/** A service of a node, as in `/v1/catalog/node/`. `noTags`: how it shows that it has none. */
 export function renderNodeService(service: ServiceValue, row: Indexes, noTags: '[]' | 'null' = '[]'): string {
+  // Copies by release 0.6 have a port beside their named ports. Consul refuses a registration with both.
+  return renderService(service, row, noTags, portsOf(service).length > 0 ? 0 : service.port);
+}
+
+function renderService(
+  service: ServiceValue,
+  row: Indexes,
+  noTags: '[]' | 'null',
+  shownPort: number,
+): string {
   const extra = parseServiceExtra(service.extra);
   const { passing, warning } = service.weights;
   const kind = extra.kind === '' ? '' : `"Kind":${renderJsonString(extra.kind)},`;
   const socketPath = extra.socketPath === '' ? '' : `"SocketPath":${renderJsonString(extra.socketPath)},`;
-  const port = service.port === 0 ? '' : `"Port":${service.port},`;
+  const port = shownPort === 0 ? '' : `"Port":${shownPort},`;
   const locality = extra.locality === undefined ? '' : `"Locality":${extra.locality},`;
   return (
     `{${kind}"ID":${renderJsonString(service.id)},"Service":${renderJsonString(service.service)},` +

@@ -1,7 +1,8 @@
 import type { ServiceAddress, ServiceValue } from '../../src/state/values.ts';
 import { GoFields, isJsonObject, parseJson, type JsonObject } from './go-json.ts';
 
-// Services with several ports, which Consul has since 1.22. `Port` of such a service is 0.
+// Services with several ports, which Consul has since 1.22. `Port` of such a service is 0, but `/v1/health/service`,
+// `/v1/catalog/service` and the agent show its default port there.
 
 export interface NamedPort {
   /** Clients ask for the port by this name in DNS. */
@@ -66,11 +67,9 @@ export function portProblems(service: Pick<ServiceValue, 'port' | 'extra'>): rea
   const names = new Set<string>();
   for (const { name, port } of ports) {
     if (name.trim() === '') problems.push('Each of Ports must have a Name');
-    else if (names.has(name.toLowerCase()))
-      problems.push(`Ports has the name ${JSON.stringify(name)} more than once`);
-    names.add(name.toLowerCase());
-    if (port < 1 || port > 65_535)
-      problems.push(`Port ${port} of ${JSON.stringify(name)} is not between 1 and 65535`);
+    else if (names.has(name)) problems.push(`Ports has the name ${JSON.stringify(name)} more than once`);
+    names.add(name);
+    if (port < 1) problems.push(`Port ${port} of ${JSON.stringify(name)} must be above 0`);
   }
   if (problems.length === 0 && !ports.some(({ isDefault }) => isDefault))
     problems.push('One of Ports must be the default');

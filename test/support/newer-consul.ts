@@ -123,9 +123,10 @@ export class NewerConsul {
   #withPorts(path: string, body: Buffer): Buffer | string {
     const { portsOf } = this.#rules;
     if (portsOf === undefined || !/^\/v1\/(catalog\/node|health\/service)\//.test(path)) return body;
+    const Port = path.startsWith('/v1/health/') ? ports[0]?.Port : undefined;
     return JSON.stringify(JSON.parse(body.toString()), (_, value: unknown) => {
       const isService = typeof value === 'object' && value !== null && 'Service' in value;
-      return isService && value.Service === portsOf ? { ...value, Port: 0, Ports: ports } : value;
+      return isService && value.Service === portsOf ? { ...value, Port, Ports: ports } : value;
     });
   }
 }

@@ -1,3 +1,4 @@
+import { defaultPort } from '../../wire/service-ports.ts';
 import type { CheckValue, ServiceValue } from '../../../src/state/values.ts';
 import { newerJson, parseServiceExtra } from '../../wire/catalog-extra.ts';
 import { indentJson } from '../../wire/go-indent.ts';
@@ -21,7 +22,7 @@ export function agentServiceJson(service: ServiceValue, datacenter: string, cont
   return (
     `{${text('Kind', extra.kind)}"ID":${renderJsonString(service.id)},` +
     `"Service":${renderJsonString(service.service)},"Tags":${renderJson(service.tags)},` +
-    `"Meta":${renderJson(sortedByName(service.meta ?? {}))},"Port":${service.port},` +
+    `"Meta":${renderJson(sortedByName(service.meta ?? {}))},"Port":${defaultPort(service)},` +
     `"Address":${renderJsonString(service.address)},${text('SocketPath', extra.socketPath)}` +
     `${taggedAddresses(service)}"Weights":{"Passing":${passing},"Warning":${warning}},` +
     `"EnableTagOverride":${service.enableTagOverride}` +

@@ -15,7 +15,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
 import { topic } from '../../../src/state/topics.ts';
 import { checkServiceNodeShape, healthCheckShape } from '../../filter/endpoint-shapes.ts';
-import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-json.ts';
+import { renderCheck, renderNode, renderHealthService } from '../../wire/catalog-json.ts';
 import { parseGoBool } from '../../wire/go-numbers.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { collected, each, eachLive, readInSteps } from '../../wire/stepped-answer.ts';
@@ -219,7 +219,7 @@ function renderInstance(
     // `join` makes one flat string, where `+` would keep all of its pieces in memory.
     json: [
       `{"Node":${renderNode(node.value, datacenter, node.row)}`,
-      `"Service":${renderNodeService(value, row)}`,
+      `"Service":${renderHealthService(value, row)}`,
       `"Checks":[${shown}]}`,
     ].join(','),
     passing: checks.every((check) => check.value.status === 'passing'),

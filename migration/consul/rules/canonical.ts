@@ -67,8 +67,13 @@ export function comparedPart(kind: CatalogKind, value: JsonObject): JsonObject {
 /** Maps whose values are the user's own: an empty string in them is not the same as no entry. */
 const userMaps: ReadonlySet<string> = new Set(['Meta', 'TaggedAddresses']);
 
+/** Some of Consul's lists repeat the default of a service's named ports as its `Port`. Consul does not store that. */
+export function withoutDefaultPort(entry: JsonObject): JsonObject {
+  return Array.isArray(entry['Ports']) && entry['Ports'].length > 0 ? { ...entry, Port: 0 } : entry;
+}
+
 export function canonicalCatalogValue(kind: CatalogKind, entry: JsonObject): JsonObject {
-  const source = new GoFields(entry, kind);
+  const source = new GoFields(withoutDefaultPort(entry), kind);
   const chosen: Record<string, JsonValue> = {};
   for (const name of [...fields[kind], ...uncompared[kind]]) {
     const value = source.raw(name);

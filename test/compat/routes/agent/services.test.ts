@@ -39,14 +39,14 @@ describe('a service with several ports', () => {
     { Name: 'http', Port: 8080, Default: true },
   ];
 
-  test('its ports are shown, and its tagged addresses have the default one', async () => {
+  test('its ports are shown, and its Port and tagged addresses have the default one', async () => {
     const client = await Client.start();
     expect(await client.put('service/register', { Name: 'o', Address: '10.0.0.1', Ports: ports })).toBe(
       '200 ',
     );
     const shown = JSON.parse((await client.get('services')).slice(4)) as Record<string, unknown>;
     expect(shown['o']).toMatchObject({
-      Port: 0,
+      Port: 8080,
       TaggedAddresses: { lan_ipv4: { Address: '10.0.0.1', Port: 8080 } },
       Ports: [{ Name: 'metrics', Port: 9090, Default: false }, ports[1]],
     });
@@ -55,9 +55,9 @@ describe('a service with several ports', () => {
   test.each([
     ['Port beside them', { Port: 1, Ports: ports }],
     ['two defaults', { Ports: [ports[1], { Name: 'b', Port: 2, Default: true }] }],
-    ['a name twice', { Ports: [ports[0], { Name: 'Metrics', Port: 2 }] }],
+    ['a name twice', { Ports: [ports[0], { Name: 'metrics', Port: 2 }] }],
     ['a port without a name', { Ports: [{ Port: 2 }] }],
-    ['a port that does not exist', { Ports: [{ Name: 'a', Port: 70_000 }] }],
+    ['a port without a number', { Ports: [{ Name: 'a' }] }],
   ])('%s is refused', async (_what, body) => {
     const client = await Client.start();
     expect(await client.put('service/register', { Name: 'o', ...body })).toMatch(/^400 1 error occurred/);
