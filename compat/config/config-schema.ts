@@ -185,6 +185,8 @@ export const fragmentSchema = block({
     rpc_handshake_timeout: ignored(duration()),
     rpc_max_burst: ignored(int()),
     rpc_max_conns_per_client: ignored(int()),
+    rpc_max_header_bytes: ignored(int()),
+    grpc_max_conns_per_client: ignored(int()),
     rpc_rate: ignored(decimal()),
     request_limits: block(requestLimits),
   }),

@@ -72,6 +72,10 @@ export async function loadAgentConfig(
   if (problems.length > 0) return err({ problems, warnings: found.warnings });
 
   const settings = new Settings(merged, sourceOf, options.devMode, host);
+  if (ignoredKeys.has('token_dirs'))
+    settings.warn(
+      'token_dirs has no effect: Grapevine reads no token from these directories. Give an agent its tokens in acl.tokens',
+    );
   const identity = resolveIdentity(settings);
   const network = resolveNetwork(settings);
   const serving = resolveServing(settings);

@@ -107,3 +107,19 @@ test('auto_reload_config notices a new file, and a link that is replaced as in K
   seen.push(await fingerprint([at()]));
   expect(seen.map((each) => seen.indexOf(each))).toEqual([0, 0, 2, 3]);
 });
+
+describe('keys of Consul after 1.22', () => {
+  test.each([
+    { limits: { grpc_max_conns_per_client: 500, rpc_max_header_bytes: 1024 } },
+    { connect: { virtual_ip_cidr_v4: '240.0.0.0/8', virtual_ip_cidr_v6: '2001:db8::/64' } },
+    { federation_state_anti_entropy_sync_interval: '10s' },
+  ])('%j loads', async (given) => {
+    expect((await loadJson(given)).warnings).toEqual([]);
+  });
+
+  test('token_dirs loads with a warning, because it concerns tokens', async () => {
+    expect((await loadJson({ token_dirs: '/run/tokens' })).warnings).toEqual([
+      expect.stringContaining('token_dirs has no effect'),
+    ]);
+  });
+});
