@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import type { AclBindingRule } from '../../../src/state/acl/values.ts';
+import type { AclAuthMethod, AclBindingRule } from '../../../src/state/acl/values.ts';
 import { compileFilter } from '../../filter/filter.ts';
 import { parseInterpolated } from '../../prepared-query/interpolation.ts';
 import { isIdentityName } from '../identities.ts';
@@ -69,10 +69,27 @@ function boundBy(
   return problem === undefined ? ok({ type, name: bindName, variable: variable.value }) : err(problem);
 }
 
+/** The name of a login's token. A name grants nothing, so a template that cannot be filled in stands as it is. */
+export function tokenName(
+  { name, type, tokenNameFormat = '' }: AclAuthMethod,
+  { variables }: Identity,
+): string {
+  const filled = interpolate(tokenNameFormat, {
+    ...variables,
+    auth_method_name: name,
+    auth_method_type: type,
+  });
+  return filled.ok ? filled.value : tokenNameFormat;
+}
+
+function interpolate(text: string, variables: Identity['variables']): Result<string, string> {
+  const parsed = parseInterpolated(text);
+  return parsed.ok ? parsed.value.evaluate({ variables, match: () => '' }) : parsed;
+}
+
 /** Names are lower case, whatever the identity has. */
 function fill(text: string, { variables }: Identity): Result<string, string> {
-  const parsed = parseInterpolated(text);
-  const filled = parsed.ok ? parsed.value.evaluate({ variables, match: () => '' }) : parsed;
+  const filled = interpolate(text, variables);
   return filled.ok ? ok(filled.value.toLowerCase()) : filled;
 }
 

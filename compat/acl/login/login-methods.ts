@@ -1,7 +1,7 @@
 import { err, type Result } from '../../../src/kernel/result.ts';
 import type { AclAuthMethod } from '../../../src/state/acl/values.ts';
 import type { JsonObject } from '../../wire/go-json.ts';
-import { bind, ruleProblem } from './binding.ts';
+import { bind, ruleProblem, tokenName } from './binding.ts';
 import type { AskJson, LoginMethod } from './identity.ts';
 import { openJwt } from './jwt.ts';
 import { openKubernetes } from './kubernetes.ts';
@@ -24,6 +24,7 @@ export class LoginMethods {
 
   readonly ruleProblem = ruleProblem;
   readonly bind = bind;
+  readonly tokenName = tokenName;
 
   /** The error says what is wrong with the method's configuration. */
   open({ type, config }: Pick<AclAuthMethod, 'type' | 'config'>): Result<LoginMethod, string> {

@@ -5,7 +5,7 @@ import { isJsonObject, renderJson, type JsonValue } from '../../wire/go-json.ts'
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, lifeNsMin } from './decode.ts';
+import { bodyFields, decodeAclBody, lifeNsMin, methodFieldsOf } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
@@ -41,11 +41,7 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   const config = fields.raw('Config') ?? {};
   const method: AclAuthMethod = {
     name: rest || given,
-    type: fields.string('Type'),
-    displayName: fields.string('DisplayName'),
-    description: fields.string('Description'),
-    maxTokenTtlNs: fields.duration('MaxTokenTTL'),
-    tokenLocality: fields.string('TokenLocality'),
+    ...methodFieldsOf(fields),
     config: renderJson(sorted(config)),
   };
   if (!isJsonObject(config)) fields.fail('json: Config is no object');

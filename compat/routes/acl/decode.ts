@@ -1,5 +1,6 @@
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 import type { AclGrantsOrder, AclLink } from '../../../src/state/acl/links.ts';
+import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../src/state/acl/values.ts';
 import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
 import { isIdentityName } from '../../acl/identities.ts';
 import { distinctTemplatedPolicies, mergedServiceIdentities } from '../../acl/synthetic-policies.ts';
@@ -25,6 +26,7 @@ export const bodyFields = {
       'AccessorID',
       'SecretID',
       'ID',
+      'Name',
       'Description',
       ...grantFields,
       'Roles',
@@ -47,6 +49,7 @@ export const bodyFields = {
     'Description',
     'MaxTokenTTL',
     'TokenLocality',
+    'TokenNameFormat',
     'Config',
     ...shownFields,
   ],
@@ -76,6 +79,42 @@ export function decodeAclBody(
   const stranger = names.find((name) => !known.some((each) => each.toLowerCase() === name.toLowerCase()));
   if (stranger !== undefined) fields.fail(`json: unknown field ${JSON.stringify(stranger)}`);
   return fields.problem === undefined ? ok(fields) : err(failure(400, `${what}: ${fields.problem}`));
+}
+
+/** The accessor ID of a new token, and its spelling. */
+export function accessorOf(given: string): Pick<AclToken, 'accessorId' | 'givenId'> {
+  const accessorId = canonicalSessionId(given);
+  return { accessorId, ...(given !== accessorId && { givenId: given }) };
+}
+
+export function tokenNameOf(name: string): Pick<AclToken, 'name'> {
+  return name === '' ? {} : { name };
+}
+
+/** An auth method without its name and its `Config`. */
+export function methodFieldsOf(fields: GoFields): Omit<AclAuthMethod, 'name' | 'config'> {
+  const tokenNameFormat = fields.string('TokenNameFormat');
+  return {
+    type: fields.string('Type'),
+    displayName: fields.string('DisplayName'),
+    description: fields.string('Description'),
+    maxTokenTtlNs: fields.duration('MaxTokenTTL'),
+    tokenLocality: fields.string('TokenLocality'),
+    ...(tokenNameFormat !== '' && { tokenNameFormat }),
+  };
+}
+
+/** A binding rule as Consul lists it. */
+export function bindingRuleOf(item: GoFields): AclBindingRule {
+  return {
+    id: item.string('ID'),
+    description: item.string('Description'),
+    authMethod: item.string('AuthMethod'),
+    selector: item.string('Selector'),
+    bindType: item.string('BindType'),
+    bindName: item.string('BindName'),
+    bindVarsName: item.object('BindVars', 'BindVars')?.string('Name') ?? '',
+  };
 }
 
 export function linksOf(fields: GoFields, name: 'Policies' | 'Roles'): readonly AclLink[] {

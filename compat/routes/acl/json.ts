@@ -25,8 +25,9 @@ export function tokenJson(
 ): JsonObject {
   const { accessorId, secretId, description, local, authMethod, createTime, expirationTime } = value;
   return {
-    AccessorID: accessorId,
+    AccessorID: value.givenId ?? accessorId,
     SecretID: showsSecret ? shownSecret(view, secretId) : hiddenSecret,
+    ...given('Name', value.name ?? ''),
     Description: description,
     ...grantsJson(view, value, value.roles),
     Local: local,
@@ -106,6 +107,7 @@ export function authMethodJson(
     ...given('DisplayName', displayName),
     ...given('Description', description),
     ...given('TokenLocality', tokenLocality),
+    ...given('TokenNameFormat', value.tokenNameFormat ?? ''),
     ...(isListed ? {} : { Config: JSON.parse(unseal(view, config) ?? 'null') as JsonValue }),
     ...indexes(row),
   };
@@ -179,7 +181,15 @@ function contentsOf(grants: AclGrants): JsonValue {
 
 function tokenHash(token: AclToken): string {
   const { description, roles, local, legacyType, legacyRules } = token;
-  return hashOf([description, contentsOf(token), roles, local, legacyType, legacyRules]);
+  return hashOf([
+    description,
+    contentsOf(token),
+    roles,
+    local,
+    legacyType,
+    legacyRules,
+    ...(token.name === undefined ? [] : [token.name]),
+  ]);
 }
 
 /** Equal for equal contents. Consul hashes other bytes, so the hashes of a token differ between the two. */

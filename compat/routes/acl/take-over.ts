@@ -9,7 +9,7 @@ import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { atServer } from './at-server.ts';
 import { changing, refusedWrite } from './common.ts';
-import { itemsOf } from './decode.ts';
+import { accessorOf, bindingRuleOf, itemsOf, methodFieldsOf, tokenNameOf } from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { needsAclWrite } from '../../acl/rights.ts';
@@ -54,22 +54,10 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
     tokens: itemsOf(fields, 'Tokens', tokenOf),
     methods: itemsOf(fields, 'AuthMethods', (item) => ({
       name: item.string('Name'),
-      type: item.string('Type'),
-      displayName: item.string('DisplayName'),
-      description: item.string('Description'),
-      maxTokenTtlNs: item.duration('MaxTokenTTL'),
-      tokenLocality: item.string('TokenLocality'),
+      ...methodFieldsOf(item),
       config: renderJson(item.raw('Config') ?? {}),
     })),
-    rules: itemsOf(fields, 'BindingRules', (item) => ({
-      id: item.string('ID'),
-      description: item.string('Description'),
-      authMethod: item.string('AuthMethod'),
-      selector: item.string('Selector'),
-      bindType: item.string('BindType'),
-      bindName: item.string('BindName'),
-      bindVarsName: item.object('BindVars', 'BindVars')?.string('Name') ?? '',
-    })),
+    rules: itemsOf(fields, 'BindingRules', bindingRuleOf),
   };
   if (fields.problem !== undefined) return failure(400, `Request decode failed: ${fields.problem}`);
   const problem = notYet(context, acl) ?? acl.writeProblem();
@@ -108,7 +96,8 @@ function tokenOf(item: GoFields): AclTakeOver['tokens'][number] {
   const expiresMs = expirationTime === '' ? 0 : parseGoTime(expirationTime);
   if (expiresMs === undefined) item.fail(`cannot parse ExpirationTime ${JSON.stringify(expirationTime)}`);
   return {
-    accessorId: canonicalSessionId(item.string('AccessorID')),
+    ...accessorOf(item.string('AccessorID')),
+    ...tokenNameOf(item.string('Name')),
     secretId: item.string('SecretID'),
     description: item.string('Description'),
     ...grantsOf(item),

@@ -20,7 +20,16 @@ import { goTimeMs, parseGoTime } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, tokenListing, needsAcl, needsAclOn, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, decodeGrants, lifeNsMin, linksOf, sameId } from './decode.ts';
+import {
+  bodyFields,
+  decodeAclBody,
+  decodeGrants,
+  lifeNsMin,
+  linksOf,
+  sameId,
+  accessorOf,
+  tokenNameOf,
+} from './decode.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
@@ -173,7 +182,8 @@ function orderOf(
     kind: 'acl-token-put',
     isNew,
     token: {
-      accessorId: canonicalSessionId(accessorId),
+      ...accessorOf(isNew ? accessorId : canonicalSessionId(accessorId)),
+      ...tokenNameOf(fields.string('Name')),
       secretId,
       description: fields.string('Description'),
       ...grantsOrder.value,
@@ -241,11 +251,13 @@ async function clone(
   if (held.legacyRules !== '') return failure(500, 'Cannot clone a legacy ACL with this endpoint');
   const link = (each: string): { id: string; name: string } => ({ id: each, name: '' });
   const now = context.fleetMs();
+  const { givenId: _, ...copied } = held;
   return store({ query }, context, acl, {
     kind: 'acl-token-put',
     isNew: true,
     token: {
-      ...held,
+      ...copied,
+      ...tokenNameOf(decoded.value.string('Name')),
       policies: held.policies.map(link),
       roles: held.roles.map(link),
       accessorId: context.newId(),

@@ -44,17 +44,21 @@ const tokenFields = {
   legacyType: oneOf('', 'client', 'management'),
   legacyRules: longText,
 };
+const newerTokenFields = { givenId: id, name: longText };
 const roleFields = { id, name, description: longText };
 const policy = struct<AclPolicy>({ ...roleFields, rules: longText, datacenters: names });
-const method = struct<AclAuthMethod>({
-  name,
-  type: name,
-  displayName: longText,
-  description: longText,
-  maxTokenTtlNs: uint(),
-  tokenLocality: name,
-  config: longText,
-});
+const method = extended<AclAuthMethod>(
+  {
+    name,
+    type: name,
+    displayName: longText,
+    description: longText,
+    maxTokenTtlNs: uint(),
+    tokenLocality: name,
+    config: longText,
+  },
+  { tokenNameFormat: longText },
+);
 const rule = struct<AclBindingRule>({
   id,
   description: longText,
@@ -83,7 +87,10 @@ export const aclVariants: Variants = {
     20,
     struct<Of<'acl-token-put'>>({
       isNew: flag,
-      token: struct<Of<'acl-token-put'>['token']>({ ...tokenFields, ...grants, roles: list(link, many) }),
+      token: extended<Of<'acl-token-put'>['token']>(
+        { ...tokenFields, ...grants, roles: list(link, many) },
+        newerTokenFields,
+      ),
     }),
   ],
   'acl-policy-put': [21, struct<Of<'acl-policy-put'>>({ isNew: flag, policy })],
@@ -117,7 +124,10 @@ export const aclVariants: Variants = {
         policies: list(policy, many),
         roles: list(struct<AclRole>({ ...roleFields, ...grantsById }), many),
         tokens: list(
-          struct<Omit<AclToken, 'authMethodTerm'>>({ ...tokenFields, ...grantsById, roles: names }),
+          extended<Omit<AclToken, 'authMethodTerm'>>(
+            { ...tokenFields, ...grantsById, roles: names },
+            newerTokenFields,
+          ),
           many,
         ),
         methods: list(method, many),

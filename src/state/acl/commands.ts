@@ -204,7 +204,15 @@ function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome 
   const kept = { secretId, authMethod, createTime, expirationTime, expiresMs };
   const authMethodTerm = isNew ? getAcl(view, 'auth-method', authMethod)?.row.term : held?.authMethodTerm;
   const login = authMethodTerm === undefined ? {} : { authMethodTerm };
-  write(scope, 'token', accessorId, { ...token, ...kept, ...login, ...grants.value, roles: roles.value });
+  const spelling = held?.givenId === undefined ? {} : { givenId: held.givenId };
+  write(scope, 'token', accessorId, {
+    ...token,
+    ...kept,
+    ...spelling,
+    ...login,
+    ...grants.value,
+    roles: roles.value,
+  });
   return done;
 }
 

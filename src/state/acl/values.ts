@@ -23,7 +23,12 @@ export interface AclGrants {
 }
 
 export interface AclToken extends AclGrants {
+  /** In lower case, as in its key. Gateways find their cached permissions by it when the token is changed or revoked. */
   readonly accessorId: string;
+  /** The accessor ID as it was given, if that was in another way. Responses show this one. */
+  readonly givenId?: string;
+  /** Left out where it is empty. */
+  readonly name?: string;
   /** Sealed: see `secrets.ts`. */
   readonly secretId: string;
   readonly description: string;
@@ -67,6 +72,8 @@ export interface AclAuthMethod {
   /** Nanoseconds; 0: tokens of this method do not expire. */
   readonly maxTokenTtlNs: number;
   readonly tokenLocality: string;
+  /** A template for the names of its tokens. Left out where it is empty. */
+  readonly tokenNameFormat?: string;
   /** As JSON text; sealed where it holds a secret. */
   readonly config: string;
 }
