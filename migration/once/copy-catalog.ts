@@ -249,7 +249,8 @@ function isServerService(name: unknown): boolean {
 
 function isCopied(run: CopyRun, name: string): boolean {
   const own = run.gatewayNodes.has(name.toLowerCase());
-  if (!own && isNodeNameMirrored(name)) return true;
+  // The keys of a target's entries are `node/id`.
+  if (!own && isNodeNameMirrored(name) && !name.includes('/')) return true;
   // A resumed run has already counted these nodes.
   if (run.position === null) {
     run.notice(own ? 'gateway-node' : 'odd-node-name', 'skipped', 'node', name);

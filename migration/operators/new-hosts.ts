@@ -75,7 +75,7 @@ function nameClaims(
   };
   return async ({ node, id, address }) => {
     const name = node.toLowerCase();
-    if (name.startsWith(gatewayNodePrefix) || !isNodeNameMirrored(name))
+    if (name.startsWith(gatewayNodePrefix) || name.includes('/') || !isNodeNameMirrored(name))
       return 'its name is reserved, or does not fit in a URL';
     // Release 0.5 would register the host a second time, and remove its node.
     if (peers.list().some(({ facts }) => facts?.keepsNodes !== true))

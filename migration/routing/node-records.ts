@@ -1,7 +1,13 @@
 import { decodeRecord, mirrorKinds } from '../../compat/routes/grapevine/mirror-decode.ts';
 import type { NodeNames } from '../consul/rules/gateway-names.ts';
 import { GoFields } from '../../compat/wire/go-json.ts';
-import { checksOfNode, checkValue, getNode, servicesOfNode } from '../../src/state/catalog/catalog.ts';
+import {
+  checksOfNode,
+  checkValue,
+  serviceValue,
+  getNode,
+  servicesOfNode,
+} from '../../src/state/catalog/catalog.ts';
 import { mirrorName, type MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
 import type { CatalogEntry } from '../consul/read/consul-reader.ts';
@@ -28,6 +34,7 @@ export function recordsOf(
     };
     const decoded = decodeRecord(kind, new GoFields(record, 'MirrorRecord'), {
       ...context,
+      node: name,
       valueBytesMax: Infinity,
       digest: mirrorDigest,
     });
@@ -53,10 +60,11 @@ export function removalsOf(
   const whole = serviceId === '' && checkId === '';
   const services = new Set([...found.services.keys()].map((id) => id.toLowerCase()));
   const checks = new Set([...found.checks.keys()].map((id) => id.toLowerCase()));
-  const idOf = (row: Row): string => mirrorName(row).slice(mirrorName(row).indexOf('/') + 1);
   const isNamed = (row: Row): boolean => {
     if (row.value === null) return false;
-    const id = idOf(row).toLowerCase();
+    const id = (
+      row.kind === mirrorKinds.service ? serviceValue(row).id : checkValue(row).checkId
+    ).toLowerCase();
     if (row.kind === mirrorKinds.service) {
       return !services.has(id) && (whole || id === serviceId.toLowerCase());
     }

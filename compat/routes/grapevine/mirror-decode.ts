@@ -31,6 +31,8 @@ export function isMirrorKind(name: string): name is MirrorKindName {
 export interface RecordContext {
   /** Node names of all gateways, in lower case. Records for them are refused. */
   readonly gatewayNodes: Pick<ReadonlySet<string>, 'has'>;
+  /** The node of the record. Left out: its name ends at the first slash of the key. */
+  readonly node?: string;
   readonly valueBytesMax: number;
   readonly digest: MirrorDigest;
 }
@@ -52,7 +54,7 @@ export function decodeRecord(
   if (kind === 'kv') return deleted ? ok({ ...version, key, value: null, ix: null }) : kvRecord(key, fields);
 
   if (key.includes(keySeparator)) return err('Key must not contain the character U+0001');
-  const cut = kind === 'node' ? key.length : key.indexOf('/');
+  const cut = kind === 'node' ? key.length : (context.node?.length ?? key.indexOf('/'));
   if (cut <= 0) return err(`Key of a ${kind} is <node>/<id>`);
   const node = key.slice(0, cut);
   const id = key.slice(cut + 1);

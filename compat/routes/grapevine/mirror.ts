@@ -9,7 +9,8 @@ import {
 } from '../../../src/state/migration/mirror.ts';
 import { rowsInPages } from '../../../src/state/scan-rows.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
-import { keySeparator } from '../../../src/state/catalog/key.ts';
+import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
+import type { RowView } from '../../../src/state/store.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import { GoFields } from '../../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
@@ -79,7 +80,7 @@ function heldRoute(
   const page = { prefix: query.get('prefix'), after: query.get('after'), limit };
   const reply = (held: readonly HeldEntry[]): Reply => {
     // Whoever copies or compares takes what is missing for absent: a page is whole, or refused.
-    if (held.some(({ Key }) => !mayRead(caller, kind, Key))) return lacksOnPage(caller, kind);
+    if (held.some(({ Key }) => !mayRead(caller, view, kind, Key))) return lacksOnPage(caller, kind);
     return json({ Entries: held.slice(0, limit), More: held.length > limit }, query.has('pretty'));
   };
   const steps =
@@ -89,10 +90,14 @@ function heldRoute(
 }
 
 /** Entries of the catalog are named by node and id, from which the service does not follow: they take the right on all services. */
-function mayRead({ rights }: Caller, kind: MirrorKindName, key: string): boolean {
+function mayRead({ rights }: Caller, view: RowView, kind: MirrorKindName, key: string): boolean {
   if (kind === 'kv') return rights.allows('key', key, 'read');
-  const mayReadNode = rights.allows('node', key.split('/', 1)[0] ?? '', 'read');
-  return mayReadNode && (kind === 'node' || rights.allowsEvery('service', 'read'));
+  if (kind === 'node') return rights.allows('node', key, 'read');
+  // Names of nodes and IDs may both have slashes, so several nodes may fit a key.
+  const nodes = [...key.matchAll(/\//g)]
+    .map(({ index }) => key.slice(0, index))
+    .filter((node, at) => at === 0 || view.get(Kind.node, catalogKey(node)) !== undefined);
+  return nodes.every((node) => rights.allows('node', node, 'read')) && rights.allowsEvery('service', 'read');
 }
 
 function lacksOnPage(caller: Caller, kind: MirrorKindName): Reply {

@@ -56,10 +56,18 @@ function hasDotSegment(key: string): boolean {
 }
 
 /**
- * Whether a node is copied and compared. Its name must fit in one segment of a URL, and stand before a slash in the keys of
- * its services and checks. Consul takes any name in `/v1/catalog/register`.
+ * Whether a node is copied and compared. Its name must fit in a URL, but Consul takes any name in `/v1/catalog/register`.
  */
 export function isNodeNameMirrored(name: string): boolean {
   const odd = keyOddities(name).some((oddity) => oddity !== 'refused-by-1.21.5' && oddity !== 'outer-space');
-  return !odd && name !== '' && !name.includes('/');
+  return !odd && name !== '';
+}
+
+/**
+ * The names under which Consul may have an entry, when only the key of its register is known. Keys are in JavaScript's lower
+ * case, which differs from Go's for the Turkish İ and for a Greek Σ at the end of a word.
+ */
+export function spellingsOf(key: string): readonly string[] {
+  const other = key.replaceAll('i\u0307', 'İ').replaceAll('ς', 'Σ');
+  return other === key ? [key] : [key, other];
 }

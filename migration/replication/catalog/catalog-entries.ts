@@ -23,11 +23,11 @@ function kindOf({ kind }: Pick<Row, 'kind'>): CatalogKind {
   return kind === Kind.node ? 'node' : kind === Kind.service ? 'service' : 'check';
 }
 
-/** Names an entry on both sides, in lower case: `node web-1`, `check web-1/disk`. No copied node has a slash in its name. */
+/** Names an entry on both sides, by its kind and the key of its register: `node web-1`. Names of nodes may have slashes. */
 export type EntryName = string;
 
 export function nameOfRow(row: Pick<Row, 'kind' | 'key'>): EntryName {
-  return `${kindOf(row)} ${row.key.replace(keySeparator, '/')}`;
+  return `${kindOf(row)} ${row.key}`;
 }
 
 export function nameOfItem({ kind, node, id }: Pick<CatalogItem, 'kind' | 'node' | 'id'>): EntryName {
@@ -38,7 +38,7 @@ export function nameOfItem({ kind, node, id }: Pick<CatalogItem, 'kind' | 'node'
 }
 
 export function nodeOfName(name: EntryName): string {
-  return name.slice(name.indexOf(' ') + 1).split('/', 1)[0] ?? '';
+  return name.slice(name.indexOf(' ') + 1).split(keySeparator, 1)[0] ?? '';
 }
 
 export function nodeOfRow({ key }: Pick<Row, 'key'>): string {
@@ -47,10 +47,7 @@ export function nodeOfRow({ key }: Pick<Row, 'key'>): string {
 
 export function rowNamed(view: RowView, name: EntryName): Row | undefined {
   const cut = name.indexOf(' ');
-  return view.get(
-    kindNumbers[name.slice(0, cut) as CatalogKind],
-    name.slice(cut + 1).replace('/', keySeparator),
-  );
+  return view.get(kindNumbers[name.slice(0, cut) as CatalogKind], name.slice(cut + 1));
 }
 
 /** The service that an instance or a check belongs to. Empty for a node and its own checks. */
@@ -110,7 +107,7 @@ export function recordOf({
 }: CatalogItem): Result<MirrorRecord, string> {
   const Key = kind === 'node' ? node : `${node}/${id}`;
   const fields = { Key, Stamp: modifyIndex, Created: createIndex, Value: canonicalCatalogValue(kind, raw) };
-  const record = decodeRecord(kind, new GoFields(fields, 'MirrorRecord'), recordContext);
+  const record = decodeRecord(kind, new GoFields(fields, 'MirrorRecord'), { ...recordContext, node });
   return record.ok ? record : { ok: false, error: `${kind} ${JSON.stringify(Key)} (${record.error})` };
 }
 

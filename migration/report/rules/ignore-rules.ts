@@ -27,7 +27,7 @@ const ofEntries = [
   { name: 'source-servers', what: "the service consul of the source's servers, and its checks" },
   {
     name: 'unnameable-nodes',
-    what: 'nodes whose name has a slash, a dot segment or a non-printable character',
+    what: 'nodes whose name has an empty segment, a dot segment or a non-printable character',
   },
 ] as const;
 

@@ -15,8 +15,8 @@ import { mirrorDigest } from '../../consul/rules/digest.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
-import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import { isHeard } from './returned-agents.ts';
+import { isNodeNameMirrored, spellingsOf } from '../../consul/rules/key-rules.ts';
 
 /** In place of a version: Consul lacks the entry. */
 const lacking = '';
@@ -253,7 +253,16 @@ export class SourceEntries {
     return renderJson(fitting) === renderJson(body) ? answer : this.#register(fitting);
   }
 
-  #deregister(node: string, kind: CatalogKind, id: string): Promise<boolean> {
+  /** A deleted entry is known only by its key. */
+  async #deregister(node: string, kind: CatalogKind, id: string): Promise<boolean> {
+    for (const name of spellingsOf(kind === 'node' ? node : id)) {
+      const isGone = kind === 'node' ? this.#remove(name, kind, id) : this.#remove(node, kind, name);
+      if (!(await isGone)) return false;
+    }
+    return true;
+  }
+
+  #remove(node: string, kind: CatalogKind, id: string): Promise<boolean> {
     const text = renderJson({
       Node: node,
       ...(kind === 'service' && { ServiceID: id }),

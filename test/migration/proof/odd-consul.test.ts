@@ -113,7 +113,7 @@ describeRealConsul('an entry that Consul refuses is named, and holds up nothing 
       await until(async () => !(await status()).includes('TROUBLE'));
     };
     for (const [entry, named] of [
-      [{ Node: 'a/b', Service: { Service: 'web' } }, 'node "a/b" with all its services'],
+      [{ Node: 'a//b', Service: { Service: 'web' } }, 'node "a//b" with all its services'],
       [{ Service: { Service: 'batch\n' } }, 'service "batch\\n"'],
       [{ Check: { Name: 'a\u0001b' } }, 'check "n/a\\u0001b"'],
     ] as const) {
