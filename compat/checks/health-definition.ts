@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { formatGoDuration, type Nanoseconds } from '../wire/go-duration.ts';
-import type { JsonObject, JsonValue } from '../wire/go-json.ts';
+import { GoFields, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import { type CheckDefinition, decodeCheckDefinition, emptyCheck, isZero } from './definition.ts';
 import { checkType } from './probe.ts';
 
@@ -8,12 +8,20 @@ import { checkType } from './probe.ts';
  * The `Definition` of a health check in the catalog. External monitors register it to describe how to run the check.
  * For the checks of an agent it is `{}` (observed on 1.8.7).
  */
-export type HealthDefinition = Omit<CheckDefinition, 'checkId' | 'name' | 'notes' | 'status' | 'serviceId'>;
+export type HealthDefinition = Omit<
+  CheckDefinition,
+  'checkId' | 'name' | 'notes' | 'status' | 'serviceId'
+> & {
+  /** As it was given. An agent's check has TLS by default, but the catalog shows only what is said. */
+  readonly h2pingUseTls?: boolean;
+};
 
 /** Decodes a `Definition` in `/v1/catalog/register` and `/v1/txn`. The error is Go's text. */
 export function decodeHealthDefinition(value: JsonValue): Result<HealthDefinition, string> {
   const decoded = decodeCheckDefinition(value, 'catalog');
-  return decoded.ok ? ok(withoutIdentity(decoded.value)) : err(decoded.error);
+  if (!decoded.ok) return err(decoded.error);
+  const h2pingUseTls = new GoFields(value, '').bool('H2PingUseTLS', 'h2ping_use_tls');
+  return ok({ ...withoutIdentity(decoded.value), ...(h2pingUseTls && { h2pingUseTls }) });
 }
 
 function withoutIdentity(definition: CheckDefinition): HealthDefinition {
@@ -48,6 +56,7 @@ const plainNames: readonly (readonly [keyof HealthDefinition, string])[] = [
   ['udp', 'UDP'],
   ['h2ping', 'H2PING'],
   ['osService', 'OSService'],
+  ['h2pingUseTls', 'H2PingUseTLS'],
   ['sessionName', 'SessionName'],
   ['outputMaxSize', 'OutputMaxSize'],
   ['args', 'ScriptArgs'],

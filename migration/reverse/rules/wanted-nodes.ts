@@ -174,7 +174,7 @@ function wantedNode(view: RowView, value: NodeValue): WantedNode {
       ...localityOf(value),
     },
     services: entries(servicesOfNode(view, name), name, (each) => serviceValue(each).id),
-    checks: entries(checksOfNode(view, name), name, (each) => checkValue(each).checkId),
+    checks: entries(checksOfNode(view, name), name, (each) => checkValue(each).checkId, true),
   };
 }
 
@@ -182,10 +182,16 @@ function localityOf({ locality }: NodeValue): JsonObject {
   return locality === undefined ? {} : { Locality: JSON.parse(locality) as JsonObject };
 }
 
-/** Fields that a registration must not have. */
-const unregistered = ['CreateIndex', 'ModifyIndex', 'Interval', 'Timeout'];
-
-function entries(rows: Iterable<Row>, node: string, idOf: (row: Row) => string): Map<string, JsonObject> {
+/**
+ * `hasTiming`: with a check's `Interval` and `Timeout`. A Consul before 1.10 refuses them, which would cost a second request for
+ * each result of an agent's check.
+ */
+function entries(
+  rows: Iterable<Row>,
+  node: string,
+  idOf: (row: Row) => string,
+  hasTiming = false,
+): Map<string, JsonObject> {
   const found = new Map<string, JsonObject>();
   for (const row of rows) {
     if (row.value === null) continue;
@@ -196,7 +202,8 @@ function entries(rows: Iterable<Row>, node: string, idOf: (row: Row) => string):
     const parsed = decodeJsonBody(Buffer.from(text));
     if (!parsed.ok || !isJsonObject(parsed.value)) continue;
     const entry: Record<string, JsonValue> = { ...parsed.value };
-    for (const name of unregistered) delete entry[name];
+    for (const name of ['CreateIndex', 'ModifyIndex']) delete entry[name];
+    for (const name of ['Interval', 'Timeout']) if (!hasTiming || entry[name] === '') delete entry[name];
     const { TaggedAddresses: addresses } = entry;
     if (addresses !== undefined && isJsonObject(addresses)) {
       // Consul since 1.11 gives services of its mesh this address itself.
