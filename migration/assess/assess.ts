@@ -11,6 +11,7 @@ import { setMaxListeners } from 'node:events';
 import type { z } from 'zod';
 import { planMigration } from '../operators/plan.ts';
 import { judgeMesh, readLeftBehind } from '../gates/left-behind.ts';
+import { isNewerThanTested, newestTested } from '../consul/rules/tested-versions.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
@@ -119,6 +120,11 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       ...(lacking?.map(lackText) ?? ['this Consul does not tell what the token may read']),
       ...new Set(plan.blind.filter((what) => !what.includes('lacks query:read'))),
       ...unwatched,
+      ...(isNewerThanTested(version)
+        ? [
+            `what is new in Consul ${version}: Grapevine has run only beside versions up to ${newestTested}. \`grapevine try\` compares their responses`,
+          ]
+        : []),
       ...(isSilent
         ? ['whatever a rule denies to this token: this Consul does not say when it filters a list']
         : []),

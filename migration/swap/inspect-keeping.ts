@@ -5,10 +5,8 @@ import type { HostFacts } from '../operators/host-facts.ts';
 import { findConsulProcess, supervisionOf, type ConsulProcess } from './consul-process.ts';
 import { blocks, type Finding, type Holder, loses, note, sessionFindings } from './findings.ts';
 import { outputOf, signal } from './processes.ts';
+import { isNewerThanTested, newestTested } from '../consul/rules/tested-versions.ts';
 import type { Self } from './running-agent.ts';
-
-/** The newest Consul whose placeholder the tests have proved mute. */
-const provedMinor = 21;
 
 /** What speaks against `-keep-node` alone. Without `consul` there is an error among the findings. */
 export async function inspectKeeping(
@@ -45,11 +43,10 @@ export async function inspectKeeping(
         : note(text),
     );
   }
-  const [major = 0, minor = 0] = self.Config.Version.split('.').map(Number);
-  if (major > 1 || minor > provedMinor) {
+  if (isNewerThanTested(self.Config.Version)) {
     findings.push(
       note(
-        `the placeholder is tested up to Consul 1.${provedMinor}. Swap one host first, and check that Consul still shows its services after two minutes`,
+        `the placeholder is tested up to Consul ${newestTested}. Swap one host first, and check that Consul still shows its services after two minutes`,
       ),
     );
   }
