@@ -16,7 +16,7 @@ export const answerBytesMax = 64 * 1024 * 1024;
  */
 const missing = [403, 404];
 /** Auth methods that gateways have. */
-const methodTypes = ['jwt', 'kubernetes'];
+export const methodTypes = ['jwt', 'kubernetes'];
 
 export const tables = ['Policies', 'Roles', 'Tokens', 'AuthMethods', 'BindingRules'] as const;
 export type Lists = Readonly<Record<(typeof tables)[number], readonly JsonObject[]>>;

@@ -14,6 +14,7 @@ import { decodeObjects, stringOf } from '../consul/read/decode.ts';
 import { defaultBounds } from '../consul/read/http-consul-reader.ts';
 import { queriesPath } from '../consul/read/read-queries.ts';
 import { nameOfQuery } from '../consul/rules/prepared-query.ts';
+import { unkeptLines } from './unkept-entries.ts';
 import { queryRemark } from '../consul/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../consul/rules/leaves.ts';
@@ -230,7 +231,10 @@ export async function planMigration(
       })),
     ],
     settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
-    leftBehind: gates.filter((gate) => !unfit.includes(gate)).map(({ detail }) => detail),
+    leftBehind: [
+      ...gates.filter((gate) => !unfit.includes(gate)).map(({ detail }) => detail),
+      ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
+    ],
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,

@@ -32,7 +32,8 @@ export function entryDigest(
   return parsed.ok && isJsonObject(parsed.value) ? digest.catalog(kind, parsed.value) : '';
 }
 
-function renderEntry(
+/** An entry as clients see it, without its indexes. */
+export function renderEntry(
   kind: 'node' | 'service' | 'check',
   value: NodeValue | ServiceValue | CheckValue,
 ): string {
