@@ -6,6 +6,7 @@ import { suites } from '../test/conformance/areas.ts';
 import { readRecording } from '../test/conformance/recording.ts';
 import { knownDifferences, type KnownDifference } from '../test/conformance/known-differences.ts';
 import { writePage } from './generated-page.ts';
+import { changesSinceRecordings } from '../test/conformance/newer-consul.ts';
 
 // Writes docs/compatibility.md from the table of the router and from the differences that the conformance tests declare, and
 // docs/permissions.md. With `--check` it writes nothing, and fails when a file is out of date.
@@ -112,6 +113,10 @@ const text = [
   '- A node with a slash in its name is migrated. `migrate copy` skips and names it, and a light agent cannot have such a name.',
   "- A token's links to policies and roles are shown in lower case. Its own accessor ID keeps its spelling.",
   "- A token's `Name` and an auth method's `TokenNameFormat` are stored and shown. Without a format, a login's token has no name.",
+  '',
+  'Consul 1.22 differs from 1.21.4, and so from a gateway, in these responses:',
+  '',
+  ...changesSinceRecordings.map(({ what }) => `- ${what}`),
   '',
   '## Differences',
   '',

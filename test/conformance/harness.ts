@@ -2,13 +2,14 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { startBehindGateway } from '../support/light-agent-process.ts';
-import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
+import { consulIsAtLeast, describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import type { Matches } from './everywhere.ts';
 import { differencesOfConsuls, problemsOfGateway, surprisesIn } from './judge.ts';
 import { counterpartOf, keyOf, readRecording, type Recording } from './recording.ts';
 import { type Run, type Side, runScenario } from './run-scenario.ts';
 import type { Suite } from './scenario.ts';
 import { clean, groupsOf, sideOf, startFor, type StartAgent } from './sides.ts';
+import { changesSinceRecordings } from './newer-consul.ts';
 
 const startMsMax = 90_000;
 const scenarioMsMax = 120_000;
@@ -35,10 +36,11 @@ export function compareLightAgentWithRecording(suite: Suite, isExcused: Matches)
 export function compareConsulWithRecording(...suites: readonly Suite[]): void {
   for (const suite of suites) {
     const recording = readRecording(suite);
-    const judge = (recorded: Run, run: Run): string[] => [
-      ...surprisesIn(run),
-      ...differencesOfConsuls(recorded, run),
-    ];
+    const judge = (recorded: Run, run: Run): string[] =>
+      [...surprisesIn(run), ...differencesOfConsuls(recorded, run)].filter(
+        (text) =>
+          !consulIsAtLeast('1.22') || !changesSinceRecordings.some(({ problem }) => problem.test(text)),
+      );
     const title = `a real Consul gives the recorded answers of ${suite.name}`;
     describeRealConsul(title, () => replay(suite, recording, startRealConsul, judge), recording.version);
   }

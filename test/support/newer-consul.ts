@@ -112,7 +112,8 @@ export class NewerConsul {
     if (names === '1.21.5' && key !== '' && !strict.test(key)) {
       return [500, `invalid key name, keys should respect the "${strict.source}" format`];
     }
-    if (names === '1.22' && key !== key.trim()) return [400, 'invalid key name: spaces at an end'];
+    if (names === '1.22' && /^ | $/.test(key))
+      return [500, 'invalid key name, leading/trailing spaces are not allowed'];
     const operations = path === '/v1/txn' ? (JSON.parse(body.toString()) as { KV?: { Key: string } }[]) : [];
     if (refusesSlash && operations.some(({ KV }) => KV?.Key.startsWith('/') === true)) {
       return [400, "Invalid key in transaction: invalid key name, must not begin with a '/'"];
