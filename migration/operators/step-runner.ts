@@ -20,6 +20,7 @@ import { finishedText } from '../../src/state/migration/commands.ts';
 import type { StatusBody } from '../status.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { unservedWarnings } from './unserved-warnings.ts';
+import { outsideWatchersText } from '../swap/swap-order.ts';
 
 /** How a run reaches a gateway and its operator. */
 export interface RunHost {
@@ -143,6 +144,8 @@ export class StepRunner {
       return false;
     }
     const step = next.value;
+    if (step.phase === 'local-reads' || (step.phase === 'shadow' && phaseOf(rules, step) === 'local-reads'))
+      this.#warnOnce(outsideWatchersText);
     const alike = all
       .filter((each) => phaseOf(rules, each) === phaseOf(rules, step))
       .map((each) => ({ ...each, phase: step.phase }));
