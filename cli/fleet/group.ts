@@ -4,6 +4,7 @@ import type { Api } from '../../compat/client/api.ts';
 import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { during } from '../../compat/client/failure.ts';
 import { boolFlag, textFlag } from '../../compat/client/flags.ts';
+import { wholeStep } from '../../compat/client/interrupt.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { groupWarnings, renderGroups } from './render-groups.ts';
 import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
@@ -73,7 +74,8 @@ Examples:
     )
     .action(async (servers: readonly string[], flags: CreateFlags) => {
       process.exitCode = await withGateway(flags, 'Error creating the group', (api) =>
-        create(api, servers, flags),
+        // A second run would be refused, so a signal must not leave the group without its zones.
+        wholeStep(() => create(api, servers, flags)),
       );
     });
 }

@@ -129,4 +129,13 @@ describeRealConsul('after SIGINT or SIGTERM', () => {
     expect(said).not.toContain('could not be read again');
     expect([(await status()).ownAcls, await phases()]).toEqual([true, ['cutover', 'cutover']]);
   });
+
+  test('group create still gives the group its zones, since it cannot be run again', async () => {
+    await fleet.close();
+    fleet = await FleetProcess.start({ regions: ['eu', 'eu', 'eu'] });
+    gateway = fleet.gateway('g1');
+    expect(await interrupted('SIGINT', /groups\/create/, 'group', 'create', 'g1', 'g2', 'g3')).toMatch(
+      /^0: .*is owned by group eu/s,
+    );
+  });
 });
