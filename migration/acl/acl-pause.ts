@@ -35,6 +35,8 @@ export const aclPauseOrder = z.strictObject({
 
 /** See ../routing/global-acl-writes.ts. */
 interface Secondaries {
+  /** Global writes with `?dc=` to which Consul has not responded. */
+  readonly forwardingAbroad: number;
   confirm(without: readonly string[], waitMs: number): Promise<readonly string[]>;
 }
 
@@ -65,7 +67,8 @@ export class AclPause {
     this.#gateway = gateway;
     this.#task = new Task(gateway.clock, { round: () => this.#endOverdue(), retryMs });
     serve(gateway, calls.aclsPaused, async ({ id, waitMs }) => {
-      const isPaused = (): boolean => id === '' || (this.#held?.id === id && this.#forwarding === 0);
+      const isPaused = (): boolean =>
+        id === '' || (this.#held?.id === id && this.#forwarding + secondaries.forwardingAbroad === 0);
       if (!(await until(gateway.clock, isPaused, waitMs)))
         throw new Error(
           this.#held?.id === id

@@ -77,7 +77,8 @@ export class OtherDatacenters {
           rules.length === 0
             ? this.#context.consul === undefined
             : rules.some(({ phase }) => authorityOf(phase) === 'here'),
-        stamp: Math.max(0, ...Array.from(view.live(Kind.migration), ({ stamp }) => stamp)),
+        // Tombstones count, or forgetting a rule would lower the stamp.
+        stamp: Math.max(0, ...Array.from(view.range(Kind.migration, '', undefined), ({ stamp }) => stamp)),
       },
       acls: {
         state: isImported ? 'imported' : source?.aclPause === undefined ? 'consul' : 'paused',

@@ -30,6 +30,8 @@ import type { PartContext } from '../ports/parts.ts';
 const [askMsMax, askEveryMs] = [2000, 500];
 
 export class GlobalAclWrites {
+  /** The forwarded writes with `?dc=`. The write pause of this datacenter counts only the others itself. */
+  forwardingAbroad = 0;
   readonly #context: PartContext;
   readonly #others: OtherDatacenters;
   #primary: string | undefined;
@@ -95,8 +97,12 @@ export class GlobalAclWrites {
       if (importer.acls.state === 'imported' || clock.monoMs() >= dueMs)
         return refusal(importer, isOwn ? datacenter : request.query.get('dc'));
     }
-    this.#forwarding += 1;
-    return send().finally(() => (this.#forwarding -= 1));
+    const count = (by: number): void => {
+      this.#forwarding += by;
+      if (!isOwn) this.forwardingAbroad += by;
+    };
+    count(1);
+    return send().finally(() => count(-1));
   }
 
   /** While Consul does not name its primary, any other datacenter may be it. */
