@@ -249,7 +249,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       const { gates } = await step('cutover', { prefix, dryRun: true });
       expect(gates.find(({ name }) => name === 'report-sweep')).toMatchObject({
         state: 'green',
-        detail: expect.stringMatching(/^every entry was compared .* ago, and 5 keys changed since$/),
+        detail: expect.stringMatching(/^every entry was compared .* ago$/),
       });
       writers = new Writers([fleet.gateway('g2')], prefix);
       // The writers wait until the pause ends by itself.
