@@ -6,6 +6,9 @@ import { countResponse } from '../compat/http/count-response.ts';
 import type { Exchange } from '../compat/http/exchange.ts';
 import { ResponseCounts, type ResponseSink } from '../compat/wire/response-counts.ts';
 import { Redactor } from '../migration/report/rules/redactor.ts';
+import { CopyFacts } from '../migration/report/subjects/copy-facts.ts';
+import { FakePhases, ruleOf } from '../test/support/live-gateway.ts';
+import { StateFixture } from '../test/support/state.ts';
 import { SubjectCounter } from '../migration/report/subjects/subject-counter.ts';
 import { startRealConsul } from '../test/support/real-consul.ts';
 import { Clients, type Round } from './migration/clients.ts';
@@ -17,6 +20,15 @@ import { type MigratingGateway, startMigratingGateway, until } from './migration
 
 const requests = 200_000;
 const roundMs = 5000;
+const headers = Object.entries({
+  Vary: 'Accept-Encoding',
+  'X-Consul-Default-Acl-Policy': 'deny',
+  'X-Consul-Index': '7',
+  'X-Consul-Knownleader': 'true',
+  'X-Consul-Lastcontact': '0',
+  'X-Consul-Query-Backend': 'blocking-query',
+  'Content-Type': 'application/json',
+}).flat();
 const body = 'x'.repeat(1000);
 
 function microsOf(sink: ResponseSink | undefined, clients: number): number {
@@ -40,7 +52,7 @@ function microsOf(sink: ResponseSink | undefined, clients: number): number {
         });
         const exchange = { req, res } as unknown as Exchange;
         countResponse(sink, exchange);
-        exchange.res.onBody?.(body);
+        exchange.res.onReply?.(headers, body);
         res.emit('close');
       }
   };
@@ -57,6 +69,10 @@ function countingMicros(clients: number): number {
     { nodeName: 'gw', datacenter: 'dc1' },
     new Redactor('redacted', 'per-run', new Uint8Array(32)),
     () => 0,
+    new CopyFacts(
+      new StateFixture().store,
+      new FakePhases(ruleOf('kv', '', 'shadow'), ruleOf('catalog', '', 'shadow')),
+    ),
   );
   subjects.open(undefined);
   const sink: ResponseSink = {

@@ -154,6 +154,7 @@ export function openMigrator(
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     datacenters,
     openGateways: openPeers(phases, peers),
+    onAclChanged: (id) => access.expire(id),
     callerOf: (secret) => {
       const resolution = access.resolve(secret);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
@@ -196,7 +197,10 @@ export function openMigrator(
     calls.hearsHost,
     ({ node }) => host.routeContext()?.lightAgents?.attachments.hears(node) === true,
   );
-  const shadow: Shadow = openShadow(context, host);
+  const shadow: Shadow = openShadow(context, {
+    ...host,
+    isLagging: ({ of, prefix }) => (tail?.progress(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
+  });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {
     ...(sessions && { sessions }),

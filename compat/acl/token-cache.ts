@@ -43,8 +43,10 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
 interface Resolved {
   readonly resolution: Resolution;
   /** When the time to live of the first part of it is over: of the token, of a role or of a policy. */
-  readonly untilMs: number;
+  untilMs: number;
   readonly expiresMs: number | undefined;
+  /** The IDs of the token, its roles and its policies. */
+  readonly madeOf?: readonly string[];
 }
 
 /** A token that nobody knows is asked for again after this: it may have been made a moment ago. */
@@ -92,6 +94,14 @@ export class TokenCache {
     const asked = this.#ask(secret, downPolicy === 'extend-cache' ? held.resolution : undefined);
     const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);
     return waits ? asked : held.resolution;
+  }
+
+  /** To be called when a token, role or policy has changed. What was known of it still counts while the store is down. */
+  expire(id: string): void {
+    this.#policies.expire(id);
+    this.#roles.expire(id);
+    for (const held of this.#tokens.values())
+      if (held.madeOf?.includes(id) === true) held.untilMs = -Infinity;
   }
 
   policyWarnings(): readonly PolicyWarning[] {
@@ -147,10 +157,10 @@ export class TokenCache {
         this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs });
         return token;
       }
-      const { resolution, untilMs } = await this.#callerOf(secret, token);
+      const { resolution, untilMs, madeOf = [] } = await this.#callerOf(secret, token);
       if (resolution.kind !== 'unavailable') {
         const first = Math.min(untilMs, atMs + tokenTtlMs);
-        this.#keep(secret, { resolution, untilMs: first, expiresMs: token.expiresMs });
+        this.#keep(secret, { resolution, untilMs: first, expiresMs: token.expiresMs, madeOf });
       }
       return resolution;
     } catch (error) {
@@ -172,7 +182,11 @@ export class TokenCache {
       return { resolution: { kind: 'unavailable', message: rights.error, isLasting: true }, untilMs };
     const isAnonymous = secret === '' || token.accessorId === anonymousAccessorId;
     const caller = callerWith(rights.value, isAnonymous ? '' : token.accessorId, token.expiresMs);
-    return { resolution: { kind: 'caller', caller }, untilMs };
+    return {
+      resolution: { kind: 'caller', caller },
+      untilMs,
+      madeOf: [token.accessorId, ...token.roles, ...ids],
+    };
   }
 
   #whileDown(secret: string, why: string): Resolution {
@@ -223,6 +237,10 @@ class Lasting<T> {
     this.#read = read;
     this.#ttlMs = ttlMs;
     this.#monoMs = monoMs;
+  }
+
+  expire(id: string): void {
+    this.#held.delete(id);
   }
 
   async get(id: string): Promise<Dated<T>> {

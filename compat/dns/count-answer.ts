@@ -16,7 +16,9 @@ export function askerOfQuestion(name: string, host: string, domains: readonly st
   for (const each of domains) {
     const domain = each.endsWith('.') ? each : `${each}.`;
     const found = whole.endsWith(`.${domain}`) ? serviceName.exec(whole.slice(0, -domain.length)) : null;
-    if (found !== null) return { host, service: found[1] ?? found[2], datacenter: found[3] };
+    if (found === null) continue;
+    const isNarrowed = found[1] === undefined ? found.index > 0 : !whole.includes('._tcp.');
+    return { host, service: found[1] ?? found[2], datacenter: found[3], isNarrowed };
   }
   return { host };
 }

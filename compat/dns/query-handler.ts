@@ -160,12 +160,12 @@ export class QueryHandler {
 
   async #count(sink: ResponseSink, query: Query, reply: Buffer, ms: number, host: string): Promise<void> {
     const sent = outcomeOfPacket(reply);
-    const outcome =
-      sent === 'NXDOMAIN' && this.#isHidden(query, await this.#options.caller()) ? 'hidden' : sent;
+    const caller = await this.#options.caller();
+    const outcome = sent === 'NXDOMAIN' && this.#isHidden(query, caller) ? 'hidden' : sent;
     const { domain, altDomain } = this.#config;
     sink.add(
       { kind: 'dns', outcome, by: 'gateway', fromMs: timeClassOf(ms), count: 1 },
-      askerOfQuestion(query.question.name, host, altDomain ? [domain, altDomain] : [domain]),
+      { ...askerOfQuestion(query.question.name, host, altDomain ? [domain, altDomain] : [domain]), caller },
     );
   }
 

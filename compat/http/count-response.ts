@@ -1,4 +1,5 @@
 import { isIP } from 'node:net';
+import { unescape } from 'node:querystring';
 import { ownReadHeader } from '../light/protocol.ts';
 import { nodeHeader } from '../wire/http.ts';
 import {
@@ -9,7 +10,8 @@ import {
   timeClassOf,
 } from '../wire/response-counts.ts';
 import type { Exchange } from './exchange.ts';
-import { isEmptyCatalog, queryResultOf } from './found-in-body.ts';
+import { failedConditionOf, isDeniedTxn, isEmptyCatalog, isFalse, queryResultOf } from './found-in-body.ts';
+import { readHeadOf } from './found-in-head.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */
 const kinds = new Map<string, readonly [read: RequestKind, write?: RequestKind]>([
@@ -32,37 +34,46 @@ const servicePath = /^\/v1\/(?:health|catalog)\/(?:service|connect)\/([^?]+)/;
 const checksPath = /^\/v1\/health\/(?:state|checks)\//;
 const executePath = /^\/v1\/query\/[^?]+\/execute(?:\?|$)/;
 const sessionPath = /^\/v1\/session\/(renew|destroy)\/([^?]+)/;
+const narrowing = /[?&](?:tag|filter|node-meta|peer)=|\/connect\//;
+/** A client that asks for such a wait wants its response at once. */
+const shortWait = /[?&]wait=[\d.]{1,3}[mun]s/;
+const keysPath = '/v1/kv/';
 
-type Found = Pick<Asker, 'service' | 'isEmpty'>;
+type Draft = { -readonly [Name in keyof Asker]: Asker[Name] };
 
 /** Counts the response to a request once it is sent, or its client has left. */
 export function countResponse(sink: ResponseSink | undefined, { req, res }: Exchange): void {
-  if (sink === undefined || 'x-grapevine-ui' in req.headers || ownReadHeader in req.headers) return;
+  if (sink === undefined || 'x-grapevine-ui' in req.headers) return;
   const { url = '', method } = req;
   const segment = clientPath.exec(url)?.[1];
   if (segment === undefined) return;
   const [read, write = read] = kinds.get(segment) ?? ['other'];
-  const sinceMs = waiting.test(url) ? undefined : performance.now();
+  const [sinceMs, waits] = [performance.now(), waiting.test(url)];
   const kind = method === 'GET' ? read : write;
   // A closed socket no longer knows its address.
-  const host = hostOf(req);
-  let found: Found | undefined;
-  // A list of checks in some state, or of a service's checks, is empty on a good day.
-  if (kind === 'catalog-read' && !checksPath.test(url))
-    res.onBody = (body) => (found = { service: undefined, isEmpty: isEmptyCatalog(body) });
-  else if (kind === 'query' && executePath.test(url)) res.onBody = (body) => (found = queryResultOf(body));
-  res.on('close', () =>
-    sink.add(
-      {
-        kind,
-        outcome: res.headersSent && res.writableFinished ? outcomeOf(res.statusCode) : 'left',
-        by: res.isForwarded === true ? 'consul' : 'gateway',
-        fromMs: sinceMs === undefined ? null : timeClassOf(performance.now() - sinceMs),
-        count: 1,
-      },
-      askerOf(kind, url, host, res, found),
-    ),
-  );
+  const asker: Draft = { host: hostOf(req), method, url, token: undefined, caller: undefined };
+  noteRequest(asker, kind, url);
+  res.onReply = (headers, body) => {
+    if (kind === 'kv-read' || kind === 'catalog-read' || kind === 'query') asker.head = readHeadOf(headers);
+    if (body !== undefined) noteBody(asker, kind, body, res.asked?.body);
+  };
+  res.on('close', () => {
+    const { asked } = res;
+    const tookMs = performance.now() - sinceMs;
+    asker.caller = asked?.caller;
+    asker.token = asked?.token === '' && asked.caller.shares === '' ? undefined : asked?.token;
+    const index = waits && !shortWait.test(url) ? /[?&]index=([^&]+)/.exec(url)?.[1] : undefined;
+    if (index !== undefined) asker.blocked = { index, tookMs };
+    const response = {
+      kind,
+      outcome: res.headersSent && res.writableFinished ? outcomeOf(res.statusCode) : 'left',
+      by: res.isForwarded === true ? 'consul' : 'gateway',
+      fromMs: waits ? null : timeClassOf(tookMs),
+      count: 1,
+    };
+    if (ownReadHeader in req.headers) sink.readForDns?.(response, asker);
+    else sink.add(response, asker);
+  });
 }
 
 function hostOf({ headers, socket }: Exchange['req']): string {
@@ -73,23 +84,35 @@ function hostOf({ headers, socket }: Exchange['req']): string {
   return first !== '' && isIP(first) !== 0 ? first : (socket.remoteAddress ?? '');
 }
 
-function askerOf(
-  kind: RequestKind,
-  url: string,
-  host: string,
-  { asked }: Exchange['res'],
-  found: Found | undefined,
-): Asker {
-  const caller = asked?.caller;
-  const token = asked?.token === '' && caller?.shares === '' ? undefined : asked?.token;
-  if (kind === 'catalog-read' || kind === 'query') {
-    const service = found?.service ?? servicePath.exec(url)?.[1];
-    const datacenter = /[?&]dc=([^&]+)/.exec(url)?.[1];
-    return { host, token, caller, service, datacenter, isEmpty: found?.isEmpty };
-  }
-  if (kind === 'session') {
+function noteRequest(asker: Draft, kind: RequestKind, url: string): void {
+  const cut = url.indexOf('?');
+  if (kind === 'kv-read' || kind === 'kv-write')
+    asker.key = url.slice(keysPath.length, cut < 0 ? undefined : cut);
+  else if (kind === 'catalog-read') {
+    asker.service = servicePath.exec(url)?.[1];
+    asker.isNarrowed = narrowing.test(url);
+  } else if (kind === 'session') {
     const [, verb, id] = sessionPath.exec(url) ?? [];
-    return verb === 'renew' ? { host, token, caller, renews: id } : { host, token, caller, destroys: id };
+    asker[verb === 'renew' ? 'renews' : 'destroys'] = id;
+  } else if (kind === 'acl') asker.logsOut = url.startsWith('/v1/acl/logout');
+  if (cut >= 0) asker.datacenter = /[?&]dc=([^&]+)/.exec(url)?.[1];
+}
+
+function noteBody(
+  asker: Draft,
+  kind: RequestKind,
+  body: string | Uint8Array,
+  sent: Uint8Array | undefined,
+): void {
+  const { url = '', key = '' } = asker;
+  // A list of checks in some state, or of a service's checks, is empty on a good day.
+  if (kind === 'catalog-read' && !checksPath.test(url)) asker.isEmpty = isEmptyCatalog(body);
+  else if (kind === 'query' && executePath.test(url)) Object.assign(asker, queryResultOf(body));
+  else if (kind === 'kv-write' && isFalse(body)) {
+    const index = /[?&]cas=(\d+)/.exec(url)?.[1];
+    asker.failedWrite = { key: unescape(key), index: index === undefined ? undefined : Number(index) };
+  } else if (kind === 'txn' && sent !== undefined) {
+    asker.isDenied = isDeniedTxn(body);
+    asker.failedWrite = failedConditionOf(sent, body);
   }
-  return { host, token, caller, logsOut: kind === 'acl' && url.startsWith('/v1/acl/logout') };
 }

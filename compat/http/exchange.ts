@@ -29,9 +29,9 @@ export interface HttpResponse {
   /** Set while the response is that of another server: of Consul or, at a light agent, of a gateway. */
   isForwarded?: boolean;
   /** The request that this responds to, once its token is resolved. */
-  asked?: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  /** Is shown a body that is sent in one piece, which may be compressed. */
-  onBody?: ((body: string | Uint8Array) => void) | undefined;
+  asked?: Pick<ApiRequest, 'token' | 'caller' | 'body'> | undefined;
+  /** Is shown the headers, and a body that is sent in one piece, which may be compressed. */
+  onReply?: ((headers: readonly string[], body: string | Uint8Array | undefined) => void) | undefined;
   readonly headersSent: boolean;
   readonly writableFinished: boolean;
   /** This and `flushHeaders` are left out where the response is sent in one piece. */

@@ -1,6 +1,5 @@
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
-import type { ApiRequest } from '../wire/http.ts';
 import type { HttpResponse } from './exchange.ts';
 
 /** Names and values in turn. */
@@ -27,8 +26,8 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   #parts: Buffer[] | undefined;
   statusCode = 200;
   isForwarded = false;
-  asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  onBody: ((body: string | Uint8Array) => void) | undefined;
+  asked: HttpResponse['asked'];
+  onReply: HttpResponse['onReply'];
   headersSent = false;
   writableFinished = false;
   destroyed = false;

@@ -34,7 +34,7 @@ export function pushHeaders(into: FlatHeaders, headers: Readonly<Record<string, 
 export function writeReply(req: HttpRequest, res: HttpResponse, reply: Reply, headers: FlatHeaders): void {
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   pushHeaders(headers, reply.headers);
-  if (reply.stored === undefined) res.onBody?.(reply.body);
+  res.onReply?.(headers, reply.stored === undefined ? reply.body : undefined);
   if (reply.stored !== undefined) {
     sendStored(req, res, reply.status, headers, reply.stored);
     reply.stored.release();
@@ -53,11 +53,11 @@ export function writeShared(
   const { answer, stored } = shared;
   if (answer.contentType !== undefined) headers.push('Content-Type', answer.contentType);
   pushHeaders(headers, answer.headers);
+  res.onReply?.(headers, stored === undefined ? answer.body : undefined);
   if (stored !== undefined) {
     sendStored(req, res, answer.status, headers, stored);
     return;
   }
-  res.onBody?.(answer.body);
   if (answer.body.length < gzipBytesMin) {
     send(res, answer.status, headers, answer.body, (shared.byteLength ??= byteLength(answer.body)));
     return;
@@ -128,7 +128,7 @@ function sendStored(
 /** Sends an answer of the source Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
-  if (body instanceof Uint8Array) res.onBody?.(body);
+  res.onReply?.(passed.headers, body instanceof Uint8Array ? body : undefined);
   // Blocking queries that share one at the source get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
   else sendProxied(res, passed);

@@ -1,3 +1,5 @@
+import type { Caller } from '../acl/access-control.ts';
+
 // What clients got, counted where it is sent. Every field has few values, so the counts stay small whatever clients ask.
 
 export const requestKinds = [
@@ -59,19 +61,45 @@ export interface Asker {
   readonly host: string;
   /** The secret. '': the anonymous token. Left out: no token applies. */
   readonly token?: string | undefined;
-  readonly caller?: { readonly accessorId: string; readonly expiresMs?: number } | undefined;
+  /** For DNS: that of the DNS token. */
+  readonly caller?: Caller | undefined;
+  /** Left out: it is no HTTP request, or a light agent has responded to it. */
+  readonly method?: string | undefined;
+  readonly url?: string | undefined;
+  /** This and `service` are URL-encoded. */
+  readonly key?: string | undefined;
   readonly service?: string | undefined;
-  /** Of the service, if the request names one. */
+  /** The request asks only for some instances of the service, as by a tag. */
+  readonly isNarrowed?: boolean | undefined;
+  /** Of the key or service, if the request names one. */
   readonly datacenter?: string | undefined;
   /** The response is a list without entries. */
   readonly isEmpty?: boolean | undefined;
+  /** Of a read of keys or of the catalog. */
+  readonly head?: ReadHead | undefined;
+  /** Of a blocking query: the index that it waited from, and for how long. */
+  readonly blocked?: { readonly index: string; readonly tookMs: number } | undefined;
+  /** A condition of a write did not hold. `index`: of a compare-and-set; left out for a lock. */
+  readonly failedWrite?: { readonly key: string; readonly index?: number | undefined } | undefined;
+  /** A transaction was rolled back for a missing permission. */
+  readonly isDenied?: boolean | undefined;
   readonly renews?: string | undefined;
   readonly destroys?: string | undefined;
   readonly logsOut?: boolean | undefined;
 }
 
+export interface ReadHead {
+  readonly index: string;
+  /** The server has no leader, or has not heard from it for long. */
+  readonly isBehind: boolean;
+  /** Undefined: this server would not say so. */
+  readonly isFiltered: boolean | undefined;
+}
+
 export interface ResponseSink {
   add(responses: ResponseCount, asker?: Asker): void;
+  /** A light agent has read the catalog for a DNS query. It counts its answer itself, but without the name and the cause. */
+  readForDns?(response: ResponseCount, asker: Asker): void;
   /** DNS has looked a name up in the catalog of this datacenter. */
   lookedUp?(what: 'service' | 'node', name: string): void;
 }

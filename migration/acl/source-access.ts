@@ -99,6 +99,11 @@ export class SourceAccess implements AccessControl {
     this.#seen.delete(secret);
   }
 
+  /** See `TokenCache.expire`. */
+  expire(id: string): void {
+    this.#cache?.tokens.expire(id);
+  }
+
   policyWarnings(): readonly PolicyWarning[] {
     return this.#cache?.tokens.policyWarnings() ?? [];
   }

@@ -107,7 +107,7 @@ function endText(report: Report): string {
     endOf(report) === 'final' && report.run.scope === undefined
       ? 'The migration is finished.'
       : `The gateways are authoritative for ${namesOf(rules)}${rollback}.`;
-  return `${state} The figures are those from before the cutover.`;
+  return `${state} Reads were compared only before the cutover. The counts of responses include the time after it.`;
 }
 
 function trialText({ totals, verdict }: Report): string {

@@ -119,7 +119,13 @@ export function compareReports(
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
   const { metrics: ofSubjects, harmed, listed } = subjectChangesOf(a, b);
-  const responses = [...responseMetricsOf(a, b, limits), ...ofSubjects];
+  // Only the subjects know why a name was not found.
+  const isExplained = ({ name }: Metric): boolean =>
+    name.endsWith(':unknown-names') &&
+    a.subjects !== undefined &&
+    b.subjects?.isDetailed === true &&
+    !harmed.some(({ kind }) => kind === 'dns');
+  const responses = [...responseMetricsOf(a, b, limits).filter((each) => !isExplained(each)), ...ofSubjects];
   const named = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
   // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
   const hasCause = isNew || [...responses, ...named].some(({ cause }) => cause !== undefined);
@@ -193,9 +199,12 @@ export function unjudgedOf({ metrics }: Pick<Comparison, 'metrics'>): readonly M
   return metrics.filter(({ verdict, isAbsent }) => verdict === 'unknown' && !isAbsent);
 }
 
-/** Whether nothing is worse, while minor metrics could not be judged. People are then told neither SAME nor BETTER. */
+/** Whether nothing is worse, while minor metrics could not be judged or changes are listed. People are then told neither SAME nor BETTER. */
 export function isPartial(comparison: Comparison): boolean {
-  return comparison.exitCode === 0 && unjudgedOf(comparison).length > 0;
+  return (
+    comparison.exitCode === 0 &&
+    (unjudgedOf(comparison).length > 0 || (comparison.result === 'same' && comparison.listed.length > 0))
+  );
 }
 
 function overall(

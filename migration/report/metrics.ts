@@ -285,22 +285,25 @@ function quantilesOf(a: Report, b: Report): readonly Plan[] {
     ['open', 'duration of differences', (report) => report.histograms?.open],
   ];
   // A healthy fleet has too few differences for a p99 of their duration.
-  return sources.flatMap(([name, title, of]) =>
-    (name === 'open' ? [0.5] : [0.5, 0.99]).map((q) => ({
-      name: `${name}:p${q * 100}`,
-      title: `${title}, p${q * 100}`,
-      judge: (limits: DiffLimits, widen: number) =>
-        judgeQuantile(of(a), of(b), q, name === 'latency' ? latencyLimits(a, b, limits) : limits, widen),
-    })),
-  );
+  return sources
+    .filter(([name]) => name !== 'latency' || haveTimedAlike(a, b))
+    .flatMap(([name, title, of]) =>
+      (name === 'open' ? [0.5] : [0.5, 0.99]).map((q) => ({
+        name: `${name}:p${q * 100}`,
+        title: `${title}, p${q * 100}`,
+        judge: (limits: DiffLimits, widen: number) => judgeQuantile(of(a), of(b), q, limits, widen),
+      })),
+    );
 }
 
-const acrossPhasesMsMin = 10;
-
-/** In `shadow` a gateway times reads of its own copy, and in `local-reads` also whole requests, which always take longer. */
-function latencyLimits(a: Report, b: Report, limits: DiffLimits): DiffLimits {
-  if (phasesOf(a) === phasesOf(b)) return limits;
-  return { ...limits, quantileEffectMsMin: Math.max(limits.quantileEffectMsMin, acrossPhasesMsMin) };
+/**
+ * In `shadow` a gateway times look-ups in its own copy, and in `local-reads` whole requests, which always take longer. Across that
+ * step, the times of the responses are compared instead.
+ */
+function haveTimedAlike(a: Report, b: Report): boolean {
+  const hasStep = ({ run }: Report): boolean =>
+    (run.phases ?? []).some(({ phase, since }) => phase === 'local-reads' && since > run.startedAt);
+  return phasesOf(a) === phasesOf(b) && !hasStep(a) && !hasStep(b);
 }
 
 type Row = Pick<

@@ -4,6 +4,7 @@ import { decisionOf, endedRules, endOf, nextRules } from './decision.ts';
 import { differencesOf, lastingCount } from './differences.ts';
 import type { Report } from './model.ts';
 import { durationWord } from './number-text.ts';
+import { failingOf } from './subjects/subject-text.ts';
 
 export interface NextCommand {
   readonly command: string;
@@ -53,6 +54,14 @@ function withoutStep(report: Report): readonly NextCommand[] {
   if ((report.operations?.contested?.count ?? 0) > 0)
     return [
       next('migrate contested', 'lists the contested keys, which need a decision before the migration ends'),
+      rollback,
+    ];
+  if (failingOf(report).some(({ isNew }) => isNew))
+    return [
+      next(
+        'migrate report -reveal',
+        'names what the clients that are marked NEW ask for; fix that before the migration ends',
+      ),
       rollback,
     ];
   const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;

@@ -118,9 +118,9 @@ export function comparisonText(comparison: Comparison): string {
       ],
       true,
     ),
+    ...block('Changed, and no regression', comparison.listed),
     ...block('Likely causes', causesOf(comparison).length > 1 ? causesOf(comparison) : []),
     ...block('New lasting differences', differenceLines(comparison.newDifferences)),
-    ...block('Changed, and no regression', comparison.listed),
     ...block(
       'What clients got',
       trafficRows(comparison).map(
@@ -188,7 +188,12 @@ export function comparisonHeadline(comparison: Comparison): string {
   const [cause] = causesOf(comparison);
   if (isPartial(comparison)) {
     const judged = metrics.filter(({ verdict }) => verdict !== 'unknown').length;
-    return `NO REGRESSION FOUND: none of ${plural(judged, 'metric')} is worse. ${count(unjudgedOf(comparison).length)} more had too little data, and may have changed.`;
+    const unjudged = unjudgedOf(comparison).length;
+    return [
+      `NO REGRESSION FOUND: none of ${plural(judged, 'metric')} is worse.`,
+      ...(comparison.listed.length === 0 ? [] : ['What has changed for clients is listed below.']),
+      ...(unjudged === 0 ? [] : [`${count(unjudged)} more had too little data, and may have changed.`]),
+    ].join(' ');
   }
   switch (result) {
     case 'incomparable':

@@ -2,7 +2,7 @@ import { count } from '../../compat/text/format.ts';
 import { timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import { wilson95 } from './evidence/intervals.ts';
-import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
+import { isByFewerOthers, differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { Metric } from './judge-metric.ts';
 import type { Report } from './model.ts';
 import { msText } from './number-text.ts';
@@ -186,7 +186,8 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
   const isNew =
     isCounted ||
     (isHit === isFailure && (isMost(hits, after) || (a.coverage.failed === 0 && ownFailures(hits) > 0)));
-  if (isNew && isWorse)
+  const isDiluted = isHit === isRefusal && isByFewerOthers(x.hits, y, b.run.durationMs / a.run.durationMs);
+  if (isNew && isWorse && !isDiluted)
     return { ...metric, verdict: 'worse', cause: harm.cause(valuesOf(hits, 'by')[0] ?? '') };
   if (y.rate > 2 * x.rate && y.rate - x.rate >= riseMin)
     return { ...metric, verdict: 'unknown', why: `${change}.` };

@@ -262,10 +262,14 @@ export class PhaseInterceptor implements Interceptor {
     const paused = asked.context.acl?.isOn === true ? Promise.resolve(true) : this.aclPause.wait();
     if (paused !== undefined) return { kind: 'deferred', reply: this.#afterAclPause(asked, paused) };
     const passed = this.#source.pass(asked);
+    if (passed.kind !== 'proxied') return passed;
+    const reply = this.aclPause.forwarded(passed.reply).then((response) => {
+      if (response.status === 200 && asked.request.rest !== '')
+        this.#context.onAclChanged?.(asked.request.rest);
+      return response;
+    });
     // The request goes on when its client leaves. Consul might otherwise apply it after a pause has been confirmed.
-    return passed.kind === 'proxied'
-      ? { ...passed, reply: this.aclPause.forwarded(passed.reply), cancel: () => undefined }
-      : passed;
+    return { ...passed, reply, cancel: () => undefined };
   }
 
   /** The token is resolved again, because the gateways' own ACLs may be in force by then. */

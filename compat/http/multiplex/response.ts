@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
-import type { ApiRequest, StoredBody } from '../../wire/http.ts';
+import type { HttpResponse } from '../exchange.ts';
+import type { StoredBody } from '../../wire/http.ts';
 import { Frame, windowBytes, type Frames } from './frames.ts';
 import { versionBytesMax, versionBytesMin, type SentVersions } from './versions.ts';
 
@@ -28,8 +29,8 @@ export class MultiplexedResponse extends EventEmitter {
   #stall: NodeJS.Timeout | undefined;
   statusCode = 200;
   isForwarded = false;
-  asked: Pick<ApiRequest, 'token' | 'caller'> | undefined;
-  onBody: ((body: string | Uint8Array) => void) | undefined;
+  asked: HttpResponse['asked'];
+  onReply: HttpResponse['onReply'];
   headersSent = false;
   writableFinished = false;
   writableLength = 0;

@@ -7,7 +7,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import type { EvidenceSnapshot } from '../../report/evidence/snapshot.ts';
 import type { Report } from '../../report/model.ts';
 import { localSocket, type Subject } from '../../report/subjects/subject-model.ts';
-import { mostlyFailing } from '../../report/subjects/subject-text.ts';
+import { failingOf } from '../../report/subjects/subject-text.ts';
 import { isMissedService, sumSubjects, type SubjectFacts } from '../../report/subjects/sum-subjects.ts';
 import { tokenDescriptions } from './report-clients.ts';
 
@@ -22,17 +22,27 @@ export async function withSubjectsOf(
   report: Report,
 ): Promise<Report> {
   const isAnyMissed = parts.some((part) => part.subjects?.rows.some(isMissedService));
+  let isRevealed = false;
   const subjects = sumSubjects(parts, {
     isUnregistered: (isAnyMissed ? await unregistered(context) : undefined) ?? (() => false),
-    mayName: (type, name) =>
-      !isOfCatalog({ type, name }) ||
-      (reveals && caller.rights.allows(type === 'host' ? 'node' : 'service', name, 'read')),
+    mayName: (type, name) => {
+      if (type !== 'key' && !isOfCatalog({ type, name })) return true;
+      const resource = type === 'key' ? type : type === 'host' ? 'node' : 'service';
+      const isNamed = reveals && caller.rights.allows(resource, name, 'read');
+      isRevealed ||= isNamed;
+      return isNamed;
+    },
   });
   if (subjects === undefined) return report;
   // Only some descriptions are fetched: first those of the tokens that a text may name.
   const tokens = subjects.rows.filter(({ type, name }) => type === 'token' && name !== 'anonymous');
-  const troubled = tokens.filter(({ counts }) => Object.keys(counts).some((key) => !key.endsWith(':ok')));
-  const wanted = [...mostlyFailing(tokens).map(({ subject }) => subject), ...troubled];
+  const troubled = tokens.filter(
+    ({ counts, seen }) => seen !== undefined || Object.keys(counts).some((key) => !key.endsWith(':ok')),
+  );
+  const wanted = [
+    ...failingOf({ subjects: { ...subjects, rows: tokens, prefixes: [] } }).map(({ subject }) => subject),
+    ...troubled,
+  ];
   const descriptions = await tokenDescriptions(
     context,
     caller,
@@ -45,7 +55,7 @@ export async function withSubjectsOf(
   const { run } = report;
   return {
     ...report,
-    run: rows.some(isOfCatalog) ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
+    run: isRevealed ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
     subjects: { ...subjects, rows },
   };
 }

@@ -126,3 +126,15 @@ export function chanceOfRise(hitsBefore: number, before: number, hitsAfter: numb
     fit(hitsBefore + hitsAfter, before + after) - fit(hitsBefore, before) - fit(hitsAfter, after),
   );
 }
+
+/**
+ * Whether a minor share has risen only because the other requests have become fewer: there are hardly more hits, in all and for
+ * each second. `lengthRatio`: the second window's length by the first's.
+ */
+export function isByFewerOthers(
+  hitsBefore: number,
+  after: { readonly hits: number; readonly of: number },
+  lengthRatio: number,
+): boolean {
+  return after.hits < after.of / 2 && after.hits < 1.5 * hitsBefore * Math.min(1, lengthRatio);
+}

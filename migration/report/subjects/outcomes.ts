@@ -2,8 +2,37 @@
 
 export type Counts = Record<string, number>;
 
-/** `ended`: the token or service is gone on purpose, so the response is neither service nor harm. */
-export type OutcomeClass = 'served' | 'empty' | 'refused' | 'failed' | 'ended';
+/**
+ * - `absent`: nothing was found, and ACLs are not the cause. That is ordinary for some clients, and harm for others.
+ * - `empty`: nothing was found, for any other reason.
+ * - `degraded`: the status is good, and the client has not got what it wanted.
+ * - `explained`: somebody has deleted, logged out or won something, so the response is neither service nor harm.
+ */
+export type OutcomeClass = 'served' | 'absent' | 'empty' | 'refused' | 'failed' | 'degraded' | 'explained';
+
+/** Why nothing was found. */
+const causes = ['hidden', 'deleted', 'absent'] as const;
+
+/**
+ * What a response was beyond its outcome; see `details` in subject-model.ts. Release 0.6 takes every outcome that it does not know
+ * for a failure, so these are counted apart, as `kind:outcome/detail`.
+ */
+const details = [
+  ...causes,
+  'denied',
+  'false',
+  'contended',
+  'slow',
+  'behind',
+  'at-once',
+  'filtered',
+  'unchecked',
+] as const;
+
+export type Detail = (typeof details)[number];
+
+/** One of the classes of response times. */
+export const slowMs = 800;
 
 /** Gateways also count the kind `change`, which is `ok` or `late`. */
 export const lateMs = 1000;
@@ -12,16 +41,31 @@ const classes = new Map<string, OutcomeClass>(
   (
     [
       // 401 only says that ACLs are off, and 409 that a transaction lost.
-      ['served', ['ok', '401', '409']],
+      ['served', ['ok', '401', '409', 'unchecked']],
+      ['absent', ['absent']],
       ['empty', ['empty', '404', 'NXDOMAIN', 'lost']],
-      ['refused', ['400', '403', '405', '4xx', 'REFUSED', 'hidden']],
-      ['ended', ['logged-out', 'unregistered']],
+      ['refused', ['400', '403', '405', '4xx', 'REFUSED', 'hidden', 'denied']],
+      ['degraded', ['false', 'filtered', 'at-once', 'behind', 'slow']],
+      ['explained', ['logged-out', 'unregistered', 'deleted', 'contended']],
     ] as const
   ).flatMap(([name, outcomes]) => outcomes.map((outcome) => [outcome, name] as const)),
 );
 
 export function classOf(outcome: string): OutcomeClass {
   return classes.get(outcome) ?? 'failed';
+}
+
+/** The outcomes for which a gateway looks for a cause. */
+export function isMiss(outcome: string): boolean {
+  return outcome === 'empty' || outcome === '404' || outcome === 'NXDOMAIN';
+}
+
+export function isNothingFound(outcome: string): boolean {
+  return isMiss(outcome) || outcome === 'absent' || outcome === 'deleted' || outcome === 'unregistered';
+}
+
+export function isTiming(outcome: string): boolean {
+  return outcome === 'late' || outcome === 'slow' || outcome === 'behind' || outcome === 'at-once';
 }
 
 /** A subject with more keys gets no more that name another subject. */
@@ -46,38 +90,39 @@ export function sumOf(counts: Readonly<Counts>): number {
   return Object.values(counts).reduce((sum, count) => sum + count, 0);
 }
 
-/** The responses of one kind. `of` leaves out those whose class is `ended`. */
+/** The responses of one kind. A response with a detail counts under that, and not under its outcome. */
 export interface Tally {
   of: number;
-  unserved: number;
-  /** Of the unserved. */
   readonly outcomes: Map<string, number>;
 }
 
-export function talliesOf(counts: Readonly<Counts>): ReadonlyMap<string, Tally> {
+/** By kind. `applied`: which details count. */
+export function talliesOf(
+  row: { readonly counts: Readonly<Counts>; readonly details?: Readonly<Counts> | undefined },
+  applied: 'all' | 'causes' | 'none' = 'all',
+): ReadonlyMap<string, Tally> {
   const tallies = new Map<string, Tally>();
-  for (const [key, count] of Object.entries(counts)) {
+  const wanted = { all: details, causes, none: [] }[row.details === undefined ? 'none' : applied];
+  for (const [key, count] of Object.entries(row.counts)) {
     const [kind = '', outcome = ''] = key.split(':');
-    if (classOf(outcome) === 'ended') continue;
-    const tally = tallies.get(kind) ?? { of: 0, unserved: 0, outcomes: new Map<string, number>() };
+    const tally = tallies.get(kind) ?? { of: 0, outcomes: new Map<string, number>() };
     tallies.set(kind, tally);
     tally.of += count;
-    if (classOf(outcome) === 'served') continue;
-    tally.unserved += count;
-    tally.outcomes.set(outcome, (tally.outcomes.get(outcome) ?? 0) + count);
+    let left = count;
+    const take = (name: string, most: number): void => {
+      const taken = Math.min(left, most);
+      left -= taken;
+      if (taken > 0) tally.outcomes.set(name, (tally.outcomes.get(name) ?? 0) + taken);
+    };
+    for (const detail of wanted) take(detail, row.details?.[`${key}/${detail}`] ?? 0);
+    take(outcome, left);
   }
   return tallies;
 }
 
-/** The most frequent one among the unserved. */
-export function mainOutcome({ outcomes }: Tally): string {
-  return [...outcomes].toSorted((a, b) => b[1] - a[1])[0]?.[0] ?? '';
-}
-
-/** Of all kinds together. */
-export function countOf(counts: Readonly<Counts>, outcome: string): number {
-  return Object.entries(counts).reduce(
-    (sum, [key, count]) => sum + (key.endsWith(`:${outcome}`) ? count : 0),
+export function hitsOf(tally: Tally | undefined, isHit: (outcome: string) => boolean): number {
+  return [...(tally?.outcomes ?? [])].reduce(
+    (sum, [outcome, count]) => sum + (isHit(outcome) ? count : 0),
     0,
   );
 }

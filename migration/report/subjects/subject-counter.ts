@@ -1,22 +1,30 @@
 import { unescape } from 'node:querystring';
 import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
 import type { EvidenceWindow } from '../evidence/window.ts';
-import type { Redactor } from '../rules/redactor.ts';
+import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { EndedSessions } from './ended-sessions.ts';
-import { classOf, lateMs } from './outcomes.ts';
+import { Causes } from './causes.ts';
+import type { CopyFacts } from './copy-facts.ts';
+import { DnsCauses } from './dns-causes.ts';
+import { copyOf, exampleOf, nameLengthMax } from './examples.ts';
+import { classOf, isMiss, lateMs, type Detail } from './outcomes.ts';
 import {
   localSocket,
+  type SavedSighting,
   type SavedSubjects,
   type SubjectEvidence,
   subjectsMax,
+  subjectTypes,
   type SubjectType,
 } from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
 
-const nameLengthMax = 128;
 const waitingMax = 20_000;
 
-/** Counts each response for its token, host, service and gateway. It is on the path of every request. */
+/** The subjects of one response. */
+type Concerned = Readonly<Partial<Record<SubjectType, KnownSubject | undefined>>>;
+
+/** Counts each response for its token, host, service, prefix and gateway. It is on the path of every request. */
 export class SubjectCounter {
   readonly table: SubjectTable;
   readonly #gateway: { readonly nodeName: string; readonly datacenter: string };
@@ -27,9 +35,12 @@ export class SubjectCounter {
     host: new Map(),
     service: new Map(),
     gateway: new Map(),
+    prefix: new Map(),
   };
   #secret: Uint8Array | undefined;
   readonly #fleetMs: () => number;
+  readonly #causes: Causes;
+  readonly #dnsCauses: DnsCauses;
   readonly #endedSessions = new EndedSessions();
   /** Responses from before `open`. */
   #waiting: (readonly [ResponseCount, Asker])[] | undefined = [];
@@ -38,7 +49,10 @@ export class SubjectCounter {
     gateway: { readonly nodeName: string; readonly datacenter: string },
     redactor: Redactor,
     fleetMs: () => number,
+    copy: CopyFacts,
   ) {
+    this.#causes = new Causes(copy, fleetMs);
+    this.#dnsCauses = new DnsCauses(fleetMs);
     this.#gateway = gateway;
     this.#redactor = redactor;
     this.#fleetMs = fleetMs;
@@ -53,10 +67,10 @@ export class SubjectCounter {
     for (const each of waiting) this.add(...each);
   }
 
-  add(response: ResponseCount, asker: Asker): void {
+  add(response: ResponseCount, told: Asker): void {
     if (response.outcome === 'left') return;
     if (this.#waiting !== undefined) {
-      if (this.#waiting.length < waitingMax) this.#waiting.push([response, asker]);
+      if (this.#waiting.length < waitingMax) this.#waiting.push([response, told]);
       return;
     }
     if (this.#secret !== this.#redactor.secret) {
@@ -64,24 +78,88 @@ export class SubjectCounter {
       for (const seen of Object.values(this.#seen)) seen.clear();
     }
     const { kind, count, by } = response;
-    const { table } = this;
-    const isLocal = asker.datacenter === undefined || asker.datacenter === this.#gateway.datacenter;
-    const service =
-      asker.service !== undefined && isLocal ? this.#subject('service', asker.service) : undefined;
+    const asker = this.#local(told);
+    const service = asker.service === undefined ? undefined : this.#subject('service', asker.service);
+    const prefix = asker.key === undefined ? undefined : this.#subject('prefix', prefixOf(asker.key));
     const token = asker.token === undefined ? undefined : this.#subject('token', asker.token);
     const host = this.#subject('host', asker.host);
     const gateway = by === 'agent' ? undefined : this.#subject('gateway', this.#gateway.nodeName);
-    let outcome = response.outcome === 'ok' && asker.isEmpty === true ? 'empty' : response.outcome;
+
+    let outcome = outcomeOf(response, asker);
     if (kind === 'session') outcome = this.#followSession(outcome, asker, [host, token, gateway]);
     if (token !== undefined) outcome = this.#followToken(token, outcome, asker);
+    const read = by === 'agent' && kind === 'dns' ? this.#dnsCauses.of(asker.host, outcome) : undefined;
+    let detail = read?.detail ?? this.#causes.of(response, outcome, asker);
+    if (detail === 'deleted' && service !== undefined) [outcome, detail] = ['unregistered', undefined];
     const isServed = classOf(outcome) === 'served';
     const isMissing = outcome === 'empty' || outcome === 'NXDOMAIN';
     const about = outcome === '403' ? token : isMissing && service?.served !== 0 ? service : undefined;
     const key = about === undefined ? keyOf(kind, outcome) : `${kind}:${outcome}:${about.id}`;
-    if (token !== undefined) table.add(token, key, count, isServed);
-    if (service !== undefined) table.add(service, key, count, isServed);
-    table.add(host, key, count, isServed);
-    if (gateway !== undefined) table.add(gateway, key, count, isServed);
+    for (const subject of [token, host, service, prefix, gateway]) {
+      if (subject === undefined) continue;
+      this.table.add(subject, key, count, isServed);
+      subject.requests[kind] = (subject.requests[kind] ?? 0) + count;
+    }
+    if (!isServed || detail !== undefined)
+      this.#note(
+        { token, host, service, prefix, gateway },
+        { kind, outcome, detail, count },
+        read?.asker ?? asker,
+      );
+  }
+
+  /** Keeps the name and the cause for the answers that the light agent will count. */
+  readForDns(response: ResponseCount, told: Asker): void {
+    const asker = this.#local(told);
+    const outcome = outcomeOf(response, asker);
+    if (outcome !== 'ok' && !isMiss(outcome)) return;
+    const cause = this.#causes.of(response, outcome, asker);
+    const detail = isMiss(outcome) ? (cause ?? 'hidden') : cause;
+    // The agent's own count says these already.
+    if (detail !== undefined && detail !== 'absent' && detail !== 'slow')
+      this.#dnsCauses.note(asker, isMiss(outcome) ? 'NXDOMAIN' : 'ok', detail);
+  }
+
+  /** Counts the detail of a response, and keeps its time and an example. */
+  #note(
+    subjects: Concerned,
+    {
+      kind,
+      outcome,
+      detail,
+      count,
+    }: Pick<ResponseCount, 'kind' | 'outcome' | 'count'> & { readonly detail: Detail | undefined },
+    asker: Asker,
+  ): void {
+    const { table } = this;
+    const atMs = Math.max(table.fleetMs, table.spanMs);
+    const example = (): Pick<SavedSighting, 'example' | 'by'> => ({
+      example: exampleOf(asker) ?? null,
+      by: [subjects.token, subjects.host].flatMap((each) => each?.id ?? []),
+    });
+    for (const type of subjectTypes) {
+      const subject = subjects[type];
+      if (subject === undefined) continue;
+      // A service that is no longer found is harmed, whatever its clients are used to.
+      const isDown = type === 'service' && subject.served > 0 && asker.isNarrowed !== true;
+      const own = isDown && detail === 'absent' ? undefined : detail;
+      if (own !== undefined) table.addDetail(subject, keyOf(kind, `${outcome}/${own}`), count);
+      if (own === 'unchecked') continue;
+      const requests = subject.requests[kind] ?? 0;
+      table.sightings.add(
+        { id: subject.id, requests },
+        { key: keyOf(kind, own ?? outcome), count, atMs },
+        example,
+      );
+    }
+  }
+
+  /** A key or service of another datacenter is no subject here, and the copy says nothing about it. */
+  #local(asker: Asker): Asker {
+    if (asker.datacenter === undefined) return asker;
+    return asker.datacenter === this.#gateway.datacenter
+      ? { ...asker, datacenter: undefined }
+      : { ...asker, service: undefined, key: undefined };
   }
 
   /** A change of a key has reached a gateway, and so its watchers, at least `afterMs` after it was made. */
@@ -150,14 +228,19 @@ export class SubjectCounter {
   }
 }
 
-function nameOf(type: SubjectType, sent: string): string {
-  if (type === 'gateway') return sent;
-  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || localSocket;
+function outcomeOf({ outcome }: ResponseCount, { isEmpty }: Asker): string {
+  return outcome === 'ok' && isEmpty === true ? 'empty' : outcome;
 }
 
-/** A part of a string keeps the whole string in memory, which here is the head of a request. */
-function copyOf(text: string): string {
-  return Buffer.from(text).toString();
+/** Some clients encode the slashes of a key too. */
+function prefixOf(key: string): string {
+  return firstSegment(key.includes('%') ? unescape(key) : key);
+}
+
+function nameOf(type: SubjectType, sent: string): string {
+  if (type === 'gateway') return sent;
+  if (type === 'prefix') return sent || '(none)';
+  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || localSocket;
 }
 
 const keys = new Map<string, Map<string, string>>();

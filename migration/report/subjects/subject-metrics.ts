@@ -1,49 +1,29 @@
 import { count } from '../../../compat/text/format.ts';
-import { groupBy } from '../counts.ts';
-import { chanceOfRise } from '../evidence/statistics.ts';
 import type { Metric } from '../judge-metric.ts';
 import type { Report } from '../model.ts';
-import { addCounts, classOf, countOf, type Counts, mainOutcome, sumOf, talliesOf } from './outcomes.ts';
+import { classOf, sumOf } from './outcomes.ts';
+import { changesOf, type Change, type Verdict } from './subject-changes.ts';
 import type { Subject } from './subject-model.ts';
-import {
-  harmsOf,
-  losingHosts,
-  lostOf,
-  lostText,
-  subjectsText,
-  type Harm,
-  type Unserved,
-} from './subject-text.ts';
+import { harmsOf, losingHosts, lostOf, lostText, subjectsText, type Harm } from './subject-text.ts';
 
-// Who was served in the first report, and is not in the second.
+// The changes of subjects as the metrics and lines of a diff.
 
-/** The chance that a diff of healthy windows names any subject, if requests are independent. */
-const falseAlarmChance = 0.001;
-/** A subject that is served half of the time must not be named for a small drift. */
-const riseMin = 0.25;
 /** A client is steady if it made so many requests, and would have made a third as many in the second window. */
 const steadyMin = 30;
 
-interface Share {
-  readonly unserved: number;
-  readonly of: number;
-}
-
-/** The one rule: mostly served before, mostly not now, and not by chance among `judged` comparisons. */
-function hasTurned(before: Share, now: Share, judged: number): boolean {
-  const [x, y] = [before.unserved / before.of, now.unserved / now.of];
-  return (
-    x < 0.5 &&
-    y > 0.5 &&
-    y - x >= riseMin &&
-    chanceOfRise(before.unserved, before.of, now.unserved, now.of) * judged < falseAlarmChance
-  );
-}
+const explanations = new Map([
+  ['logged-out', 'Logged out or expired, and still used'],
+  ['unregistered', 'Deregistered, and still asked for'],
+  ['deleted', 'Deleted, and still asked for'],
+  ['contended', 'Contended'],
+]);
 
 export interface SubjectChanges {
   readonly metrics: readonly Metric[];
   /** Every subject that the metrics are about. Their texts name only a few. */
-  readonly harmed: readonly (Omit<Subject, 'counts'> & { readonly kind: string })[];
+  readonly harmed: readonly (Pick<Subject, 'type' | 'id' | 'name' | 'description'> & {
+    readonly kind: string;
+  })[];
   /** Changes that are no regression. */
   readonly listed: readonly string[];
 }
@@ -60,39 +40,13 @@ export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
   const hasOneSecret = secretId !== undefined && secretId === b.run.redaction.secretId;
   const keyOf = ({ type, id, name }: Subject): string =>
     hasOneSecret || name === undefined ? id : `${type} ${name}`;
-  const earlier = new Map([...a.subjects.rows, ...regionsOf(a)].map((each) => [keyOf(each), each]));
+  const earlier = new Set(a.subjects.rows.map(keyOf));
   const later = new Set(b.subjects.rows.map(keyOf));
-  const pairs = [...b.subjects.rows, ...regionsOf(b)].flatMap((row) => {
-    const was = earlier.get(keyOf(row));
-    // A token that no longer exists has its name only in the first report.
-    return was === undefined ? [] : [{ was, subject: { ...was, ...row } }];
-  });
-  const judged = pairs.flatMap(({ was, subject }) => {
-    const tallies = talliesOf(was.counts);
-    return [...talliesOf(subject.counts)].flatMap(([kind, now]): Required<Unserved>[] => {
-      const before = tallies.get(kind);
-      return before === undefined ? [] : [{ subject, kind, before, now }];
-    });
-  });
-  // Lost sessions have a metric of their own.
-  const open = judged.filter(({ now }) => now.unserved > 0 && mainOutcome(now) !== 'lost');
-  const turned = new Set(open.filter(({ before, now }) => hasTurned(before, now, judged.length)));
-  const doubtful = open.filter(
-    (each) =>
-      !turned.has(each) &&
-      each.before.unserved === 0 &&
-      each.before.of >= 3 &&
-      each.now.unserved === each.now.of &&
-      each.now.of >= 3,
+  const changes = changesOf({ ...a, subjects: a.subjects }, { ...b, subjects: b.subjects }, keyOf).filter(
+    // Under another secret, a subject without a name only seems to be new.
+    ({ subject }) => hasOneSecret || subject.name !== undefined || earlier.has(keyOf(subject)),
   );
-
-  const ended = (type: string, outcome: string): readonly Subject[] =>
-    pairs
-      .filter(
-        ({ was, subject }) =>
-          subject.type === type && countOf(subject.counts, outcome) > 0 && countOf(was.counts, 'ok') > 0,
-      )
-      .map(({ subject }) => subject);
+  const those = (verdict: Verdict): readonly Change[] => changes.filter((each) => each.verdict === verdict);
   const scale = Math.min(1, (3 * b.run.durationMs) / Math.max(1, a.run.durationMs));
   const silent = a.subjects.rows.filter(
     (each) =>
@@ -100,67 +54,83 @@ export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
       sumOf(each.counts) * scale >= steadyMin &&
       !later.has(keyOf(each)),
   );
-  const lists = [
-    ['Gone silent', silent],
-    ['Logged out or expired, and still used', ended('token', 'logged-out')],
-    ['Deregistered, and still asked for', ended('service', 'unregistered')],
-  ] as const;
+  const harmed = those('worse').map(({ subject: { type, id, name, description }, kind }) => ({
+    type,
+    id,
+    name,
+    description,
+    kind,
+  }));
+  const isAlike = a.subjects.isDetailed === true && b.subjects.isDetailed === true;
   return {
-    metrics: [...harmsOf([...turned]).map(metricOf), ...lostSessions(a, b)],
-    harmed: [...turned].map(({ subject: { type, id, name, description }, kind }) => ({
-      type,
-      id,
-      name,
-      description,
-      kind,
-    })),
+    metrics: [
+      ...harmsOf(those('worse')).map((harm) => metricOf(harm, 'worse')),
+      ...lostSessions(a, b),
+      ...harmsOf(those('better')).map((harm) => metricOf(harm, 'better')),
+    ],
+    harmed: [...new Map(harmed.map((each) => [`${each.id} ${each.kind}`, each])).values()],
     listed: [
-      ...harmsOf(doubtful).map(
-        ({ who, what, before }) => `Too few requests to judge. ${who}: ${what}. Before: ${before}.`,
-      ),
-      ...lists.flatMap(([title, subjects]) =>
-        subjects.length === 0 ? [] : `${title}: ${subjectsText(subjects)}.`,
+      ...harmsOf(those('doubtful')).map((harm) => lineOf('Too few requests to judge', harm)),
+      ...(silent.length === 0 ? [] : [`Gone silent: ${subjectsText(silent)}.`]),
+      ...harmsOf(those('explained')).map((harm) =>
+        lineOf(explanations.get(harm.outcome) ?? 'No sign of harm', harm),
       ),
       ...(hasOneSecret
         ? []
         : ['The reports have different secrets, so only subjects with names are compared.']),
+      ...(isAlike || (a.subjects.isDetailed ?? b.subjects.isDetailed) === undefined
+        ? []
+        : [
+            'Prefixes, and responses that are false, filtered, late or slow, are not compared, because release 0.6 does not count them.',
+          ]),
     ],
   };
 }
 
-/** The gateways of a region together, each of which may have seen too few changes. */
-function regionsOf({ subjects, gateways = [] }: Report): readonly Subject[] {
-  const regions = groupBy(gateways, ({ region }) => region);
-  const rows = (subjects?.rows ?? []).filter(({ type }) => type === 'gateway');
-  return (regions.length < 2 ? [] : regions).map((members) => {
-    const counts: Counts = {};
-    for (const row of rows) if (members.some(({ name }) => name === row.name)) addCounts(counts, row.counts);
-    const name = members[0]?.region ?? '';
-    return { type: 'region', id: `region ${name}`, name, counts };
-  });
+function lineOf(title: string, { who, what, before, also }: Harm): string {
+  return `${title}. ${who}: ${what}. Before: ${before}${also}.`;
 }
 
-function metricOf(harm: Harm): Metric {
+function metricOf(harm: Harm, verdict: 'worse' | 'better'): Metric {
   const { kind, outcome, who, what, before, also } = harm;
   return {
     name: `subjects:${kind}:${outcome}`,
     title: who,
-    verdict: 'worse',
+    verdict,
     a: before,
     b: what,
     change: `${what}. Before: ${before}${also}`,
     why: '',
-    cause: causeOf(harm),
+    cause: verdict === 'worse' ? causeOf(harm) : undefined,
     isAbsent: false,
     isMinor: false,
   };
 }
 
+const lostPermission =
+  'a token has lost a permission, or no longer exists (`consul acl token read` shows it)';
+const oddIndex = "the client keeps an old index, or cannot hold the 16 digits of a gateway's index";
+const causes = new Map([
+  ['late', 'a gateway, or a link between gateways, is slow (`grapevine status` shows who is behind)'],
+  [
+    'behind',
+    'a server is cut off from its leader, or replication is late (`grapevine migrate status` shows it)',
+  ],
+  ['slow', "the client's requests go to a distant owner or a busy server"],
+  ['403', lostPermission],
+  ['denied', lostPermission],
+  [
+    'filtered',
+    'a token may not read some nodes, services or keys (`consul acl token read` shows its policies)',
+  ],
+  ['false', `${oddIndex}, or a free lock cannot be taken`],
+  ['at-once', oddIndex],
+  ['absent', 'the client asks for other names than before, or a service has no healthy instance'],
+]);
+
 function causeOf({ kind, outcome }: Harm): string {
-  if (outcome === 'late')
-    return 'a gateway, or a link between gateways, is slow (`grapevine status` shows who is behind)';
-  if (outcome === '403')
-    return 'a token has lost a permission, or no longer exists (`consul acl token read` shows it)';
+  const cause = causes.get(outcome);
+  if (cause !== undefined) return cause;
   if (classOf(outcome) === 'refused' && outcome !== 'hidden')
     return 'a setting forbids these requests, or the client has changed them';
   if (classOf(outcome) === 'failed')

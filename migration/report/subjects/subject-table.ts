@@ -1,5 +1,6 @@
 import { restartedBefore, type EvidenceWindow } from '../evidence/window.ts';
 import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
+import { Sightings } from './sightings.ts';
 import { subjectsMax, type SavedSubjects, type SubjectEvidence, type SubjectType } from './subject-model.ts';
 
 /** What is known of a subject, whatever the window. */
@@ -9,12 +10,15 @@ interface Span {
   fromMs: number;
   toMs: number;
   readonly rows: Map<KnownSubject, Counts>;
+  readonly details: Map<KnownSubject, Counts>;
+  /** False: release 0.6 has counted a part of it. */
+  isDetailed: boolean;
   readonly dropped: Counts;
 }
 
 const gridMs = 10_000;
 const spansMax = 64;
-/** Rows of all ended spans together: three spans with every subject. */
+/** Rows of all ended spans together, details included: about three spans with every subject. */
 const rowsMax = 75_000;
 
 /**
@@ -22,11 +26,13 @@ const rowsMax = 75_000;
  * are the edges of a window. When a type is full, its least steady subjects are dropped, and their responses counted as dropped.
  */
 export class SubjectTable {
+  readonly sightings = new Sightings();
   readonly #known: Record<SubjectType, Map<string, KnownSubject>> = {
     token: new Map(),
     host: new Map(),
     service: new Map(),
     gateway: new Map(),
+    prefix: new Map(),
   };
   readonly #onDrop: (type: SubjectType) => void;
   /** Oldest first. */
@@ -66,17 +72,20 @@ export class SubjectTable {
       isRefused: false,
       endsMs: null,
       isLoggedOut: false,
+      requests: {},
     };
     known.set(id, subject);
     return subject;
   }
 
   add(subject: KnownSubject, key: string, count: number, isServed: boolean): void {
-    let counts = this.#current.rows.get(subject);
-    if (counts === undefined) this.#current.rows.set(subject, (counts = {}));
-    addCount(counts, key, count);
+    addCount(countsOf(this.#current.rows, subject), key, count);
     subject.lastMs = this.#fleetMs;
     if (isServed) subject.served += count;
+  }
+
+  addDetail(subject: KnownSubject, key: string, count: number): void {
+    addCount(countsOf(this.#current.details, subject), key, count);
   }
 
   /** Begins a new span where one is due, or where a window was restarted. */
@@ -90,10 +99,10 @@ export class SubjectTable {
     if (toMs <= current.fromMs) return;
     this.#current = spanFrom(toMs);
     current.toMs = toMs;
-    if (current.rows.size + sumOf(current.dropped) > 0) this.#ended.push(current);
+    if (current.rows.size + current.details.size + sumOf(current.dropped) > 0) this.#ended.push(current);
     while (
       this.#ended.length > spansMax ||
-      this.#ended.reduce((sum, { rows }) => sum + rows.size, 0) > rowsMax
+      this.#ended.reduce((sum, { rows, details }) => sum + rows.size + details.size, 0) > rowsMax
     )
       this.#mergeTwo(Math.max(toMs, fleetMs), restartsMs);
   }
@@ -105,13 +114,22 @@ export class SubjectTable {
     );
     const sum = spanFrom(0);
     for (const span of inside) addSpan(sum, span);
+    const rows = [...sum.rows].map(([subject, counts]) => {
+      const { type, id, name } = subject;
+      const details = sum.details.get(subject);
+      return { type, id, name, counts, ...(details && { details }), steadiness: steadiness(subject) };
+    });
+    const fromMs = inside[0]?.fromMs ?? fleetMs;
     return {
-      fromMs: inside[0]?.fromMs ?? fleetMs,
+      fromMs,
       toMs: Math.min(fleetMs, inside.at(-1)?.toMs ?? window.fromMs),
-      rows: [...sum.rows].map(([subject, counts]) => {
-        const { type, id, name } = subject;
-        return { type, id, name, counts, steadiness: steadiness(subject) };
-      }),
+      rows: rows.filter(({ type }) => type !== 'prefix'),
+      prefixes: rows.filter(({ type }) => type === 'prefix'),
+      isDetailed: sum.isDetailed,
+      sightings: this.sightings.within(
+        { fromMs, toMs: window.toMs },
+        (id, kind) => this.#withId(id)?.requests[kind] ?? 0,
+      ),
       dropped: sum.dropped,
       loggedOut: [...this.#known.token.values()].filter((each) => each.isLoggedOut).map(({ id }) => id),
     };
@@ -119,30 +137,33 @@ export class SubjectTable {
 
   /** Nothing is copied. */
   saved(fleetMs: number): SavedSubjects {
-    const subjects = Object.values(this.#known).flatMap((known) => [...known.values()]);
-    const positions = new Map(subjects.map((each, at) => [each, at]));
+    const { prefix, ...others } = this.#known;
+    const subjects = Object.values(others).flatMap((known) => [...known.values()]);
+    const prefixes = [...prefix.values()];
+    const positions = new Map([...subjects, ...prefixes].map((each, at) => [each, at]));
+    const listOf = (rows: Span['rows']): [number, Counts][] =>
+      [...rows].map(([subject, counts]) => [positions.get(subject) ?? 0, counts]);
     const spans = this.#spans(fleetMs).map((span) => ({
       ...span,
-      rows: [...span.rows].map(([subject, counts]): [number, Counts] => [
-        positions.get(subject) ?? 0,
-        counts,
-      ]),
+      rows: listOf(span.rows),
+      details: listOf(span.details),
     }));
-    return { subjects, spans };
+    return { subjects, prefixes, spans, sightings: this.sightings.saved };
   }
 
   /** To be called before anything is counted. */
-  resume({ subjects, spans }: SavedSubjects): void {
-    for (const each of subjects) this.#known[each.type].set(each.id, each);
-    this.#ended = spans.map((span) => ({
-      ...span,
-      rows: new Map(
-        span.rows.flatMap(([at, counts]) => {
-          const subject = subjects[at];
+  resume({ subjects, prefixes, spans, sightings }: SavedSubjects): void {
+    const all = [...subjects, ...prefixes];
+    for (const each of all) this.#known[each.type].set(each.id, each);
+    const mapOf = (rows: readonly [number, Counts][]): Span['rows'] =>
+      new Map(
+        rows.flatMap(([at, counts]) => {
+          const subject = all[at];
           return subject === undefined ? [] : [[subject, counts] as const];
         }),
-      ),
-    }));
+      );
+    this.#ended = spans.map((span) => ({ ...span, rows: mapOf(span.rows), details: mapOf(span.details) }));
+    this.sightings.resume(sightings);
     this.#current = spanFrom(Math.max(this.#current.fromMs, spans.at(-1)?.toMs ?? 0));
   }
 
@@ -172,14 +193,22 @@ export class SubjectTable {
     const spans = [...this.#ended, this.#current];
     for (const subject of ranked.slice(0, subjectsMax[type] / 8)) {
       known.delete(subject.id);
-      for (const { rows, dropped } of spans) {
+      for (const { rows, details, dropped } of spans) {
+        details.delete(subject);
         const counts = rows.get(subject);
         if (counts === undefined) continue;
         addCount(dropped, type, sumOf(counts));
         rows.delete(subject);
       }
     }
+    this.sightings.keepOnly((id) => this.#withId(id) !== undefined);
     this.#onDrop(type);
+  }
+
+  #withId(id: string): KnownSubject | undefined {
+    return Object.values(this.#known)
+      .find((known) => known.has(id))
+      ?.get(id);
   }
 }
 
@@ -192,14 +221,18 @@ function steadiness({ firstMs, lastMs, served }: KnownSubject): number {
 }
 
 function spanFrom(fromMs: number): Span {
-  return { fromMs, toMs: fromMs, rows: new Map(), dropped: {} };
+  return { fromMs, toMs: fromMs, rows: new Map(), details: new Map(), isDetailed: true, dropped: {} };
 }
 
-function addSpan(into: Span, { rows, dropped }: Span): void {
-  addCounts(into.dropped, dropped);
-  for (const [subject, counts] of rows) {
-    const there = into.rows.get(subject);
-    if (there === undefined) into.rows.set(subject, { ...counts });
-    else addCounts(there, counts);
-  }
+function addSpan(into: Span, span: Span): void {
+  addCounts(into.dropped, span.dropped);
+  into.isDetailed &&= span.isDetailed;
+  for (const table of ['rows', 'details'] as const)
+    for (const [subject, counts] of span[table]) addCounts(countsOf(into[table], subject), counts);
+}
+
+function countsOf(rows: Span['rows'], subject: KnownSubject): Counts {
+  let counts = rows.get(subject);
+  if (counts === undefined) rows.set(subject, (counts = {}));
+  return counts;
 }

@@ -3,23 +3,35 @@ import { groupBy } from '../counts.ts';
 import type { Report } from '../model.ts';
 import { msText } from '../number-text.ts';
 import { kindName } from '../responses.ts';
-import { classOf, lateMs, mainOutcome, talliesOf, type Tally } from './outcomes.ts';
-import type { Subject } from './subject-model.ts';
+import { classOf, isNothingFound, lateMs, slowMs, talliesOf } from './outcomes.ts';
+import { rowsOf, type Sighting, type Subject } from './subject-model.ts';
 
 // Sentences about subjects, and what one report says of them.
 
-/** A subject that mostly was not served, for one kind of request. */
-export interface Unserved {
+export interface Share {
+  readonly hits: number;
+  readonly of: number;
+}
+
+/** How often a subject has got one outcome, among its requests of one kind. */
+export interface Finding {
   readonly subject: Subject;
   readonly kind: string;
-  readonly now: Tally;
-  readonly before?: Tally;
+  readonly outcome: string;
+  readonly now: Share;
+  /** Undefined: it sent no such request in the first window, or there is only one report. */
+  readonly before?: Share | undefined;
+  readonly seen: Sighting | undefined;
 }
 
 const namesShown = 3;
 const linesShown = 5;
 /** Fewer may be somebody's typing errors. */
-const mostlyMin = 10;
+const hitsMin = 10;
+
+function pluralOf(type: string): string {
+  return type === 'prefix' ? 'prefixes' : `${type}s`;
+}
 
 function nameOf({ type, id, name, description }: Subject): string {
   if (name === undefined) return `#${id.slice(0, 8)}`;
@@ -34,7 +46,9 @@ export function subjectsText(subjects: readonly Subject[]): string {
       const names = same.slice(0, namesShown).map(nameOf).join(', ');
       const type = same[0]?.type ?? '';
       const more = same.length > namesShown ? ` and ${count(same.length - namesShown)} more` : '';
-      return same.length === 1 ? `${type} ${names}` : `${plural(same.length, type)} (${names}${more})`;
+      return same.length === 1
+        ? `${type} ${names}`
+        : `${plural(same.length, type, pluralOf(type))} (${names}${more})`;
     })
     .join(', ');
 }
@@ -43,6 +57,17 @@ const outcomeTexts = new Map([
   ['empty', 'an empty answer'],
   ['lost', '404'],
   ['hidden', 'NXDOMAIN for a name that the DNS token may not read'],
+  ['absent', 'no result (ACLs are not the cause)'],
+  ['deleted', 'no result'],
+  ['unregistered', 'no instance'],
+  ['logged-out', '403'],
+  ['denied', '"Permission denied"'],
+  ['false', '`false`'],
+  ['contended', '`false`, because another client won'],
+  ['filtered', 'a result that ACLs have filtered'],
+  ['at-once', 'nothing new, without blocking'],
+  ['behind', 'a response from a server that knew it was behind'],
+  ['slow', `their response after ${msText(slowMs)} or more`],
 ]);
 
 /** Subjects with one cause. */
@@ -55,83 +80,113 @@ export interface Harm {
   /** `64 of 64 reads of keys got 403`. */
   readonly what: string;
   readonly before: string;
-  /** The subjects of other types, as a sentence after another one. Empty: none. */
+  /** Since when, an example, and the subjects of other types, as sentences after another one. It may be empty. */
   readonly also: string;
 }
 
-function hitsOf(rows: readonly Unserved[]): number {
-  return rows.reduce((sum, { now }) => sum + now.unserved, 0);
+function hitsOf(rows: readonly Finding[]): number {
+  return rows.reduce((sum, { now }) => sum + now.hits, 0);
 }
 
 /** Clients say more about a harm than the gateways at which it happened. */
-function isPlace([first]: readonly Unserved[]): boolean {
+function isPlace([first]: readonly Finding[]): boolean {
   return first?.subject.type === 'gateway' || first?.subject.type === 'region';
 }
 
-function shareText(tallies: readonly Tally[]): string {
-  const sum = (of: 'of' | 'unserved'): string => count(tallies.reduce((all, each) => all + each[of], 0));
-  return `${sum('unserved')} of ${sum('of')}`;
+/** Several outcomes of one subject and kind are shares of the same requests. */
+function shareText(rows: readonly Finding[], side: 'now' | 'before'): string {
+  const hits = rows.reduce((sum, row) => sum + (row[side]?.hits ?? 0), 0);
+  const all = new Map(rows.map((row) => [`${row.subject.id} ${row.kind}`, row[side]?.of ?? 0]));
+  const of = [...all.values()].reduce((sum, each) => sum + each, 0);
+  return of === 0 ? 'no such request' : `${count(hits)} of ${count(of)}`;
 }
 
-/** Splits rows by the type of their subject. The type that explains them best comes first. */
-function byType(rows: readonly Unserved[]): readonly (readonly Unserved[])[] {
+/** Splits rows by the type of their subject. The type that explains them best comes first: the most hits among the fewest requests. */
+function byType(rows: readonly Finding[]): readonly (readonly Finding[])[] {
+  const requests = (same: readonly Finding[]): number => same.reduce((sum, { now }) => sum + now.of, 0);
   return groupBy(rows, ({ subject }) => subject.type).toSorted(
-    (a, b) => Number(isPlace(a)) - Number(isPlace(b)) || hitsOf(b) - hitsOf(a) || a.length - b.length,
+    (a, b) =>
+      Number(isPlace(a)) - Number(isPlace(b)) ||
+      hitsOf(b) - hitsOf(a) ||
+      requests(a) - requests(b) ||
+      a.length - b.length,
   );
 }
 
-function subjectsOf(rows: readonly Unserved[]): readonly Subject[] {
+function subjectsOf(rows: readonly Finding[]): readonly Subject[] {
   return [...new Map(rows.map(({ subject }) => [subject.id, subject])).values()];
 }
 
-function outcomeOf([first]: readonly Unserved[]): string {
-  return first === undefined ? '' : mainOutcome(first.now);
+function outcomeOf([first]: readonly Finding[]): string {
+  return first?.outcome ?? '';
 }
 
 /**
  * One refusal or failure has one cause for all kinds of requests. A missing key and a missing service have not. But different
  * outcomes of one class have one cause if they hit the same subjects, as NXDOMAIN and an empty list do for one service.
  */
-function byCause(rows: readonly Unserved[]): readonly (readonly Unserved[])[] {
-  const alike = groupBy(rows, (row) => {
-    const outcome = outcomeOf([row]);
-    return classOf(outcome) === 'empty' ? `${row.kind}:${outcome}` : outcome;
-  });
+function byCause(rows: readonly Finding[]): readonly (readonly Finding[])[] {
+  const alike = groupBy(rows, ({ kind, outcome }) =>
+    isUnexplainedMiss(outcome) ? `${kind}:empty` : outcome,
+  );
   return groupBy(alike, (group) => {
     const ids = subjectsOf(byType(group).find(isOfService) ?? byType(group)[0] ?? []).map(({ id }) => id);
     const outcome = outcomeOf(group);
-    return `${outcome === 'late' ? outcome : classOf(outcome)} ${ids.toSorted().join()}`;
+    const isOwnCause = outcome === 'late' || ['degraded', 'explained'].includes(classOf(outcome));
+    return `${isUnexplainedMiss(outcome) ? 'empty' : isOwnCause ? outcome : classOf(outcome)} ${ids.toSorted().join()}`;
   }).map((groups) => groups.flat());
 }
 
-function isOfService([first]: readonly Unserved[]): boolean {
+function isUnexplainedMiss(outcome: string): boolean {
+  return isNothingFound(outcome) && classOf(outcome) !== 'explained';
+}
+
+function isOfService([first]: readonly Finding[]): boolean {
   return first?.subject.type === 'service';
 }
 
 /** `64 of 64 reads of keys and 9 of 9 transactions got 403`. */
-function whatText(rows: readonly Unserved[]): string {
-  const shares = (of: readonly Unserved[]): string => shareText(of.map(({ now }) => now));
+function whatText(rows: readonly Finding[]): string {
+  const shares = (of: readonly Finding[]): string => shareText(of, 'now');
   if (rows[0]?.kind === 'change') return `${shares(rows)} changes arrived ${msText(lateMs)} late or more`;
   const kinds = groupBy(rows, ({ kind }) => kind);
   const requests =
     kinds.length > namesShown
       ? `${shares(rows)} requests of ${kinds.length} kinds`
       : kinds.map((same) => `${shares(same)} ${kindName(same[0]?.kind ?? '')}`).join(' and ');
-  const outcomes = [outcomeOf(rows), ...rows.flatMap(({ now }) => [...now.outcomes.keys()])];
+  const outcomes = rows.map(({ outcome }) => outcome);
   return `${requests} got ${[...new Set(outcomes.map((each) => outcomeTexts.get(each) ?? each))].join(' or ')}`;
 }
 
+/** The start of the latest run if that has most of the hits, and else the first time. */
+function sinceOf({ first, run }: Sighting, { hits }: Share): string {
+  return run !== undefined && 2 * run.hits > hits ? run.since : first;
+}
+
+/** `. Since 2026-03-02 14:02:11 UTC, for example GET /v1/kv, key app/…`. */
+function whenText(finding: Finding | undefined): string {
+  if (finding?.seen === undefined) return '';
+  const { seen, now } = finding;
+  const [since, last] = [sinceOf(seen, now), seen.last].map((at) => at.slice(0, 19).replace('T', ' '));
+  const when = seen.isOngoing
+    ? `Since ${since} UTC, last at ${last?.slice(last.startsWith(since?.slice(0, 10) ?? '') ? 11 : 0)}`
+    : `From ${since} to ${last} UTC`;
+  return `. ${when}${seen.example === undefined ? '' : `, for example ${seen.example}`}`;
+}
+
 /** The largest first. */
-export function harmsOf(all: readonly Unserved[]): readonly Harm[] {
-  return byCause(all.toSorted((a, b) => b.now.unserved - a.now.unserved)).map((group) => {
+export function harmsOf(all: readonly Finding[]): readonly Harm[] {
+  return byCause(all.toSorted((a, b) => b.now.hits - a.now.hits || a.now.of - b.now.of)).map((group) => {
     const [best = [], ...others] = byType(group);
     return {
       kind: best[0]?.kind ?? '',
       outcome: outcomeOf(best),
       who: subjectsText(subjectsOf(best)).replace(/^./, (letter) => letter.toUpperCase()),
       what: whatText(best),
-      before: shareText(best.flatMap(({ before }) => before ?? [])),
-      also: others.length === 0 ? '' : `. The same for ${subjectsText(subjectsOf(others.flat()))}`,
+      before: shareText(best, 'before'),
+      also:
+        whenText(best[0]) +
+        (others.length === 0 ? '' : `. Also seen for ${subjectsText(subjectsOf(others.flat()))}`),
     };
   });
 }
@@ -161,24 +216,56 @@ export function lostText(hosts: readonly Subject[]): string {
 
 const catalogKinds = new Set(['dns', 'catalog-read', 'query']);
 
-/** A key that does not exist is an ordinary answer. An empty catalog is not. */
-export function mostlyFailing(subjects: readonly Subject[]): readonly Unserved[] {
-  return subjects.flatMap((subject) =>
-    [...talliesOf(subject.counts)]
-      .filter(([, now]) => now.unserved >= mostlyMin && now.unserved > now.of / 2)
-      .filter(([kind, now]) => classOf(mainOutcome(now)) !== 'empty' || catalogKinds.has(kind))
-      .map(([kind, now]) => ({ subject, kind, now })),
+/** A failure that begins so long after its window does not belong to the state in which the window found things. */
+const newAfterMs = 60_000;
+
+/** What one report says of a subject by itself. `isNew`: it used to be served or has just arrived, and is failing now. */
+export function failingOf({
+  subjects,
+}: Pick<Report, 'subjects'>): readonly (Finding & { readonly isNew: boolean })[] {
+  if (subjects === undefined) return [];
+  const findings = rowsOf(subjects).flatMap((subject) =>
+    [...talliesOf(subject)].flatMap(([kind, { of, outcomes }]) =>
+      [...outcomes]
+        .filter(([outcome, hits]) => hits >= hitsMin && isFailure(kind, outcome))
+        .map(([outcome, hits]) => ({
+          subject,
+          kind,
+          outcome,
+          now: { hits, of },
+          seen: subject.seen?.[`${kind}:${outcome}`],
+        })),
+    ),
   );
+  return findings.flatMap((finding) => {
+    const { seen, now, outcome } = finding;
+    const run = seen?.isOngoing === true && (seen.run?.hits ?? 0) >= hitsMin ? seen.run : undefined;
+    // Many clients ask for names that do not exist, or list what they may see only in part.
+    const isOrdinary = outcome === 'absent' || outcome === 'filtered';
+    const hasArrived = !isOrdinary && Date.parse(seen?.first ?? '') > Date.parse(subjects.since) + newAfterMs;
+    const isNew = run !== undefined && 4 * run.hits >= run.of && (run.wasServed || hasArrived);
+    return isNew || (now.hits > now.of / 2 && outcome !== 'filtered') ? { ...finding, isNew } : [];
+  });
 }
 
-/** Who is not served, for the first screen of one report. */
+/** A key that does not exist is an ordinary answer. An empty catalog is not. */
+function isFailure(kind: string, outcome: string): boolean {
+  if (['served', 'explained'].includes(classOf(outcome)) || outcome === 'lost') return false;
+  return !isNothingFound(outcome) || catalogKinds.has(kind);
+}
+
+/** Who is not served, for the first screen of one report. New failures come before those that were always there. */
 export function unservedTexts(report: Report): readonly string[] {
-  const failing = mostlyFailing(report.subjects?.rows ?? []);
-  const harms = harmsOf(failing);
+  const failing = failingOf(report);
+  const harms = [true, false].flatMap((isNew) =>
+    harmsOf(failing.filter((each) => each.isNew === isNew)).map(
+      ({ who, what, also }) => `${isNew ? 'NEW: ' : ''}${who}: ${what}${also}.`,
+    ),
+  );
   const hosts = losingHosts(report);
   return [
     ...(hosts.length === 0 ? [] : [`${lostText(hosts)}.`]),
-    ...harms.slice(0, linesShown).map(({ who, what, also }) => `${who}: ${what}${also}.`),
+    ...harms.slice(0, linesShown),
     ...(harms.length > linesShown
       ? [`and ${count(harms.length - linesShown)} more; see \`subjects\` in the JSON`]
       : []),
@@ -197,7 +284,7 @@ export function subjectGaps({ subjects, run }: Report): readonly string[] {
   return [
     ...Object.entries(dropped).map(
       ([type, many]) =>
-        `Not seen: the ${type}s of ${plural(many, 'response')}. There were too many ${type}s, and the least steady were dropped.`,
+        `Not seen: the ${pluralOf(type)} of ${plural(many, 'response')}. There were too many ${pluralOf(type)}, and the least steady were dropped.`,
     ),
     ...(uncounted.length === 0
       ? []

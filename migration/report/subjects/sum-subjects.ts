@@ -1,14 +1,22 @@
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { falseLosses } from './ended-sessions.ts';
 import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
-import { subjectsMax, subjectTypes, type SubjectEvidence, type Subjects } from './subject-model.ts';
+import {
+  rowsOf,
+  subjectsMax,
+  subjectTypes,
+  type Subject,
+  type SubjectEvidence,
+  type Subjects,
+} from './subject-model.ts';
+import { sumSightings } from './sum-sightings.ts';
 
 type Row = SubjectEvidence['rows'][number];
 
 export interface SubjectFacts {
   /** Whether the catalog surely lacks a service. */
   readonly isUnregistered: (service: string) => boolean;
-  readonly mayName: (type: Row['type'], name: string) => boolean;
+  readonly mayName: (type: Row['type'] | 'key', name: string) => boolean;
 }
 
 /** The subjects of all gateways as one table. Undefined: no gateway has told any. */
@@ -18,7 +26,7 @@ export function sumSubjects(
 ): Subjects | undefined {
   const told = parts.flatMap(({ subjects }) => subjects ?? []);
   if (told.length === 0) return undefined;
-  const all = told.flatMap(({ rows }) => rows);
+  const all = told.flatMap((each) => rowsOf(each));
   const ended = new Map(
     told.flatMap(({ loggedOut }) => loggedOut.map((id): [string, string] => [id, 'logged-out'])),
   );
@@ -28,9 +36,10 @@ export function sumSubjects(
 
   const sums = new Map<string, Row>();
   for (const row of all) {
-    const sum = sums.get(row.id) ?? { ...row, counts: {} };
+    const sum = sums.get(row.id) ?? { ...row, counts: {}, details: undefined };
     sums.set(row.id, sum);
     sum.name ||= row.name;
+    if (row.details !== undefined) addCounts((sum.details ??= {}), row.details);
     sum.steadiness = Math.max(sum.steadiness, row.steadiness);
     for (const [key, count] of Object.entries(row.counts)) {
       const [kind, outcome = '', about = isMissing(outcome) ? row.id : ''] = key.split(':');
@@ -48,6 +57,11 @@ export function sumSubjects(
   }
   const dropped: Counts = {};
   for (const each of told) addCounts(dropped, each.dropped);
+  const toMs = Math.max(...told.map((each) => each.toMs));
+  const sightings = Map.groupBy(
+    told.flatMap((each) => each.sightings ?? []),
+    ({ id }) => id,
+  );
   const rows = subjectTypes.flatMap((type) => {
     const ranked = [...sums.values()]
       .filter((row) => row.type === type)
@@ -56,17 +70,21 @@ export function sumSubjects(
     const kept = ranked.slice(0, subjectsMax[type]).map((row) => ({ row, size: sumOf(row.counts) }));
     return kept
       .toSorted((a, b) => b.size - a.size)
-      .map(({ row: { id, name, counts } }) => ({
+      .map(({ row: { id, name, counts, details } }) => ({
         type,
         id,
         ...(name !== '' && facts.mayName(type, name) && { name }),
         counts: type === 'host' ? withLookUpsExplained(counts) : counts,
+        ...(details && { details }),
+        ...(sightings.has(id) && { seen: sumSightings(sightings.get(id) ?? [], toMs, facts.mayName) }),
       }));
   });
   return {
     since: new Date(Math.min(...told.map(({ fromMs }) => fromMs))).toISOString(),
-    until: new Date(Math.max(...told.map(({ toMs }) => toMs))).toISOString(),
-    rows,
+    until: new Date(toMs).toISOString(),
+    rows: rows.filter(({ type }) => type !== 'prefix'),
+    prefixes: rows.filter(({ type }) => type === 'prefix'),
+    isDetailed: parts.every(({ subjects }) => subjects?.isDetailed === true),
     dropped,
     uncounted: parts.filter(({ subjects }) => subjects === undefined).map(({ gateway }) => gateway.name),
   };
@@ -99,12 +117,23 @@ function recounted(counts: Counts, from: string, to: string, most: number): Coun
 /** What `outer` counted beyond `inner`. */
 export function subjectsLess(outer: Subjects | undefined, inner: Subjects | undefined): Subjects | undefined {
   if (outer === undefined || inner === undefined) return undefined;
-  const earlier = new Map(inner.rows.map(({ id, counts }) => [id, counts]));
-  const rows = outer.rows
-    .map((row) => ({ ...row, counts: countsLess(row.counts, earlier.get(row.id) ?? {}) }))
-    .filter(({ counts }) => sumOf(counts) > 0);
-  const since = outer.since === inner.since ? inner.until : outer.since;
-  return { ...outer, since, rows, dropped: countsLess(outer.dropped, inner.dropped) };
+  const earlier = new Map(rowsOf(inner).map((row) => [row.id, row]));
+  const less = (rows: readonly Subject[]): readonly Subject[] =>
+    rows
+      .map((row) => ({
+        ...row,
+        counts: countsLess(row.counts, earlier.get(row.id)?.counts ?? {}),
+        details: row.details && countsLess(row.details, earlier.get(row.id)?.details ?? {}),
+      }))
+      .filter(({ counts }) => sumOf(counts) > 0);
+  return {
+    ...outer,
+    since: outer.since === inner.since ? inner.until : outer.since,
+    rows: less(outer.rows),
+    prefixes: outer.prefixes && less(outer.prefixes),
+    isDetailed: outer.isDetailed === true && inner.isDetailed === true,
+    dropped: countsLess(outer.dropped, inner.dropped),
+  };
 }
 
 function countsLess(all: Readonly<Counts>, part: Readonly<Counts>): Counts {

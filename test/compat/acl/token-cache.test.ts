@@ -218,3 +218,18 @@ test('a stored policy that Consul would refuse is read strictly, and named until
   expect(mayRead(await cache.resolve('s1'))).toBe(true);
   expect(cache.policyWarnings()).toEqual([]);
 });
+
+test('a changed policy is read again at once by its tokens, and counts as it was while the store is down', async () => {
+  store.tokens.set('s', plain);
+  const cache = cacheWith('extend-cache');
+  const first = await cache.resolve('s');
+  cache.expire('another');
+  expect(cache.resolve('s')).toBe(first);
+  cache.expire('p1');
+  store.questions = [];
+  const second = await cache.resolve('s');
+  expect(store.questions).toEqual(['token s', 'policy p1']);
+  cache.expire('a1');
+  store.isDown = true;
+  expect(await cache.resolve('s')).toBe(second);
+});

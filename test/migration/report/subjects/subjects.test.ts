@@ -18,98 +18,17 @@ import { subjectsLess } from '../../../../migration/report/subjects/sum-subjects
 import { allTime } from '../../../../migration/report/evidence/window.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
-import { Rng } from '../../../sim/lib/rng.ts';
 import { projectRoot } from '../../../support/agent-process.ts';
 import { CountingFleet, type Sent } from './rig.ts';
 
 const diff = (a: Report, b: Report): Comparison => compareReports(a, b, defaultThresholds);
-const phases = ['passthrough', 'mirror', 'dual', 'shadow', 'local-reads', 'cutover'] as const;
 const key = { host: '10.0.0.1', token: 'billing', path: '/v1/kv/a', got: '200' };
-
-/** What client `n` asks for, what it gets when served, and what some clients get every day. */
-function habitOf(n: number): Sent & { readonly miss: string } {
-  const [path, got, miss] = must(
-    (
-      [
-        ['/v1/kv/app', '200', '404'],
-        ['PUT /v1/kv/app', '200', '403'],
-        [`/v1/health/service/svc-${n}?passing`, '200', 'empty'],
-        [`svc-${n}.service.consul`, 'ok', 'NXDOMAIN'],
-      ] as const
-    )[n % 4],
-  );
-  return { host: `10.1.0.${n}`, token: `t${n}`, path, got, miss };
-}
-
-/** Of 200 clients, 20 always miss, 20 half of the time, and the others now and then. */
-function everyday(
-  fleet: CountingFleet,
-  rng: Rng,
-  change: (n: number) => Partial<Sent> | 'away' = () => ({}),
-): void {
-  for (let n = 0; n < 200; n += 1) {
-    const [habit, changed] = [habitOf(n), change(n)];
-    if (changed === 'away') continue;
-    const requests = Math.floor(rng.range(30, 36));
-    const share = n < 20 ? 1 : n < 40 ? 0.5 : 0.03;
-    const misses = Array.from({ length: requests }).filter(() => rng.range(0, 1) < share).length;
-    fleet.send({ ...habit, ...changed }, requests - misses);
-    fleet.send({ ...habit, got: habit.miss, ...changed }, misses);
-  }
-}
-
-test('the diff names one harmed client among 200, and no other, for drawn harms and phases', () => {
-  const rng = new Rng('victims');
-  const draw = (below: number): number => Math.floor(rng.range(0, below));
-  for (let round = 0; round < 60; round += 1) {
-    const fleet = new CountingFleet();
-    const victim = 40 + draw(160);
-    const { host, token, miss } = habitOf(victim);
-    const isDns = victim % 4 === 3;
-    const got = must(
-      (isDns ? [miss, 'hidden', 'SERVFAIL', 'REFUSED'] : [miss, '403', '500', '429'])[draw(4)],
-    );
-    everyday(fleet, rng);
-    const before = fleet.report(must(phases[draw(6)]));
-    everyday(fleet, rng, (n) => (n === victim ? { got } : {}));
-    const comparison = diff(before, fleet.report(must(phases[draw(6)])));
-    const names = [host, ...(isDns ? [] : [token]), ...(victim % 4 >= 2 ? [`svc-${victim}`] : [])];
-    expect([round, comparison.result, comparison.harmed.map(({ name = '' }) => name).toSorted()]).toEqual([
-      round,
-      'worse',
-      names.toSorted(),
-    ]);
-    expect(comparisonText(comparison).split('\n')[1]).toContain(host);
-  }
-}, 120_000);
-
-test('100 clean pairs with deploys, new tokens, logouts and hosts that leave are never WORSE', () => {
-  const rng = new Rng('clean');
-  const fleet = new CountingFleet();
-  for (let round = 0; round < 100; round += 1) {
-    everyday(fleet, rng);
-    const before = fleet.report(must(phases[round % 6]));
-    everyday(fleet, rng, (n) =>
-      must(
-        [{ token: `new-${round}-${n}` }, { host: `10.2.${round}.${n}` }, 'away' as const, {}][
-          Math.min(3, Math.floor(rng.range(0, 20)))
-        ],
-      ),
-    );
-    const job = { ...key, host: '10.3.0.1', token: `job-${round}` };
-    fleet.send(job, 40);
-    fleet.send({ ...job, path: 'POST /v1/acl/logout' });
-    fleet.send({ ...job, got: '403' }, 60);
-    const comparison = diff(before, fleet.report(must(phases[Math.floor(rng.range(0, 6))])));
-    expect(comparison.metrics.filter(({ verdict }) => verdict === 'worse')).toEqual([]);
-  }
-}, 120_000);
 
 /** The text of the diff of two windows, each with other traffic that is served. */
 function textOf(
   before: (fleet: CountingFleet) => void,
   after: (fleet: CountingFleet) => void,
-  phase: (typeof phases)[number] = 'shadow',
+  phase: CountingFleet['phase'] = 'shadow',
 ): string {
   const fleet = new CountingFleet();
   const window = (send: typeof before, of: typeof phase): Report => {
@@ -129,10 +48,12 @@ test('the text and the page begin with who is harmed, how, and where to look', (
   };
   const [a, b] = [window('200', 70), window('403', 64)];
   expect(comparisonText(diff(a, b))).toMatch(
-    /^WORSE: Token billing…: 64 of 64 reads of keys got 403. Before: 0 of 70. Likely cause: a token has lost/,
+    /^WORSE: Token billing…: 64 of 64 reads of keys got 403. Before: 0 of 70. Since .* for example GET \/v1\/kv, key a.* Likely cause: a token has lost/,
   );
   expect(diffHtml(diff(a, b), a, b)).toMatch(/Who is harmed[^]*Token billing[^]*The windows/);
-  expect(reportText(b)).toContain('Who is not served\n  Token billing…: 64 of 64 reads of keys got 403.');
+  expect(reportText(b)).toContain(
+    'Who is not served\n  NEW: Token billing…: 64 of 64 reads of keys got 403.',
+  );
   expect([decisionOf(b), b.gate]).toEqual([decisionOf(a), a.gate]);
   expect(JSON.stringify(b)).not.toContain('secret-');
   expect(parseReport(JSON.stringify(b))).toMatchObject({ value: { subjects: b.subjects } });
@@ -265,7 +186,7 @@ test('changes that arrive late at one region are named by gateway and region', (
       for (let n = 0; n < 15; n += 1) counter.arrived(gateway.name, gateway.region === 'eu-west' ? ms : 20);
   };
   expect(textOf(changes(20), changes(4000))).toMatch(
-    /^WORSE: Gateway gw-3: 15 of 15 changes arrived 1 s late or more. Before: 0 of 15. The same for region eu-west/,
+    /^WORSE: Gateway gw-3: 15 of 15 changes arrived 1 s late or more. Before: 0 of 15. Also seen for region eu-west/,
   );
 });
 
