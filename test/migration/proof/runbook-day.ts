@@ -1,5 +1,5 @@
 import { Resolver } from 'node:dns/promises';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
@@ -116,8 +116,23 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
         stderr: expect.stringMatching(/Loss: session "web-1".*"eu\/locks\/web-1"/),
       });
     };
+    const saveReport = async (name: string): Promise<string> => {
+      const file = join(leader.directory, `${name}.json`);
+      writeFileSync(file, await fleet.run(['migrate', 'report', '-json']));
+      return file;
+    };
+    // A busy machine delays responses, and then the diff is right to say so.
+    const expectNobodyHarmed = async (...files: readonly string[]): Promise<void> => {
+      const { stdout } = await fleet.command(['report', 'diff', ...files]);
+      expect(stdout).toContain('What clients got');
+      expect(stdout).not.toMatch(
+        /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix)(?!.*(?:800 ms|was behind))/im,
+      );
+    };
+    let beforeSwaps: string | undefined;
     if (keepsNodes) {
       await type('migrate', 'run', '-to=shadow');
+      beforeSwaps = await saveReport('before-swaps');
       await refusesPlainSwap();
       await clients.during(leader, () => fleet.swap(leader, '-keep-node'));
       await after('the swap in shadow');
@@ -144,6 +159,8 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       await clients.during(leader, () => fleet.swap(leader));
     }
     await after('the swaps');
+    const beforeCutover = await saveReport('before-cutover');
+    if (beforeSwaps !== undefined) await expectNobodyHarmed(beforeSwaps, beforeCutover);
 
     commands.push('snapshot save');
     await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
@@ -167,6 +184,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await refused('-from', 'finish', '-yes');
     await refused('Stopped before final', 'finish', from);
     await after('the cutover');
+    await expectNobodyHarmed(beforeCutover, await saveReport('after-cutover'));
 
     // The rollback waits for the leader of the group us, which restarts meanwhile.
     expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);
@@ -226,7 +244,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     const printed = lines.map(
       (line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line,
     );
-    const run = ['swap', ...commands];
+    const run = ['swap', 'report diff', ...commands];
     expect(printed.length).toBeGreaterThan(6);
     expect(printed.filter((command) => !run.some((each) => each.startsWith(command)))).toEqual([]);
 
