@@ -66,8 +66,12 @@ export interface Supervision {
   readonly restarter?: string;
   /** Running units that stop with the agent. */
   readonly bound: readonly string[];
-  /** The agent's unit, with the directories that systemd deletes when the agent ends. */
-  readonly unit?: { readonly name: string; readonly deleted: readonly string[] };
+  /** The agent's unit with its runtime directories: those that systemd deletes when the agent ends, and those that last until a reboot. */
+  readonly unit?: {
+    readonly name: string;
+    readonly deleted: readonly string[];
+    readonly preserved: readonly string[];
+  };
 }
 
 const supervisors: ReadonlySet<string> = new Set([
@@ -105,11 +109,15 @@ export async function supervisionOf(pid: number): Promise<Supervision> {
   const bound: string[] = [];
   for (const each of property('BoundBy').split(' ').filter(Boolean))
     if (!shown.ok || (await outputOf('systemctl', 'is-active', each)).ok) bound.push(each);
-  const directories =
-    property('RuntimeDirectoryPreserve') === 'yes' ? [] : property('RuntimeDirectory').split(' ');
+  const directories = property('RuntimeDirectory')
+    .split(' ')
+    .filter(Boolean)
+    .map((name) => `/run/${name}`);
+  const [preserved, deleted] =
+    property('RuntimeDirectoryPreserve') === 'yes' ? [directories, []] : [[], directories];
   return {
     bound,
-    unit: { name: unit, deleted: directories.filter(Boolean).map((name) => `/run/${name}`) },
+    unit: { name: unit, deleted, preserved },
     ...(!(staysDead && property('MainPID') === String(pid)) && { restarter: unit }),
   };
 }
