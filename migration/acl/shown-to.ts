@@ -147,10 +147,14 @@ function withoutNames(text: string): string {
 
 function planShown(plan: Plan, caller: Caller): Plan {
   const shown = (line: string): string => (readsEverything(caller) ? line : withoutNames(line));
+  const { rights } = caller;
+  const readsEntries =
+    readsCatalog(caller) && rights.allowsEvery('query', 'read') && rights.allowsEvery('session', 'read');
   return {
     ...plan,
+    ...(plan.access && !rights.allowsPlain('acl', 'read') && { access: plan.access.map(withoutNames) }),
     ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
-    ...(plan.leftBehind && !readsCatalog(caller) && { leftBehind: plan.leftBehind.map(withoutNames) }),
+    ...(plan.leftBehind && !readsEntries && { leftBehind: plan.leftBehind.map(withoutNames) }),
     ...(plan.settings &&
       !readsAgents(caller) && {
         settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),

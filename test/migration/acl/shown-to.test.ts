@@ -120,3 +120,18 @@ test('a problem is shown to a token that may read the keys that it names, and co
   expect(shown(ofApp)).toContain('app/a is large');
   expect(shown(operatorWith(''))).toContain('Consul refuses writes (1 entry)');
 });
+
+const readRules = (...all: readonly string[]): string =>
+  all.map((of) => (of === 'acl' ? 'acl = "read"' : `${of}_prefix "" { policy = "read" }`)).join(' ');
+
+test.each([
+  ['acl', { access: ['logins with auth method "secret" may fail at the gateways'] }],
+  ['query', { leftBehind: ['1 prepared query will lose the field Colour. Check who reads "secret"'] }],
+  ['session', { leftBehind: ['1 session will lose the field Colour. Check who reads "secret"'] }],
+])('the plan hides the names that need %s:read', (needed, lines) => {
+  const all = ['key', 'node', 'service', 'acl', 'query', 'session'];
+  const answer = { status: 200, body: { prefixes: [], remarks: [], blind: [], ...lines } };
+  const sees = (resources: readonly string[]): boolean =>
+    JSON.stringify(shownTo(operatorWith(readRules(...resources)), 'plan', answer)).includes('secret');
+  expect([sees(all.filter((of) => of !== needed)), sees(all)]).toEqual([false, true]);
+});
