@@ -4,8 +4,8 @@ type Row = Readonly<Record<string, unknown>>;
 
 /** The fields of a struct in order. `name?` is left out when empty; the others are null then. */
 const links = 'ServiceIdentities? NodeIdentities? TemplatedPolicies?';
-const token = `CreateIndex ModifyIndex AccessorID SecretID Description Policies? Roles? ${links} Local AuthMethod? ExpirationTime? CreateTime Hash Rules?`;
-const method = 'MaxTokenTTL? Name Type DisplayName? Description? TokenLocality?';
+const token = `CreateIndex ModifyIndex AccessorID SecretID Name? Description Policies? Roles? ${links} Local AuthMethod? ExpirationTime? CreateTime Hash Rules?`;
+const method = 'MaxTokenTTL? Name Type DisplayName? Description? TokenLocality? TokenNameFormat?';
 const structs = {
   token,
   bootstrapToken: `${token} ID?`,
