@@ -79,7 +79,7 @@ function registerDiff(report: Command): void {
       `
 A rate is better or worse if its change is significant and at least rateEffectMin (10 ppm). A share needs shareEffectMin
 (0.5 %), and a quantile both quantileTolerance (15 %) and quantileEffectMsMin (2 ms). Between two phases the gateways'
-latency must change by 10 ms, because local-reads times whole requests, and shadow only the lookup.
+latency is not compared, because local-reads times whole requests, and shadow only the lookup.
 
 A harmful response is worse if its rate rises significantly, and by the least rise. If the first window had hardly any
 requests of that kind, the last column applies.

@@ -100,13 +100,13 @@ test('a rate with too few samples is called neither SAME nor BETTER', () => {
 test.each([
   [1.5, 'shadow', 'same'],
   [3, 'shadow', 'worse'],
-  [2.8, 'local-reads', 'same'],
-  [30, 'local-reads', 'worse'],
-])('a median latency of %d ms in %s, after 0.6 ms in shadow, is judged %s', (hereMs, phase, verdict) => {
+  // In `shadow` a gateway times look-ups, and in `local-reads` whole requests.
+  [30, 'local-reads', 'not compared'],
+])('a median latency of %d ms in %s, after 0.6 ms in shadow, is %s', (hereMs, phase, verdict) => {
   const after = report('after', { seed: 2, hereMs });
   const run = { ...after.run, phases: after.run.phases?.map((rule) => ({ ...rule, phase })) };
   const { metrics } = compareReports(clean, { ...after, run }, defaultThresholds);
-  expect(metrics.find(({ name }) => name === 'latency:p50')?.verdict).toBe(verdict);
+  expect(metrics.find(({ name }) => name === 'latency:p50')?.verdict ?? 'not compared').toBe(verdict);
 });
 
 test('a gate that turns red makes the diff WORSE', () => {
