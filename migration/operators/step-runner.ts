@@ -64,9 +64,12 @@ const passingAtOlder =
 /** A cutover that is called off changes nothing, and the cause is often gone a moment later. */
 const attemptsMax = 3;
 
+const splitBackupsText =
+  'from the cutover until `migrate finish`, gateways may respond to `consul snapshot save` with 409. Let backup jobs run it at a server of Consul, and ' +
+  '`grapevine snapshot save` at a gateway';
 const backupsText =
-  "backup jobs and alerts that use Consul's servers end with them. Point `snapshot save` at a gateway, and load the alert rules of " +
-  'deploy/prometheus';
+  "backup jobs and alerts that use Consul's servers end with them. Load the alert rules of deploy/prometheus. Once the migration is " +
+  'finished, point `snapshot save` at a gateway';
 
 /** Makes steps through a gateway's HTTP API, and tells the operator what happens. */
 export class StepRunner {
@@ -334,6 +337,7 @@ export class StepRunner {
   async confirm(phase: Phase, subjects: readonly Subject[], gates: readonly Gate[] = []): Promise<void> {
     if (phase === 'cutover' && subjects.some(({ kind }) => kind === 'kv'))
       this.#warnOnce(closeConnectionsText);
+    if (phase === 'cutover') this.#warnOnce(splitBackupsText);
     if (phase === 'final') this.#warnOnce(backupsText);
     if ((phase !== 'cutover' && phase !== 'final') || this.#flags.yes === true || this.#confirmed.has(phase))
       return;

@@ -162,8 +162,13 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     const beforeCutover = await saveReport('before-cutover');
     if (beforeSwaps !== undefined) await expectNobodyHarmed(beforeSwaps, beforeCutover);
 
+    const backUp = async (): Promise<void> => {
+      await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);
+      await fleet.run(['snapshot', 'save', join(leader.directory, 'gateways.snap')]);
+    };
     commands.push('snapshot save');
-    await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')], eu1);
+    await consul.run(['snapshot', 'save', join(leader.directory, 'forwarded.snap')], eu1);
+    await backUp();
     const { responses = [], coverage } = JSON.parse(
       await type('migrate', 'report', '-evidence=2s', '-json'),
     ) as Report;
@@ -181,6 +186,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       status: 409,
       text: expect.stringContaining('Consul still owns the ACLs'),
     });
+    await backUp();
     await refused('-from', 'finish', '-yes');
     await refused('Stopped before final', 'finish', from);
     await after('the cutover');
