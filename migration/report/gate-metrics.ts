@@ -8,9 +8,31 @@ import type { Gate, Report } from './model.ts';
 /** Judges every gate that is turned on in either report. */
 export function gateMetricsOf(a: Report, b: Report): readonly Metric[] {
   const [before, after] = [gatesOf(a), gatesOf(b)];
-  return [...new Set([...after.keys(), ...before.keys()])].map((name) =>
-    judgeGate(name, before.get(name), after.get(name)),
-  );
+  const names = [...new Set([...after.keys(), ...before.keys()])];
+  return [...names.map((name) => judgeGate(name, before.get(name), after.get(name))), ...newlyTooLarge(a, b)];
+}
+
+/** Such responses stop no step, but less is compared than before. Up to 0.6 they counted in the gate `dropped`. */
+function newlyTooLarge(a: Report, { coverage: { tooLarge = 0 } }: Report): readonly Metric[] {
+  const hadNone =
+    a.coverage.tooLarge === undefined
+      ? gatesOf(a).get('dropped')?.state === 'green'
+      : a.coverage.tooLarge === 0;
+  if (!hadNone || tooLarge === 0) return [];
+  return [
+    {
+      name: 'too-large',
+      title: 'responses too large to compare',
+      a: '0',
+      b: `${tooLarge}`,
+      change: `0 before, ${tooLarge} after`,
+      why: '',
+      isAbsent: false,
+      isMinor: false,
+      verdict: 'worse',
+      cause: 'responses are too large to compare',
+    },
+  ];
 }
 
 function gatesOf({ gate = [] }: Report): ReadonlyMap<string, Gate> {

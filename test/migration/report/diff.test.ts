@@ -36,6 +36,14 @@ describe('two reports compared', () => {
     expect(worse.keys.known && worse.keys.appeared.length).toBeGreaterThan(0);
   });
 
+  test('responses that have become too large to compare are worse', () => {
+    const large = { ...report({}, 'run-2'), coverage: { ...base.coverage, tooLarge: 3 } };
+    const comparison = compareReports(base, large, defaultThresholds);
+    expect(comparison).toMatchObject({ result: 'worse', exitCode: 1 });
+    expect(comparison.metrics.map(({ cause }) => cause)).toContain('responses are too large to compare');
+    expect(compareReports(large, large, defaultThresholds).result).toBe('same');
+  });
+
   test('the page shows before and after of what changed directly below the verdict', () => {
     const bad = report({ seed: 2, hereMs: 3 }, 'run-2');
     const comparison = compareReports(base, bad, defaultThresholds);
