@@ -262,9 +262,13 @@ function isCopied(run: CopyRun, name: string): boolean {
 async function storedCatalog(run: CopyRun): Promise<Map<string, StoredByKind>> {
   const { target, sourceId } = run.options;
   const byNode = new Map<string, Record<CatalogKind, Stored[]>>();
+  // Only a live migration copies nodes with a slash. Their entries must not be taken for those of another node, and deleted.
+  const skipped: string[] = [];
   for (const kind of catalogKinds) {
     for await (const entry of storedUnder(target, { source: sourceId, kind, prefix: '' })) {
       const slash = entry.key.indexOf('/');
+      if (kind === 'node' && slash !== -1) skipped.push(`${entry.key}/`);
+      if (skipped.some((node) => `${entry.key}/`.startsWith(node))) continue;
       const name = slash === -1 ? entry.key : entry.key.slice(0, slash);
       let stored = byNode.get(name);
       if (stored === undefined) byNode.set(name, (stored = { node: [], service: [], check: [] }));

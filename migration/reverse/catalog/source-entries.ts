@@ -253,13 +253,17 @@ export class SourceEntries {
     return renderJson(fitting) === renderJson(body) ? answer : this.#register(fitting);
   }
 
-  /** A deleted entry is known only by its key. */
+  /** A deleted entry is known only by its key. Where that has several spellings, Consul tells which one it has. */
   async #deregister(node: string, kind: CatalogKind, id: string): Promise<boolean> {
-    for (const name of spellingsOf(kind === 'node' ? node : id)) {
-      const isGone = kind === 'node' ? this.#remove(name, kind, id) : this.#remove(node, kind, name);
-      if (!(await isGone)) return false;
-    }
-    return true;
+    const key = kind === 'node' ? node : id;
+    const found = spellingsOf(key).length > 1 ? await this.#readIfShown(node) : undefined;
+    if (!found?.node) return this.#remove(node, kind, id);
+    const ids = [...(kind === 'service' ? found.services : found.checks).keys()];
+    return this.#remove(
+      stringOf(found.node.raw, 'Node'),
+      kind,
+      ids.find((each) => each.toLowerCase() === id) ?? id,
+    );
   }
 
   #remove(node: string, kind: CatalogKind, id: string): Promise<boolean> {
