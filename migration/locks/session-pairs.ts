@@ -20,7 +20,7 @@ import { topic } from '../../src/state/topics.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
-import { getSession } from '../../src/state/sessions/sessions.ts';
+import { getSession, hasFailedCheck } from '../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../src/state/values.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
@@ -297,7 +297,7 @@ class Pairs implements SessionPairs {
       session: withStoppedTtl(session, this.#context.gateway),
     });
     if (outcome.kind !== 'refused') return;
-    if (outcome.message.includes('critical state')) await this.#end([session.id]);
+    if (hasFailedCheck(this.#context.gateway.view, session)) await this.#end([session.id]);
     else this.#troubled(`session ${session.id} cannot move from Consul: ${outcome.message}`);
   }
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
 import { checkValue, getCheck } from '../../src/state/catalog/catalog.ts';
 import type { Row } from '../../src/state/store.ts';
-import { getSession } from '../../src/state/sessions/sessions.ts';
+import { getSession, hasFailedCheck } from '../../src/state/sessions/sessions.ts';
 import { decodeKv, type CheckValue, type SessionValue } from '../../src/state/values.ts';
 import { StateFixture } from '../support/state.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -135,6 +135,17 @@ describe('sessions', () => {
       expect(getSession(fixture.store, id)).toBeUndefined();
       expect(holderOf(fixture, 'k')).toBe(behavior === 'release' ? '' : undefined);
     }
+  });
+
+  test('only a critical check that is not of the type session counts as failed', () => {
+    const { store } = withNode(check('ill', 'critical'), check('slow', 'warning'), {
+      ...check('own', 'critical'),
+      type: 'session',
+    });
+    const failed = ['ill', 'slow', 'own', 'none'].filter((name) =>
+      hasFailedCheck(store, session({ nodeChecks: [name] })),
+    );
+    expect(failed).toEqual(['ill']);
   });
 
   test('creating a session needs its node and its checks', () => {

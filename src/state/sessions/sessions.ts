@@ -33,15 +33,23 @@ export function getSession(view: ReadView, id: string): Row | undefined {
   return row?.value ? row : undefined;
 }
 
+/** A check of type `session` is critical until its session exists. */
+function barsSessions(check: CheckValue | undefined): boolean {
+  return check?.status === 'critical' && check.type !== 'session';
+}
+
+/** Whether a critical check keeps this session from being created. */
+export function hasFailedCheck(view: ReadView, session: SessionValue): boolean {
+  return sessionCheckIds(session).some((id) => barsSessions(findCheck(view, session.node, id)));
+}
+
 export function createSession(scope: WriteScope, { session }: SessionCreate): SessionOutcome {
   const node = scope.view.get(Kind.node, catalogKey(session.node));
   if (!node?.value) return refused('Missing node registration');
   for (const checkId of sessionCheckIds(session)) {
     const check = findCheck(scope.view, session.node, checkId);
     if (check === undefined) return refused(`Missing check '${checkId}' registration`);
-    // A check of type `session` is critical until its session exists.
-    if (check.status === 'critical' && check.type !== 'session')
-      return refused(`Check '${checkId}' is in critical state`);
+    if (barsSessions(check)) return refused(`Check '${checkId}' is in critical state`);
   }
   const row = scope.put(Kind.session, session.id, encodeValue(session), session.node.toLowerCase());
   updateSessionChecks(scope, session);
