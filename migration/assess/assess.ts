@@ -9,7 +9,7 @@
 
 import { setMaxListeners } from 'node:events';
 import type { z } from 'zod';
-import { planMigration } from '../operators/plan.ts';
+import { planMigration, type BlindSpot } from '../operators/plan.ts';
 import { judgeMesh, readLeftBehind } from '../gates/left-behind.ts';
 import { isNewerThanTested, newestTested } from '../consul/rules/tested-versions.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
@@ -57,11 +57,13 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
     consul: clientOf(consul),
   };
   const keys = new KeyTally();
+  const blind: BlindSpot[] = [];
   const plan = await planMigration(
     context,
     {},
     ({ done, total }) => onProgress('keys', done, total),
     (entry) => keys.add(entry),
+    blind,
   );
   const [left, enterprise] = await Promise.all([readLeftBehind(context), enterpriseProblem(requester)]);
   const distances = distancesOf(await readNetwork(requester, datacenter));
@@ -82,7 +84,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       ),
       unseen: [
         ...(lacking ?? []).filter(({ isEssential }) => isEssential).map(lackText),
-        ...plan.blind.filter((what) => !what.startsWith('prepared queries')),
+        ...blind.filter(({ queries }) => queries === undefined).map(({ text }) => text),
         ...left.mesh.unread.filter((what) => what.startsWith('sidecars')),
       ],
       distances,
@@ -118,7 +120,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
     distances,
     notSeen: [
       ...(lacking?.map(lackText) ?? ['this Consul does not tell what the token may read']),
-      ...new Set(plan.blind.filter((what) => !what.includes('lacks query:read'))),
+      ...new Set(blind.filter(({ queries }) => queries !== 'denied').map(({ text }) => text)),
       ...unwatched,
       ...(isNewerThanTested(version)
         ? [

@@ -101,21 +101,33 @@ export interface PlanProgress {
   readonly total: number;
 }
 
-/** Reads all keys, one list after the other. */
+/** A line of `Plan.blind`. */
+export interface BlindSpot {
+  readonly text: string;
+  /** Left out: it is about keys, the catalog or Consul itself. `denied`: the token lacks `query:read`. */
+  readonly queries?: 'denied' | 'incomplete' | undefined;
+}
+
+/** Reads all keys, one list after the other. Adds to `blind` what it could not see. */
 export async function planMigration(
   context: SourceContext,
   refusedEndpoints: Readonly<Record<string, number>>,
   onProgress: (progress: PlanProgress) => void = () => undefined,
   onEntry: (entry: KvEntry) => void = () => undefined,
+  blind: BlindSpot[] = [],
 ): Promise<Plan> {
   const { gateway } = context;
   const { reader } = context.consul;
-  const blind: string[] = [];
-  const tried = async <T>(what: string, work: () => Promise<T>, otherwise: T): Promise<T> => {
+  const tried = async <T>(
+    what: string,
+    work: () => Promise<T>,
+    otherwise: T,
+    spot?: Partial<BlindSpot>,
+  ): Promise<T> => {
     try {
       return await work();
     } catch (error) {
-      blind.push(`${what}: ${errorText(error)}`);
+      blind.push({ ...spot, text: `${what}: ${errorText(error)}` });
       return otherwise;
     }
   };
@@ -159,7 +171,7 @@ export async function planMigration(
     if (answer?.kind === 'list') {
       sizer.learn(answer.entries.length, answer.bytes);
       if (answer.meta.filtered)
-        blind.push(`the token sees only some of the keys below ${JSON.stringify(prefix)}`);
+        blind.push({ text: `the token sees only some of the keys below ${JSON.stringify(prefix)}` });
       await scheduler.run('planning a migration', forEach(answer.entries, look));
       return;
     }
@@ -184,10 +196,12 @@ export async function planMigration(
   sample.tookMs = Math.round(gateway.clock.monoMs() - startMs);
   const listed = await tried('catalog', () => reader.nodes(), undefined);
   const nodes = listed?.names ?? [];
-  if (listed?.meta.filtered === true) blind.push('the token sees only some of the nodes');
+  if (listed?.meta.filtered === true) blind.push({ text: 'the token sees only some of the nodes' });
   const sessions = await tried('sessions', () => reader.sessions(), []);
   const services = await tried('services', () => countServices(context, blind), 0);
-  const queries = await tried('prepared queries', () => readQueries(context, blind), []);
+  const queries = await tried('prepared queries', () => readQueries(context, blind), [], {
+    queries: 'incomplete',
+  });
   for (const query of queries) {
     const remark = queryRemark(query);
     if (remark !== undefined) {
@@ -244,7 +258,7 @@ export async function planMigration(
       { keys, nameBytes, valueBytes: sample.bytes * share, services, checksBytes },
       linkOf(context),
     ),
-    blind,
+    blind: blind.map(({ text }) => text),
   };
 }
 
@@ -339,11 +353,11 @@ async function needsOf(
   return needs;
 }
 
-async function countServices({ consul }: SourceContext, blind: string[]): Promise<number> {
+async function countServices({ consul }: SourceContext, blind: BlindSpot[]): Promise<number> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/catalog/services' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200) throw new Error(`${answer.status} ${answer.body.toString().slice(0, 200)}`);
-  if (metaOf(answer).filtered) blind.push('the token sees only some of the services');
+  if (metaOf(answer).filtered) blind.push({ text: 'the token sees only some of the services' });
   const body: unknown = JSON.parse(answer.body.toString());
   return typeof body === 'object' && body !== null && isJsonObject(body as never)
     ? Object.keys(body).length
@@ -351,7 +365,7 @@ async function countServices({ consul }: SourceContext, blind: string[]): Promis
 }
 
 /** Adds to `blind` which of them the token may not see: a Consul may not say so. */
-async function readQueries({ consul }: SourceContext, blind: string[]): Promise<readonly JsonObject[]> {
+async function readQueries({ consul }: SourceContext, blind: BlindSpot[]): Promise<readonly JsonObject[]> {
   const { requests } = consul;
   const answer = await requests.getWhole(queriesPath, defaultBounds.other);
   const needed = [
@@ -362,11 +376,13 @@ async function readQueries({ consul }: SourceContext, blind: string[]): Promise<
   if (told.kind === 'answer' && told.status === 200) {
     const allowed = requests.decode(decodeObjects(bodyText(told)), queriesPath);
     const [mayRead, mayAll] = allowed.map(({ Allow }) => Allow === true);
-    if (mayRead === false) blind.push('prepared queries: the token lacks query:read');
+    if (mayRead === false)
+      blind.push({ text: 'prepared queries: the token lacks query:read', queries: 'denied' });
     else if (mayAll === false) {
-      blind.push(
-        'prepared queries without a name, and tokens of prepared queries: the token lacks acl:write',
-      );
+      blind.push({
+        text: 'prepared queries without a name, and tokens of prepared queries: the token lacks acl:write',
+        queries: 'incomplete',
+      });
     }
   }
   return requests.decode(decodeObjects(bodyText(answer)), queriesPath);

@@ -1,5 +1,10 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import { planMigration, type Plan, type PlanProgress } from '../../../migration/operators/plan.ts';
+import {
+  planMigration,
+  type BlindSpot,
+  type Plan,
+  type PlanProgress,
+} from '../../../migration/operators/plan.ts';
 import { missingRights } from '../../../migration/reverse/rights.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import {
@@ -38,17 +43,24 @@ describeRealConsul('a plan of a migration', () => {
     return (await answer.json()) as T;
   }
 
-  async function plan(onProgress?: (progress: PlanProgress) => void): Promise<Plan> {
+  async function plan(onProgress?: (progress: PlanProgress) => void, blind?: BlindSpot[]): Promise<Plan> {
     const gateway = new LiveGateway();
     const settings = sourceSettings(consul.url, { token });
     const proxy = new SourceProxy(gateway, settings);
     const context = partContext(gateway, new FakePhases(), settings, {}, proxy);
     try {
-      return await planMigration(context, {}, onProgress);
+      return await planMigration(context, {}, onProgress, undefined, blind);
     } finally {
       proxy.close();
     }
   }
+
+  test('tells by a field that the token may not read prepared queries', async () => {
+    const spots: BlindSpot[] = [];
+    const text = 'prepared queries: the token lacks query:read';
+    expect((await plan(undefined, spots)).blind).toContain(text);
+    expect(spots).toContainEqual({ text, queries: 'denied' });
+  });
 
   test('looks at all keys, tells how far it is, and finds the one lock that is held', async () => {
     const names = Array.from({ length: 9000 }, (_, at) => `app/${at % 90}/${at}`);
