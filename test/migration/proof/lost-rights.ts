@@ -87,7 +87,7 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
     const isTold = ({ status, gate, report }: Troubles): boolean =>
       status.includes(`${hiddenCount} keys under`) &&
       gate === 'red' &&
-      report.includes(`${hiddenCount} keys`);
+      report.includes('the migration token may not read them');
     let told: Troubles | undefined;
     await running
       .until(

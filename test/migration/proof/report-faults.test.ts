@@ -163,7 +163,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
       );
       expect([code, stderr]).toEqual([
         1,
-        expect.stringMatching(/report-bypass-writes.*\nThat keeps happening/),
+        expect.stringMatching(/report-bypass-writes: [^]*\nThat keeps happening \(report-bypass-writes\)/),
       ]);
       const { reads, cas } = must((await report()).sessions?.acrossGateways);
       expect([reads.violations, cas.violations, cas.checked]).toEqual([0, 0, reads.checked]);
