@@ -7,6 +7,9 @@
 #
 # An alias would not do. Consul's drop-ins would apply to the light agent, and Consul's package would stop and disable the
 # light agent when it is removed.
+#
+# On a server, `swap -take-ports` makes that link. Consul then runs as grapevine-consul.service, which starts only while the link
+# exists. So after a crash at any point, a boot starts exactly one Consul.
 set -eu
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
@@ -19,11 +22,14 @@ users=$kept/user.conf
 bound=/run/grapevine-bound-units
 no_restart=/run/systemd/system/consul.service.d/zz-grapevine-swap.conf
 facts=/run/grapevine-consul-unit
+behind=grapevine-consul.service
+own_file=/etc/grapevine-agent.hcl
 stand_in=/run/systemd/system.control/consul.service
 directories=/etc/systemd/system/$agent.d/consul-runtime-directory.conf
 
 consul() { systemctl show --value --property="$1" consul.service; }
 stand_in_runs() { grep -qsx sleep "/proc/$(consul MainPID)/comm"; }
+is_light_agent() { readlink "/proc/$(systemctl show --value --property=MainPID $agent)"/fd/* 2>/dev/null | grep -q '/agent\.db$'; }
 
 # replace FILE MODE: writes standard input. Neither a crash nor a full disk leaves half a file.
 replace() {
@@ -74,11 +80,12 @@ After=grapevine-agent-user.service" >$agent.d/grapevine-consul.conf
 }
 
 # Units with BindsTo=consul.service stop when an agent ends. Those that run now are started again with the light agent.
-note_bound_units() {
+bound_units() {
   for unit in $(consul BoundBy); do
     case $(systemctl is-active "$unit") in active | activating) echo "$unit" ;; esac
-  done >$bound
+  done
 }
+note_bound_units() { bound_units >$bound; }
 
 # The agent's socket or pid file may be in the RuntimeDirectory of Consul's unit, so the light agent's unit gets the same one.
 # It fails for a directory of another owner, which systemd would change.
@@ -163,11 +170,14 @@ save_user() {
 
 reloading() {
   restore_files
+  ! systemctl is-active --quiet $behind || systemctl kill --kill-who=main --signal=HUP $behind
   save_user
   save_files
 }
 
 starting() {
+  # A host of swapped servers needs no such file.
+  exists $own_file || install -m 640 -g consul /dev/null $own_file
   if [ -L $swapped ]; then
     restore_files
     return
@@ -178,30 +188,50 @@ starting() {
   prevent_restart
 }
 
-# Every step can be repeated, so the next start completes what a crash has interrupted.
-started() {
-  save_user
-  if [ ! -L $swapped ] || ! cmp -s "$0" $generator || [ "$(consul SourcePath)" != $generator ]; then
-    systemctl --quiet --no-reload enable $agent
-    systemctl --quiet --no-reload disable consul.service || true
-    replace $generator 755 <"$0"
-    mkdir -p "${swapped%/*}"
-    ln -sf "$(systemctl show --value --property=FragmentPath $agent)" $swapped
-    sync "${generator%/*}" "${swapped%/*}"
-    systemctl daemon-reload
-  fi
+has_stand_in() { [ -L $swapped ] && cmp -s "$0" $generator && [ "$(consul SourcePath)" = $generator ]; }
+
+install_stand_in() {
+  replace $generator 755 <"$0"
+  mkdir -p "${swapped%/*}"
+  ln -sf "$(systemctl show --value --property=FragmentPath $agent)" $swapped
+  sync "${generator%/*}" "${swapped%/*}"
+  systemctl daemon-reload
   if [ "$(consul SourcePath)" != $generator ]; then
     echo "systemd did not run $generator, so units that depend on consul.service would start Consul's agent again" >&2
     exit 1
   fi
-  # Consul's agent closes its ports shortly before it ends.
-  for _ in $(seq 100); do
+}
+
+# Consul's agent closes its ports shortly before it ends.
+until_consul_ends() {
+  for _ in $(seq 1000); do
     if [ "$(consul MainPID)" = 0 ] || stand_in_runs; then break; fi
-    sleep 0.2
+    sleep 0.02
   done
-  allow_restart
+}
+
+start_dependents() {
   for unit in consul.service $(cat $bound 2>/dev/null); do systemctl --no-block start "$unit"; done
   rm -f $bound
+}
+
+# Every step can be repeated, so the next start completes what a crash has interrupted.
+started() {
+  save_user
+  if ! has_stand_in; then
+    systemctl --quiet --no-reload enable $agent
+    if is_light_agent; then
+      systemctl --quiet --no-reload disable consul.service || true
+    elif [ ! -L $swapped ]; then
+      # The gateway of a server has only joined.
+      allow_restart
+      return
+    fi
+    install_stand_in
+  fi
+  until_consul_ends
+  allow_restart
+  start_dependents
   save_files || true
 }
 
@@ -213,8 +243,69 @@ stopped() {
   systemctl kill consul.service
 }
 
+# Consul's unit and its drop-ins, with one line for each setting.
+consul_settings() {
+  for file in $(consul FragmentPath) $(consul DropInPaths); do
+    [ "$file" = $no_restart ] || { cat "$file" && echo; }
+  done | sed '/^[[:space:]]*[#;]/d' | sed -e :a -e '/\\$/{N;s/\\\n/ /;ba' -e '}' | sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/'
+}
+consul_command() { consul_settings | sed -n 's/^ExecStart=//p' | tail -n 1; }
+refuse() { echo "$1" >&2 && exit 1; }
+
+# Fails if a flag cannot be added to Consul's unit. Prints the units that restart with it.
+check_server() {
+  if [ ! -L $swapped ] && ! systemctl is-active --quiet $behind; then
+    [ "$(consul NeedDaemonReload)" = no ] || refuse 'the files of consul.service have changed: run "systemctl daemon-reload", and restart Consul'
+    set -f -- $(consul_command)
+    [ "${2:-}" = agent ] && [ "$(head -c 4 "$(command -v "$1")" | tail -c 3)" = ELF ] ||
+      refuse 'ExecStart of consul.service must be "consul agent" itself, and no shell, script or container, because the swap adds a flag'
+  fi
+  bound_units
+}
+
+# Without Consul's commands for a stop or a reload: "consul leave" would reach the gateway.
+behind_unit() {
+  echo "# Written by \"grapevine swap -take-ports\" from consul.service."
+  consul_settings | sed -E '/^(ExecStart|ExecStartPost|ExecStop|ExecStopPost|ExecReload|Alias|Also|WantedBy|RequiredBy)=/d'
+  printf '%s\n' '[Unit]' "Description=Consul's server, behind the gateway" "ConditionPathIsSymbolicLink=$swapped" Before=consul.service \
+    '[Service]' "ExecStart=$(consul_command) '-hcl=$1'" 'ExecReload=/bin/kill -HUP $MAINPID' KillSignal=SIGTERM \
+    RuntimeDirectoryPreserve=yes '[Install]' WantedBy=multi-user.target
+}
+
+# take_ports HCL. Consul gets SIGKILL, because with other signals it may leave Raft.
+take_ports() {
+  if [ ! -L $swapped ]; then
+    note_bound_units
+    behind_unit "$1" | replace /etc/systemd/system/$behind 600
+    systemctl --quiet --no-reload enable $behind
+    sync /etc/systemd/system /etc/systemd/system/multi-user.target.wants
+  fi
+  has_stand_in || install_stand_in
+  [ "$(consul MainPID)" = 0 ] || stand_in_runs || systemctl kill --kill-who=main --signal=KILL consul.service
+  until_consul_ends
+  systemctl --no-block start $behind
+  start_dependents
+  save_files || true
+}
+
+return_ports() {
+  # The stand-in ends first. As Consul's own unit, it would run that unit's ExecStop.
+  stopped
+  rm -f $swapped
+  sync /etc/systemd/system/consul.service.wants || true
+  rm -f /etc/systemd/system/$behind /etc/systemd/system/multi-user.target.wants/$behind
+  systemctl daemon-reload
+  systemctl kill --kill-who=main --signal=KILL $behind || true
+  systemctl stop $behind || true
+  systemctl reset-failed $behind consul.service 2>/dev/null || true
+  # The gateway closes the ports when it sees that Consul has ended.
+  sleep 0.2
+  start_dependents
+}
+
 case "${1:-}" in
-  starting | started | reloading | stopped) "$1" ;;
+  starting | started | reloading | stopped | check_server | return_ports) "$1" ;;
+  take_ports) take_ports "$2" ;;
   /*) generate "${2:-$1}" ;;
-  *) echo "usage: $0 starting|started|reloading|stopped" >&2 && exit 2 ;;
+  *) echo "usage: $0 starting|started|reloading|stopped|check_server|take_ports HCL|return_ports" >&2 && exit 2 ;;
 esac

@@ -78,6 +78,7 @@ import type { EventLog } from '../compat/events/event-log.ts';
 import { serve } from './calls/calls.ts';
 import { calls } from './calls/table.ts';
 import { ConsulEvents } from './hosts/consul-events.ts';
+import { LocalConsul } from './hosts/local-consul.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
@@ -92,6 +93,8 @@ export interface Migrator {
   datacentersElsewhere(): Pick<SourceDatacenters, 'names' | 'ask'> | undefined;
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
+  /** Why hosts should use another gateway. */
+  obstacle(): string | undefined;
   /** Whether a host that attaches for the first time gets its own name at Consul. Never rejects. */
   claimName(host: NewHost): Promise<boolean | undefined>;
   /** The index from which Consul needs tombstones; undefined: it needs none. They are not to be removed before. */
@@ -142,8 +145,9 @@ export function openMigrator(
     hasSource,
     older: (of, prefix, step) => requests.interceptor.older(of, prefix, step),
     catalogTold: () => exported?.toldThrough ?? 0,
+    lacksConsul: (): boolean => server?.isDown === true,
   });
-  const copier = new CopierChoice(gateway, (nodeId) => peers.hasSource(nodeId));
+  const copier = new CopierChoice(gateway, (nodeId) => peers.hasSource(nodeId) && !peers.isBypassed(nodeId));
   const context: PartContext = {
     gateway,
     phases,
@@ -173,6 +177,7 @@ export function openMigrator(
   // A gateway's role is decided here. Parts that read Consul need `migration.source`, and a trial has none that write to it.
   const reading = hasConsul(context) ? context : undefined;
   const writing = writesToConsul(context) ? context : undefined;
+  const server = writing && settings.server && new LocalConsul(writing, settings.server);
   const sessions = writing && openSessionPairs(writing, () => pauses.pauseOf('kv', ''));
   const events = writing && host.events && new ConsulEvents(writing, host.events);
   const requests = new ClientRequests(context, { pauses, zones, sessions, events });
@@ -203,6 +208,7 @@ export function openMigrator(
   });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {
+    ...(server && { server }),
     ...(sessions && { sessions }),
     dual: requests,
     // In a trial every write reaches the gateway by replication, and none bypasses it.
@@ -295,6 +301,7 @@ export function openMigrator(
     },
     datacentersElsewhere: federated,
     isConsulOff: watchConsulOff(context, () => someoneHasSource(peers) !== false),
+    obstacle: () => (peers.isBypassed(gateway.nodeId) ? 'the Consul on its machine is down' : undefined),
     claimName: openNewHosts(context, peers),
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(

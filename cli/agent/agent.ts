@@ -45,7 +45,7 @@ without starting anything.`,
 export function addAgentFlags(
   command: Command,
   imageVolumes?: string,
-): () => Promise<AgentConfig | undefined> {
+): (defaultPaths?: readonly string[]) => Promise<AgentConfig | undefined> {
   // One list for both flags: their order among each other decides which file wins.
   const paths: string[] = [];
   const collect = (path: string): readonly string[] => {
@@ -77,7 +77,11 @@ export function addAgentFlags(
       listFlag('hcl', 'text', 'Configuration in HCL; wins over files and flags.').helpGroup(configuration),
     );
   for (const option of agentOptions()) command.addOption(option);
-  return () => load(command.opts(), paths, imageVolumes);
+  return (defaultPaths = []) => {
+    const { devMode, hcl, flags } = loadOptions(command.opts(), paths);
+    const isGiven = paths.length + hcl.length > 0 || devMode || flags.data_dir !== undefined;
+    return load(command.opts(), isGiven ? paths : defaultPaths, imageVolumes);
+  };
 }
 
 async function load(

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import type { SwapOptions } from '../../daemon/swap/swap.ts';
@@ -7,24 +8,39 @@ import { addAgentFlags } from './agent.ts';
 
 type SwapFlags = Omit<SwapOptions, 'timeoutMs'> & { readonly timeout?: string };
 
+/** Those of grapevine-agent.service. */
+const usualPaths = ['/etc/consul.d', '/etc/grapevine-agent.hcl'];
+
 export function registerSwap(program: Command): void {
   const command = program
     .command('swap')
-    .summary("Replace this host's Consul agent with a light agent")
+    .summary("Replace this machine's Consul agent or server")
     .description(
-      "Takes the flags and files of the host's Consul agent, and -gateway. It checks everything first. Then it takes over the\n" +
-        "host's services, ends Consul's agent, takes its ports, and keeps running as the light agent. On a host that is\n" +
-        'swapped already it only starts the light agent. Run it as the user that runs Consul (docs/light-agents.md).',
+      "Takes the flags and files of this machine's Consul, by default /etc/consul.d and /etc/grapevine-agent.hcl, and checks\n" +
+        'everything first. Run it as the user that runs Consul; grapevine-agent.service does that.\n\n' +
+        "On a host it takes over the services, ends Consul's agent, takes its ports, and keeps running as the light agent\n" +
+        '(docs/light-agents.md). On a server it runs a gateway beside Consul, which gets the ports by -take-ports (docs/in-place.md).',
     );
   for (const option of [
     boolFlag(
       'keep-node',
       "Keep the host's name, sessions and locks: kill Consul's agent, and let a mute Consul process keep its membership.",
     ),
+    boolFlag(
+      'take-ports',
+      'On a server whose gateway runs, as root: restart Consul on loopback, and give its ports to the gateway.',
+    ),
     boolFlag('dry-run', 'Check everything, and change nothing. It runs each health check once.'),
     boolFlag('force', 'Go on although something is lost, such as a sidecar or a lock. Also for -undo.'),
-    boolFlag('undo', "End the light agent, and write its registrations back for Consul's agent."),
-    textFlag('timeout', 'duration', 'How long to wait until Consul shows the light agent. Default: 2m.'),
+    boolFlag(
+      'undo',
+      "End the light agent, and write its registrations back for Consul's agent. On a server: give Consul its ports back.",
+    ),
+    textFlag(
+      'timeout',
+      'duration',
+      'How long to wait until Consul shows the light agent, or has restarted. Default: 2m.',
+    ),
     textFlag(
       'token',
       'token',
@@ -39,6 +55,7 @@ export function registerSwap(program: Command): void {
       'after',
       `
 Examples:
+  $ grapevine swap -take-ports
   $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run
   $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501
   $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -undo
@@ -50,7 +67,7 @@ Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 
       process.exitCode = await exitCodeOf(async () => {
         const timeout = parseGoDuration(flags.timeout ?? '2m');
         if (!timeout.ok || timeout.value <= 0) throw new Misuse('-timeout must be a duration such as 2m');
-        const config = await loadConfig();
+        const config = await loadConfig(usualPaths.filter((path) => existsSync(path)));
         if (config === undefined) return 1;
         const { runSwap } = await import('../../daemon/swap/swap.ts');
         return runSwap(config, { ...flags, timeoutMs: timeout.value / 1e6 });

@@ -1,3 +1,4 @@
+import { hostname, networkInterfaces } from 'node:os';
 import type { Command } from 'commander';
 import { addClientFlags } from '../../compat/client/client-flags.ts';
 import { CommandFailure } from '../../compat/client/failure.ts';
@@ -11,7 +12,7 @@ import { wholeStep } from '../../compat/client/interrupt.ts';
 import { gateNames } from '../../migration/gates/gates.ts';
 import { rowOf } from '../../migration/gates/table.ts';
 import { shellWord } from '../../compat/text/format.ts';
-import type { StatusBody } from '../../migration/status.ts';
+import type { GatewayStatus, StatusBody } from '../../migration/status.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
@@ -31,7 +32,13 @@ export function registerFinish(migrate: Command): void {
         'Imports the ACLs, takes all keys and the catalog from cutover to final, waits until the sessions have moved, and\n' +
           "removes Consul's servers from the catalog. It checks everything first, and then asks. You can run it again.",
       )
-      .addOption(textFlag('from', 'address', 'A server of Consul. Required if Consul has ACLs.'))
+      .addOption(
+        textFlag(
+          'from',
+          'address',
+          'A server of Consul. Required if Consul has ACLs, except on a swapped server.',
+        ),
+      )
       .addOption(
         textFlag(
           'from-token-file',
@@ -69,12 +76,29 @@ export function registerFinish(migrate: Command): void {
     });
 }
 
+/** The gateway of this machine, if it is a swapped server. */
+function ownServer({ gateways }: StatusBody): GatewayStatus | undefined {
+  const addresses = new Set(
+    Object.values(networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address)),
+  );
+  return gateways
+    .flatMap(({ status }) => status ?? [])
+    .find(
+      ({ parts: { server } = {} }) =>
+        server?.hostname === hostname() &&
+        server.isConsulServing &&
+        (addresses.has(server.address) || server.address.startsWith('127.')),
+    );
+}
+
 /** The gateway's address of Consul may name another server from here, and the command sends a management token. So it is only printed. */
 function withoutFromText({ gateways }: StatusBody): string {
   const refusal = 'Consul has ACLs, which must be imported: name one of its servers with -from';
   const { name, status } = gateways.find((each) => each.status?.parts?.dual?.source?.address) ?? {};
   const [address, tlsServerName] = [status?.parts?.dual?.source?.address, status?.sourceServerName];
   if (address === undefined) return refusal;
+  if (status?.parts?.server !== undefined)
+    return `Consul has ACLs, which must be imported, and listens only at ${address} of its servers: run this command on one where it serves, such as ${name}`;
   const typed = process.argv
     .slice(2)
     .map((word, at, all) =>
@@ -96,7 +120,8 @@ async function importAcls(
   said: Set<string>,
   state: ImportState,
 ): Promise<void> {
-  const { from, fromTokenFile, skip = [] } = flags;
+  const own = flags.from === undefined ? ownServer(await runner.status()) : undefined;
+  const { from = own?.parts?.dual?.source?.address, fromTokenFile, skip = [] } = flags;
   if (from === undefined) throw new CommandFailure(withoutFromText(await runner.status()));
   const { aclCommand } = await import('./once/acl-command.ts');
   const { skippableGates } = await import('../../migration/gates/acl-gates.ts');
@@ -107,7 +132,7 @@ async function importAcls(
     caFile: flags.fromCaFile,
     clientCert: flags.fromClientCert,
     clientKey: flags.fromClientKey,
-    tlsServerName: flags.fromTlsServerName,
+    tlsServerName: flags.fromTlsServerName ?? own?.sourceServerName,
   };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const once =

@@ -12,6 +12,9 @@ export const consulVersion = '1.21.4';
 /** Id and name of the service of all Consul servers. */
 export const serverServiceId = 'consul';
 
+/** In the metadata of that service, at a gateway that shares its node with one of Consul's servers. */
+export const sharedNodeMeta = 'grapevine_swapped';
+
 /** This gateway's node, as a Consul agent registers itself. */
 export function ownNode(gateway: GatewayFacts): NodeValue {
   const { region, zone } = gateway.locality ?? {};
@@ -42,6 +45,7 @@ export function serverService(gateway: GatewayFacts): ServiceValue {
     taggedAddresses: null,
     port: gateway.serverPort,
     meta: {
+      ...(gateway.sharesNode === true && { [sharedNodeMeta]: 'true' }),
       non_voter: 'false',
       raft_version: '3',
       read_replica: 'false',

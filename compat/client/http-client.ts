@@ -128,9 +128,11 @@ function clientOf(target: Target): GatewayClient {
           path: target.pathPrefix + path,
           ...(signal === undefined ? {} : { signal }),
           // Of a DELETE Node says no length by itself, and its body would be taken for another request.
-          headers: Buffer.isBuffer(body)
-            ? { ...target.headers, 'Content-Length': String(body.length) }
-            : target.headers,
+          headers: {
+            'User-Agent': productName(),
+            ...target.headers,
+            ...(Buffer.isBuffer(body) && { 'Content-Length': String(body.length) }),
+          },
           ...(target.socketPath === undefined
             ? { host: target.host, port: target.port }
             : { socketPath: target.socketPath }),

@@ -62,9 +62,17 @@ export async function loadAgentConfig(
   };
 
   lay(lists, keysOf(lists), commandLine);
-  for (const source of found.sources) layFile(source);
+  const { swappedServer } = options;
+  const own = swappedServer === undefined ? [] : found.sources.filter(isGatewayFile);
+  const read = found.sources.filter((source) => !own.includes(source));
+  for (const source of read) layFile(source);
   lay(values, keysOf(values), commandLine);
   for (const fragment of fragments) layFile(fragment);
+  if (typeof swappedServer === 'function') {
+    merged = swappedServer(merged);
+    for (const source of own) layFile(source);
+    read.push(...own);
+  }
   // Flags are decoded only to find ignored keys. Their types were checked by the command line's parser.
   for (const key of decodeFragment(options.flags, commandLine).ignoredKeys) ignoredKeys.add(key);
 
@@ -105,7 +113,7 @@ export async function loadAgentConfig(
     quotas,
     ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
     warnings,
-    sources: found.sources.map((source) => source.name),
+    sources: read.map((source) => source.name),
     given: merged,
     loadOptions: options,
   });
@@ -123,6 +131,13 @@ function partsWithoutEffect(key: string, given: Fragment): readonly string[] {
   const used = ['ca_file', 'ca_path', 'cert_file', 'key_file', 'tls_min_version'];
   return Object.keys(given.tls?.internal_rpc ?? {}).flatMap((name) =>
     used.includes(name) ? [] : [`${key}.${name}`],
+  );
+}
+
+function isGatewayFile(source: ConfigSource): boolean {
+  const parsed = parseSource(source);
+  return (
+    parsed.ok && Object.keys(parsed.value ?? {}).some((key) => key === 'grapevine' || key === 'migration')
   );
 }
 

@@ -14,6 +14,11 @@ export interface LoadOptions {
   readonly hcl: readonly string[];
   /** The other flags under the configuration keys that they set. */
   readonly flags: Fragment;
+  /**
+   * On a swapped server, files with a block `grapevine` or `migration` are the gateway's own. `consul` leaves them out. A function
+   * gets all other settings, and returns those over which these files are laid.
+   */
+  readonly swappedServer?: 'consul' | ((ofConsul: Fragment) => Fragment);
 }
 
 export const noOptions: LoadOptions = { devMode: false, paths: [], hcl: [], flags: {} };

@@ -230,6 +230,14 @@ export class HttpServer {
     return server;
   }
 
+  /** Closes all listeners and connections at once. `listen` may be called again. */
+  async closeListeners(): Promise<void> {
+    const closed = this.#servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)));
+    this.#tlsServers.clear();
+    for (const socket of this.#sockets) socket.destroy();
+    await Promise.all(closed);
+  }
+
   /**
    * Stops listening, and resolves when all connections are closed. Those that are still open after `graceMs` are
    * destroyed.

@@ -17,6 +17,8 @@ import type { SpaceStatus } from '../fleet/space-status.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
 export interface GatewayFacts {
+  /** It runs on the machine of one of Consul's servers, under that server's name. */
+  readonly sharesNode?: boolean;
   readonly nodeName: string;
   readonly nodeId: string;
   readonly datacenter: string;

@@ -17,6 +17,7 @@ export function gatewayFacts(current: () => AgentConfig, nodeId: string, version
     taggedAddresses: config.taggedAddresses,
     locality: config.locality,
     version,
+    sharesNode: config.loadOptions.swappedServer !== undefined,
     serverPort: config.ports.server,
   };
 }

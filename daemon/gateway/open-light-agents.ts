@@ -32,6 +32,8 @@ export interface LightAgentParts {
   /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
   readonly isConsulOff: () => boolean;
+  /** What in a migration keeps this gateway from serving hosts. */
+  readonly obstacle: () => string | undefined;
   readonly claimName: (node: NodeValue) => Promise<boolean | undefined>;
   readonly log: Logger;
 }
@@ -44,6 +46,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
   const { config, view, replica, loop, fleet, agent, access, interceptor, source, log } = parts;
   const onCommit: DriveLoop['onCommit'] = (listener) => loop.onCommit(listener);
   let search: Promise<NameSearch> | undefined;
+  const probes = fleetProbes(replica, loop, fleet);
   const agents = new LightAgents({
     view,
     propose: agent.propose,
@@ -74,7 +77,8 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     responses: () => interceptor.responses(),
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),
-    ...fleetProbes(replica, loop, fleet),
+    ...probes,
+    obstacle: () => probes.obstacle() ?? parts.obstacle(),
     electionMs: fleet.electionMs,
     ownsCatalog: () => fleet.ownsCatalog(),
     massFailureShare: config.massFailurePercent / 100,

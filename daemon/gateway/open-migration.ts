@@ -33,6 +33,7 @@ export interface Migration {
   datacentersElsewhere(): DatacentersElsewhere | undefined;
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
+  readonly obstacle: RunningMigration['obstacle'];
   readonly claimName: RunningMigration['claimName'];
   /** The index from which Consul needs tombstones; undefined: it needs none. */
   tombstonesNeededFrom(): number | undefined;
@@ -103,6 +104,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
     isConsulOff: () => running?.isConsulOff() === true,
+    obstacle: () => running?.obstacle(),
     claimName: async (host) => loading !== undefined && (await loading).claimName(host),
     tombstonesNeededFrom: () => running?.tombstonesNeededFrom(),
     serve: async (body, from) => (await load()).serve(body, from),

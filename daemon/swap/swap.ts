@@ -7,7 +7,7 @@ import { notifyProblem } from '../../src/io/host/service-manager.ts';
 import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { runAgent } from '../gateway/run-agent.ts';
-import { note, stops, type Finding } from '../../migration/swap/findings.ts';
+import { note } from '../../migration/swap/findings.ts';
 import { Gateways } from '../../migration/swap/gateways.ts';
 import { inspect, nodeIdOf, type Sides } from '../../migration/swap/inspect.ts';
 import { RunningAgent, type TokenFlags } from '../../migration/swap/running-agent.ts';
@@ -20,23 +20,26 @@ import { interruptible, wholeStep } from '../../compat/client/interrupt.ts';
 import { debugConfig } from '../../compat/agent/debug-config.ts';
 import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { packageVersion } from '../package-version.ts';
+import { findGateways, rememberGateways } from '../../migration/swap/find-gateways.ts';
+import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
+import { ok } from '../../src/kernel/result.ts';
 
 export interface SwapOptions extends TokenFlags {
   readonly dryRun?: boolean;
   readonly force?: boolean;
   readonly undo?: boolean;
   readonly keepNode?: boolean;
+  readonly takePorts?: boolean;
   readonly timeoutMs: number;
 }
-
-/** Consul's agent keeps running, so a service manager need not try again. */
-const refusedCode = 3;
-
-const say = (line: string): void => console.log(terminalText(line));
 
 /** Returns the exit code, unless this process becomes the light agent. */
 export async function runSwap(config: AgentConfig, options: SwapOptions): Promise<number> {
   try {
+    // A light agent loads none of a gateway's code.
+    if (config.server) return await (await import('./swap-server.ts')).swapServer(config, options);
+    if (options.takePorts === true)
+      throw new StartupError("-take-ports is for Consul's servers, and these files lack server = true");
     return await swap(config, options);
   } catch (error) {
     if (!(error instanceof StartupError)) throw error;
@@ -45,12 +48,19 @@ export async function runSwap(config: AgentConfig, options: SwapOptions): Promis
   }
 }
 
-async function swap(config: AgentConfig, options: SwapOptions): Promise<number> {
+async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   const { dryRun = false, force: isForced = false, keepNode = false, timeoutMs } = options;
-  if (config.gateways.length === 0)
-    throw new StartupError('name the gateways with -gateway or grapevine.gateways');
-  const tokens = agentTokens(config);
-  const agent = new RunningAgent(config, options, tokens);
+  const tokens = agentTokens(given);
+  const agent = new RunningAgent(given, options, tokens);
+  const isListening = await agent.isListening();
+  const isLight = isListening && (await agent.isGrapevine());
+  const isConsulRunning = isListening && !isLight;
+  if (options.undo === true && isConsulRunning)
+    return done("Consul's agent runs on this host: there is nothing to undo.");
+  const found =
+    given.gateways.length > 0 ? ok(given) : await findGateways(given, isConsulRunning ? agent : undefined);
+  if (!found.ok) return refusal(found.error);
+  const config = found.value;
   const sides: Sides = {
     config,
     tokens,
@@ -69,12 +79,8 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
       await missingFile(config),
     ],
   };
-  const isListening = await agent.isListening();
-  const isLight = isListening && (await agent.isGrapevine());
-  const isConsulRunning = isListening && !isLight;
 
   if (options.undo === true) {
-    if (isConsulRunning) return done("Consul's agent runs on this host: there is nothing to undo.");
     if (!passes(await undoFindings(sides, isLight), isForced)) return 1;
     if (dryRun) return done('The swap can be undone.');
     return interruptible(
@@ -125,6 +131,7 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
     if (problem !== undefined && !passes([cannotKeep(problem)], isForced)) return refuse();
   }
   if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
+  if (config !== given) rememberGateways(config);
   if (consul === undefined && (!placeholder.isKept || isConsulRunning)) await placeholder.remove();
   if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);
   // The light agent opens its ports last. Until then nothing else keeps the process running while it waits for a gateway.
@@ -148,19 +155,4 @@ async function swap(config: AgentConfig, options: SwapOptions): Promise<number> 
       ),
     isConsulRunning ? starting : undefined,
   );
-}
-
-function done(text: string): number {
-  for (const line of text.split('\n')) say(line);
-  return 0;
-}
-
-/** Prints the findings, and returns whether the command may go on. */
-function passes(findings: readonly Finding[], isForced: boolean): boolean {
-  const labels = { blocks: 'Error', loses: isForced ? 'Forced' : 'Loss', note: 'Warning' };
-  for (const { level, text } of findings)
-    for (const line of `${labels[level]}: ${text}`.split('\n')) console.error(terminalText(line));
-  if (!stops(findings, isForced)) return true;
-  console.error(`Nothing was changed.${stops(findings, true) ? '' : ' To accept the losses, add -force.'}`);
-  return false;
 }

@@ -43,6 +43,8 @@ export const peerFactsSchema = z.object({
   keepsLocks: z.boolean().default(false),
   /** Whether it knows hosts that have kept their nodes at Consul. Gateways of earlier releases do not say so. */
   keepsNodes: z.boolean().optional(),
+  /** It is on a swapped server whose Consul is down. */
+  lacksConsul: z.boolean().optional(),
   /** Of the copier: Consul was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
   catalogTold: z.number().optional(),
   /** The rules that the gateway acts on. */

@@ -96,6 +96,13 @@ export const calls = {
   // Steps
 
   gateFacts: call({ topic: 'facts', request: rule, reply: ownGateFactsSchema, limitMs: () => 3000 }),
+  /** `differing`: the IDs of the services and checks that only one of the server's two agents runs. */
+  swappedServer: call({
+    topic: 'swapped-server',
+    request: nothing,
+    reply: z.object({ hasPorts: z.boolean(), differing: z.array(z.string()) }),
+    limitMs: () => 5000,
+  }),
   /** Replies once the gateway has applied a step, and serves no request that was routed before it. */
   untilApplied: call({
     topic: 'acting',

@@ -22,6 +22,7 @@ export interface PeersOptions {
   /** Requests under way that were routed before a rule was at this step. */
   readonly older: (of: MigrationKind, prefix: string, step: number) => number;
   readonly catalogTold: () => number;
+  readonly lacksConsul?: () => boolean;
 }
 
 /** Gateways are also asked whenever a rule or the membership changes. Guess. */
@@ -49,7 +50,7 @@ export class Peers {
   }
 
   #own(): PeerFacts {
-    const { gateway, phases, hasSource, older, catalogTold } = this.#options;
+    const { gateway, phases, hasSource, older, catalogTold, lacksConsul } = this.#options;
     return {
       nodeId: gateway.nodeId,
       hasSource,
@@ -57,6 +58,7 @@ export class Peers {
       copiesQueries: true,
       keepsLocks: true,
       keepsNodes: true,
+      ...(lacksConsul?.() === true && { lacksConsul: true }),
       catalogTold: catalogTold(),
       rules: phases.rules.map(({ of, prefix, step }) => ({
         of,
@@ -82,6 +84,18 @@ export class Peers {
     if (nodeId === gateway.nodeId) return hasSource;
     const known = this.#known.get(nodeId);
     return known === undefined ? undefined : known.facts?.hasSource === true;
+  }
+
+  /** Whether a gateway's own Consul is down while another gateway has one. Replication and hosts then move. */
+  isBypassed(nodeId: string): boolean {
+    const { gateway, lacksConsul } = this.#options;
+    const lacks = nodeId === gateway.nodeId ? lacksConsul?.() : this.#known.get(nodeId)?.facts?.lacksConsul;
+    return (
+      lacks === true &&
+      this.list().some(
+        ({ member, facts }) => member.alive && facts?.hasSource === true && facts.lacksConsul !== true,
+      )
+    );
   }
 
   /** Calls after each round of responses. Returns a function that stops it. */

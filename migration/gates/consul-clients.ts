@@ -164,6 +164,11 @@ class Sampler {
     const { monoMs } = gateway.clock;
     const self = (server.self = agentSelfOf((await this.#get(server, '/v1/agent/self')).text));
     const askedMs = monoMs();
+    // Behind its gateway, a swapped server has no clients but its own watches.
+    if (['swapped', 'final'].includes(this.#context.settings.server?.state ?? '')) {
+      [server.problem, server.dueMs] = [undefined, askedMs + metricsIntervalMs];
+      return;
+    }
     const { text, dateMs } = await this.#get(server, '/v1/agent/metrics');
     const metrics = serverMetricsOf(text);
     if (metrics === undefined || Number.isNaN(dateMs)) throw new Error('its metrics cannot be read');

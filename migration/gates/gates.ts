@@ -20,6 +20,7 @@ import { questions, type Gate, type GateFinding, type GateRow } from './gate.ts'
 import { gateTable, rowOf, type Row } from './table.ts';
 import type { HiddenServices } from './node-names.ts';
 import type { Cause } from '../ports/problem.ts';
+import type { SwappedServers } from './swapped-servers.ts';
 
 export type { Gate };
 
@@ -32,6 +33,7 @@ export interface GateFacts {
   /** The step that the rule is at now. */
   readonly step: number;
   readonly gateways: readonly GatewayFact[];
+  readonly swappedServers?: SwappedServers | undefined;
   /** Why Consul cannot be asked; undefined: it can. */
   readonly sourceProblem: string | undefined;
   /** Consul's ACLs; undefined: nobody could find out about them. */

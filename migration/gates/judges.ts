@@ -151,7 +151,8 @@ export function wayBackGate({ reverse }: GateFacts): GateFinding {
 export function serversGate({ leftBehind, consulClients }: GateFacts): GateFinding {
   if (consulClients?.state === 'red') return consulClients;
   const servers = judgeServers(leftBehind);
-  return consulClients === undefined
+  // Swapped servers listen only on loopback.
+  return consulClients === undefined || servers.warns !== true
     ? servers
     : { ...servers, detail: `${consulClients.detail}. ${servers.detail}` };
 }

@@ -2,6 +2,7 @@ import { ok } from '../../src/kernel/result.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import {
   readAgents,
+  readDatacenters,
   readMesh,
   readServerServices,
   type Agents,
@@ -12,6 +13,7 @@ import type { GateFinding } from './gate.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import type { RowView } from '../../src/state/store.ts';
+import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 
 // What a migration leaves at Consul, and what to do about it. The plan and the gates show the same texts.
 // What cannot be read is a warning here, because `final` must be possible after Consul has died. Before a cutover, a read without
@@ -21,6 +23,8 @@ import type { RowView } from '../../src/state/store.ts';
 export interface LeftBehind {
   readonly agents: Reading<Agents>;
   readonly serverServices: Reading<readonly string[]>;
+  /** Set if servers have services, which a migration in place would keep. */
+  readonly fitsInPlace?: boolean;
   readonly mesh: Awaited<ReturnType<typeof readMesh>>;
 }
 
@@ -29,14 +33,16 @@ const namesShown = 5;
 export async function readLeftBehind(context: SourceContext, view?: RowView): Promise<LeftBehind> {
   const { consul } = context;
   const [agents, mesh] = await Promise.all([readUnswapped(context, view), readMesh(consul)]);
-  return {
-    agents,
-    serverServices: agents.ok ? await readServerServices(consul, agents.value.servers) : agents,
-    mesh,
-  };
+  const serverServices = agents.ok ? await readServerServices(consul, agents.value.servers) : agents;
+  if (!agents.ok || !serverServices.ok || serverServices.value.length === 0)
+    return { agents, serverServices, mesh };
+  const datacenters = await readDatacenters(consul);
+  const isAlone = datacenters.ok && datacenters.value.length === 1;
+  const fitsInPlace = isAlone && [1, 3, 5].includes(agents.value.servers.length) && mesh.found.length === 0;
+  return { agents, serverServices, mesh, fitsInPlace };
 }
 
-/** With the gateway's `view`, swapped hosts are left out: Consul counts a placeholder as an agent, and an old agent for some more seconds. */
+/** With the gateway's `view`, swapped machines are left out: Consul counts a placeholder as an agent, and an old agent for some more seconds. */
 export async function readUnswapped(
   { consul }: Pick<SourceContext, 'consul'>,
   view?: RowView,
@@ -45,7 +51,10 @@ export async function readUnswapped(
   if (!agents.ok || view === undefined) return agents;
   const isSwapped = (node: string): boolean =>
     isAttachedNode(view, node) && serfHealth(view, node)?.status === 'passing';
-  return ok({ ...agents.value, clients: agents.value.clients.filter((node) => !isSwapped(node)) });
+  return ok({
+    servers: agents.value.servers.filter((node) => !isSharedNode(view, node)),
+    clients: agents.value.clients.filter((node) => !isSwapped(node)),
+  });
 }
 
 export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases' | 'settings'>): boolean {
@@ -95,8 +104,10 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
     clients.length > 0 &&
       `Consul's client agents on ${listed(clients)} still report to Consul. ${frozen}. Replace each with "grapevine swap" first`,
     services.length > 0 &&
-      `Services are registered at the agents of Consul's servers: ${listed(services)}. ${frozen}. Start a light agent beside ` +
-        'each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server',
+      `Services are registered at the agents of Consul's servers: ${listed(services)}. ${frozen}. ` +
+        (left.fitsInPlace === true
+          ? 'Swap the servers, which keeps these services: "grapevine migrate init" prints the commands. For separate gateways, see "Services on Consul\'s servers" in docs/light-agents.md'
+          : 'Start a light agent beside each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server'),
   ].filter((text) => text !== false);
   if (problems.length > 0) return red(problems.join('. '));
   return left.serverServices.ok
@@ -105,6 +116,8 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
 }
 
 export function judgeServers(left: LeftBehind | undefined): GateFinding {
+  if (left?.agents.ok === true && left.agents.value.servers.length === 0)
+    return clean("Consul's servers are swapped");
   const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
   return warning(
     `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +

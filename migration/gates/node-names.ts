@@ -4,6 +4,7 @@ import { decodeObject } from '../consul/read/decode.ts';
 import { hiddenServiceIds } from '../consul/rules/hidden-services.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import type { GateFinding } from './gate.ts';
+import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 
 /** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */
 export type HiddenServices = Result<readonly string[], string>;
@@ -11,6 +12,7 @@ export type HiddenServices = Result<readonly string[], string>;
 export async function readHiddenServices({ gateway, consul }: ConsulContext): Promise<HiddenServices> {
   const hidden: string[] = [];
   for (const { nodeName } of gateway.gateways()) {
+    if (isSharedNode(gateway.view, nodeName)) continue;
     const answer = await consul.ask({
       method: 'GET',
       path: `/v1/catalog/node/${encodeURIComponent(nodeName)}`,

@@ -16,6 +16,7 @@ import {
 } from './left-behind.ts';
 import { judgeCatalogPermissions, judgeDatacenter, judgeEdition, judgeSettings } from './source-gates.ts';
 import { judgeNodeNames } from './node-names.ts';
+import { judgeSwappedServers } from './swapped-servers.ts';
 
 // Every gate. Steps, the import of ACLs, the plan, the report's answer, the UI and docs/gates.md come from these rows.
 
@@ -152,6 +153,16 @@ export const gateTable: readonly Row[] = [
     remedy: 'Restart that gateway with another `node_name`, and `force-leave -prune` its old name.',
   },
   {
+    name: 'servers-swapped',
+    question: 'gateways',
+    steps: upToCutover('local-reads'),
+    passedBy: 'skip',
+    judge: ({ swappedServers }) => judgeSwappedServers(swappedServers),
+    requires:
+      "In a migration in place, every gateway has its server's client ports, and runs the same services and checks as Consul there.",
+    remedy: 'Run `grapevine swap -take-ports`, or `consul reload`, on the servers that the gate names.',
+  },
+  {
     name: 'access-control',
     question: 'access',
     steps: upToCutover('local-reads'),
@@ -254,9 +265,9 @@ export const gateTable: readonly Row[] = [
     ...alsoInPlan(({ leftBehind }) => judgeClientAgents(leftBehind)),
     outlivesSkip: true,
     requires:
-      'No client agent of Consul is left, and no service is registered at the agent of a Consul server, because their health would be frozen.',
+      'No client agent of Consul is left, and no service is registered at a Consul server that is not swapped, because their health would be frozen.',
     remedy:
-      '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names, and [move the services](light-agents.md#services-on-consuls-servers).',
+      '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names. For servers, migrate [in place](in-place.md), or [move the services](light-agents.md#services-on-consuls-servers).',
   },
   {
     name: 'no-service-mesh',

@@ -11,7 +11,13 @@ import { sessionIdProblem } from '../../src/state/sessions/id.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
-import { gatewayHealthCheck, isPrefixed, nameAtConsul, ownNodeName } from '../consul/rules/gateway-nodes.ts';
+import {
+  gatewayHealthCheck,
+  isConsulMember,
+  isPrefixed,
+  nameAtConsul,
+  ownNodeName,
+} from '../consul/rules/gateway-nodes.ts';
 import { SourceEntries } from '../reverse/catalog/source-entries.ts';
 import { otherOwner } from '../reverse/rules/kept-node.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
@@ -159,7 +165,7 @@ export class GatewaySessions {
     // A Consul agent may have the same node name. A check that this gateway does not know belongs to that agent.
     if (!ownChecks.every((id) => getCheck(gateway.view, nodeName, id) !== undefined)) return undefined;
     const { checks = [], nodeChecks } = decoded.value;
-    const memberCheck = isKeptNode(gateway.view, nodeName) ? 'serfHealth' : gatewayHealthCheck;
+    const memberCheck = isConsulMember(gateway.view, nodeName) ? 'serfHealth' : gatewayHealthCheck;
     const ids = [
       ...new Set([...checks, ...(nodeChecks ?? [])].map((id) => (isMemberCheck(id) ? memberCheck : id))),
     ];

@@ -1,5 +1,6 @@
 import type { DatacenterRow, StatusBody } from '../status.ts';
 import type { StepRunner } from './step-runner.ts';
+import { shellWord } from '../../compat/text/format.ts';
 
 const howToDelete =
   '"grapevine acl token list" shows its accessor, and "grapevine acl token delete -accessor-id ID" deletes it.';
@@ -13,6 +14,21 @@ export async function finishAdvice(
   const open = datacenters.filter(({ state }) => state?.isFinished !== true).map(({ name }) => name);
   const isFederated = datacenters.length > 0;
   return [...(hadAcls ? [tokenAdvice(open, isFederated)] : []), ...(isFederated ? [sharingAdvice] : [])];
+}
+
+/** How to end Consul on the swapped servers where it still runs. */
+export function turnOffAdvice({ gateways }: StatusBody): readonly string[] {
+  const servers = gateways
+    .flatMap(({ status }) => status?.parts?.server ?? [])
+    .filter(({ state }) => state !== 'consul-off');
+  if (servers.length === 0) return [];
+  return [
+    'Do that now on all servers: until then it runs the watches of their files, with outdated data. No other unit stops with it.',
+    ...servers.map(
+      ({ address }) => `  ssh ${shellWord(address)} sudo systemctl disable --now grapevine-consul`,
+    ),
+    'Without systemd, end its process by a signal: "consul leave" would reach the gateway. Keep its configuration files, which the gateway reads.',
+  ];
 }
 
 /** A datacenter that tells nothing counts as not finished, so a slow one is asked up to three times. */

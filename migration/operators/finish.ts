@@ -2,7 +2,7 @@ import { CommandFailure } from '../../compat/client/failure.ts';
 import { plural } from '../../compat/text/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { GatewayAnswer, StatusBody } from '../status.ts';
-import { finishAdvice } from './finish-advice.ts';
+import { finishAdvice, turnOffAdvice } from './finish-advice.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
@@ -55,7 +55,7 @@ export async function finish(
   const missed = hasAcls ? await importAcls(false) : [];
   await runner.all(subjects, 'final');
   const after = await untilSessionsMoved(runner);
-  await removeServers(runner, after.source?.servers ?? []);
+  await removeServers(runner, after);
 
   if (missed.length > 0) {
     throw new CommandFailure(
@@ -80,6 +80,7 @@ export async function finish(
   runner.say(
     `Consul can be turned off${isFederated ? ' once "grapevine migrate finish" has run in all datacenters' : ''}.`,
   );
+  for (const line of turnOffAdvice(after)) runner.say(line);
 }
 
 async function untilSessionsMoved(runner: StepRunner): Promise<StatusBody> {
@@ -104,12 +105,15 @@ export function sessionsProblem({ name, status }: GatewayAnswer): string | undef
 }
 
 /** A server's node goes only if nothing else is registered on it. */
-async function removeServers(runner: StepRunner, ids: readonly string[]): Promise<void> {
+async function removeServers(runner: StepRunner, { source, gateways }: StatusBody): Promise<void> {
+  const ids = source?.servers ?? [];
   const nodes = await runner.ask<readonly { readonly ID: string; readonly Node: string }[]>(
     'GET',
     '/v1/catalog/nodes?consistent',
   );
   for (const { Node } of nodes.filter(({ ID }) => ids.includes(ID))) {
+    // The gateway of a swapped server has that node.
+    if (gateways.some(({ name }) => name === Node)) continue;
     const node = await runner.ask<{ readonly Services: object } | null>(
       'GET',
       `/v1/catalog/node/${encodeURIComponent(Node)}?consistent`,

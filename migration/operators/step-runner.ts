@@ -67,12 +67,16 @@ const attemptsMax = 3;
 const splitBackupsText =
   'from the cutover until `migrate finish`, gateways may respond to `consul snapshot save` with 409. Let backup jobs run it at a server of Consul, and ' +
   '`grapevine snapshot save` at a gateway';
+const alertsText =
+  "alerts on Consul's metrics of Raft no longer fire. Load the alert rules of deploy/prometheus";
 const backupsText =
   "backup jobs and alerts that use Consul's servers end with them. Load the alert rules of deploy/prometheus. Once the migration is " +
   'finished, point `snapshot save` at a gateway';
 
 /** Makes steps through a gateway's HTTP API, and tells the operator what happens. */
 export class StepRunner {
+  /** By the last status. Clients and backup jobs then use the gateways already. */
+  #isInPlace = false;
   /** The steps that were made. */
   readonly steps: StepReport[] = [];
   readonly #host: RunHost;
@@ -95,8 +99,10 @@ export class StepRunner {
     this.#host.say(text);
   }
 
-  status(): Promise<StatusBody> {
-    return this.ask<StatusBody>('GET', 'status');
+  async status(): Promise<StatusBody> {
+    const body = await this.ask<StatusBody>('GET', 'status');
+    this.#isInPlace = body.gateways.some(({ status }) => status?.parts?.server !== undefined);
+    return body;
   }
 
   /** `migrate run`: takes these prefixes to a phase. Without prefixes it takes all rules, or all of one kind. */
@@ -335,10 +341,10 @@ export class StepRunner {
 
   /** Asks once for each of the two phases that are hard to undo. `gates`: of the step, for how little evidence it has. */
   async confirm(phase: Phase, subjects: readonly Subject[], gates: readonly Gate[] = []): Promise<void> {
-    if (phase === 'cutover' && subjects.some(({ kind }) => kind === 'kv'))
+    if (phase === 'cutover' && !this.#isInPlace && subjects.some(({ kind }) => kind === 'kv'))
       this.#warnOnce(closeConnectionsText);
-    if (phase === 'cutover') this.#warnOnce(splitBackupsText);
-    if (phase === 'final') this.#warnOnce(backupsText);
+    if (phase === 'cutover' && !this.#isInPlace) this.#warnOnce(splitBackupsText);
+    if (phase === 'final') this.#warnOnce(this.#isInPlace ? alertsText : backupsText);
     if ((phase !== 'cutover' && phase !== 'final') || this.#flags.yes === true || this.#confirmed.has(phase))
       return;
     const what = subjects.map(subjectText).join(', ');

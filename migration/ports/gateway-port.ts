@@ -101,6 +101,8 @@ export interface SourceSettings {
   readonly isReadOnly?: boolean;
   /** How long an address may be silent before it is probed, if there are others, milliseconds. Left out: 750. */
   readonly noticeMs?: number;
+  /** Whether Consul is on this machine, and requests wait while it restarts. Its address may change then. */
+  readonly awaitsRestart?: () => boolean;
 }
 
 /** This gateway as the leader of a group, in one ballot. The object stays usable when the ballot is over, and then fails. */

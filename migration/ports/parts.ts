@@ -9,6 +9,7 @@ import type { Consul } from '../consul/consul.ts';
 import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import type { Cause } from './problem.ts';
+import type { SwappedServer } from './swapped-server.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -51,6 +52,8 @@ export interface MigrationSettings {
   readonly isSet: (key: string) => boolean;
   /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */
   readonly apiPorts?: readonly string[] | undefined;
+  /** Set on the machine of one of Consul's servers. */
+  readonly server?: SwappedServer;
 }
 
 /** The gateway that copies from Consul, and copies the catalog back. */

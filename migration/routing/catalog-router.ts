@@ -82,10 +82,12 @@ export class CatalogRouter {
   }
 
   /** Changes an entry of a gateway's agent here, and at Consul, where clients may read it next. */
-  #gatewayEntry(asked: RoutedRequest, { here, atSource }: GatewayEntryRequest): RouteResult {
+  #gatewayEntry(asked: RoutedRequest, { here, atSource, isShared }: GatewayEntryRequest): RouteResult {
     const result = serveLocally({ ...asked, request: here });
-    const { gateway, proxy } = this.#context;
-    if (result.kind !== 'write' || proxy === undefined || this.#isHere(asked)) return result;
+    const { gateway, proxy, phases } = this.#context;
+    // Reverse replication leaves out the node of a swapped server.
+    const isEnough = isShared ? phases.catalog?.phase === 'final' : this.#isHere(asked);
+    if (result.kind !== 'write' || proxy === undefined || isEnough) return result;
     const written = async (): Promise<Reply> => {
       const reply = result.reply(await gateway.propose(result.command));
       if (reply.status !== 200) return reply;

@@ -12,7 +12,7 @@ import { getCheck, getService } from '../../src/state/catalog/catalog.ts';
 import { findCheck } from '../../src/state/catalog/find-check.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import { nameAtConsul, ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
+import { isSharedNode, nameAtConsul, ownNodeName, ownNodes } from '../consul/rules/gateway-nodes.ts';
 
 // A gateway owns the services of its own agent, even while Consul owns the catalog. Consul shows them under a node with another
 // name (see gateway-nodes.ts). Clients may use either name.
@@ -23,6 +23,7 @@ type Gateway = Pick<GatewayPort, 'view' | 'nodeName' | 'gateways'>;
 export interface GatewayEntryRequest {
   readonly here: ApiRequest;
   readonly atSource: ApiRequest;
+  readonly isShared: boolean;
 }
 
 /**
@@ -50,6 +51,7 @@ export function aboutGatewayEntry(request: ApiRequest, gateway: Gateway): Gatewa
   // A Consul agent may have the same name as this gateway. An entry that this gateway does not know belongs to that agent.
   if (!isKnown) return undefined;
   return {
+    isShared: isSharedNode(gateway.view, found),
     here: withBody(request, renamed(parsed.value, found)),
     atSource: withBody(request, renamed(parsed.value, nameAtConsul(gateway.view, found))),
   };
@@ -66,7 +68,11 @@ const nodeReads: ReadonlySet<string> = new Set([
 
 /** Whether a request reads the node of a gateway or light agent by the name that `/v1/agent/self` gives, which Consul does not know. */
 export function readsGatewayNode({ request, route }: RoutedRequest, gateway: Gateway): boolean {
-  return nodeReads.has(route.path) && ownNodes(gateway).has(request.rest.toLowerCase());
+  return (
+    nodeReads.has(route.path) &&
+    ownNodes(gateway).has(request.rest.toLowerCase()) &&
+    !isSharedNode(gateway.view, request.rest)
+  );
 }
 
 /** Whether a request sets the coordinate of such a node. */

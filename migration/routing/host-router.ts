@@ -17,6 +17,8 @@ import { hasConsul, type PartContext } from '../ports/parts.ts';
 import { noSource } from './replies.ts';
 import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
+import { SharedAgent } from './shared-agent.ts';
+import { followsConsul } from '../ports/swapped-server.ts';
 
 /** The endpoints by which a gateway's own agent, or a light agent, changes its services and checks. */
 const publishing = new RegExp(`^(/v1/agent/(service/|check/|maintenance|reload)|${agentsPath}heartbeat)`);
@@ -34,12 +36,15 @@ const twoKeyrings = failure(
 export class HostRouter {
   readonly #context: PartContext;
   readonly #source: SourcePass;
+  readonly #shared: SharedAgent | undefined;
   readonly #events: ConsulEvents | undefined;
 
   constructor(context: PartContext, source: SourcePass, events: ConsulEvents | undefined) {
     this.#context = context;
     this.#source = source;
     this.#events = events;
+    const { server } = context.settings;
+    this.#shared = server && hasConsul(context) ? new SharedAgent(context, server, source) : undefined;
   }
 
   /** As `Interceptor.forwardsEvents`. */
@@ -51,6 +56,8 @@ export class HostRouter {
   own(asked: RoutedRequest): Routed {
     const { request, route } = asked;
     const { phases } = this.#context;
+    const shared = this.#shared?.route(asked);
+    if (shared !== undefined) return shared;
     if (route.path === '/v1/operator/keyring')
       return request.header(nodeHeader) === undefined || isOver(phases) ? undefined : twoKeyrings;
     const phase = phases.catalog?.phase ?? 'passthrough';
@@ -60,10 +67,12 @@ export class HostRouter {
   }
 
   event(asked: RoutedRequest): Routed {
-    const { proxy } = this.#context;
+    const { proxy, settings } = this.#context;
     if (asked.request.method === 'GET')
       return this.forwardsEvents ? this.#source.pass(asked, [], () => !this.forwardsEvents) : undefined;
-    if (proxy === undefined || !this.#source.decidesAny) return this.#source.passUnruled(asked);
+    // On a swapped server, Consul's agent runs the watches of events.
+    const isForConsul = this.#source.decidesAny || followsConsul(settings.server?.state ?? 'final');
+    if (proxy === undefined || !isForConsul) return this.#source.passUnruled(asked);
     const reply = proxy.passWhole(upstreamRequest(asked.request, Infinity)).then((answer): Reply => {
       if (answer.kind !== 'answer') return unreachable(answer.why);
       const body = answer.body.toString();

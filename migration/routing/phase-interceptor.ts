@@ -280,6 +280,12 @@ export class PhaseInterceptor implements Interceptor {
 
   /** An archive is whole only where one side decides everything. */
   #snapshot(asked: RoutedRequest): Routed {
+    const { phases, settings } = this.#context;
+    // The backup jobs of a swapped server have not been changed, and reverse replication keeps Consul complete.
+    const isConsulComplete =
+      asked.context.acl?.isOn !== true && clientRules(phases.rules).every(({ phase }) => phase !== 'final');
+    if (settings.server !== undefined && isConsulComplete && asked.request.method === 'GET')
+      return this.#source.pass(asked);
     const authorities = new Set(
       clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
     );

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
-import type { LocalCheck } from '../../compat/agent/local-entries.ts';
+import type { LocalCheck, LocalService } from '../../compat/agent/local-entries.ts';
 import { encodeCheckDefinition } from '../../compat/checks/definition.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
@@ -11,35 +11,46 @@ import { hostRegistrations, probeOnce, type Results } from './host.ts';
 const textOf = ({ definition, token }: LocalCheck): string =>
   JSON.stringify([encodeCheckDefinition(definition), token]);
 
-/** Keeps a light agent's registrations equal to those of Consul's agent, which programs go on using until it has left. */
+/** Keeps the registrations of a light agent or a swapped server equal to those of Consul's agent on the same machine. */
 export class AgentFileFollower {
-  readonly #config: AgentConfig;
+  readonly #config: () => AgentConfig;
   readonly #local: LocalAgent;
   /** The last update of each TTL check that was taken over. */
   readonly #ttls = new Map<string, string>();
+  readonly #changes = { begun: 0, ended: 0 };
 
-  constructor(config: AgentConfig, local: LocalAgent) {
+  constructor(config: () => AgentConfig, local: LocalAgent) {
     this.#config = config;
     this.#local = local;
   }
 
   /** The first pass. It also removes what an earlier attempt has left in the light agent's database. */
   async begin(results: Results): Promise<void> {
-    const files = readConsulFiles(this.#config);
+    const files = readConsulFiles(this.#config());
     await this.#register(files, results);
     for (const [id, result] of results) this.#local.adoptResult(id, result);
     this.#adoptTtls(files);
   }
 
-  async follow(): Promise<void> {
-    const files = readConsulFiles(this.#config);
-    await this.#register(files, new Map());
-    this.#adoptTtls(files);
+  /** Returns what cannot be copied. */
+  async follow(): Promise<ConsulFiles['unmovable']> {
+    const files = readConsulFiles(this.#config());
+    const hasWaited = await this.#register(files, new Map());
+    this.#adoptTtls(hasWaited ? readConsulFiles(this.#config()) : files);
+    return files.unmovable;
   }
 
-  async #register(files: ConsulFiles, known: Results): Promise<void> {
+  /** Runs a change that reaches both agents by itself. Files that were read before its end are not copied. */
+  without<T>(change: () => Promise<T>): Promise<T> {
+    this.#changes.begun += 1;
+    return change().finally(() => (this.#changes.ended += 1));
+  }
+
+  /** Returns whether it may have taken time. */
+  async #register(files: ConsulFiles, known: Results): Promise<boolean> {
+    const { ended } = this.#changes;
     const local = this.#local;
-    const wanted = hostRegistrations(this.#config, files);
+    const wanted = hostRegistrations(this.#config(), files);
     const published = local.published();
     const publishedChecks = new Map(
       published.checks.map(({ held: check }) => [check.definition.checkId, check]),
@@ -50,13 +61,15 @@ export class AgentFileFollower {
     });
     const services = wanted.services.filter(
       (service) =>
-        service.source === 'api' && !published.services.some((each) => isDeepStrictEqual(each, service)),
+        service.source === 'api' &&
+        !published.services.some((each) => isDeepStrictEqual(each, this.#withTagsOf(each, service))),
     );
     const results = await probeOnce(
-      this.#config,
+      this.#config(),
       checks.filter(({ definition }) => !known.has(definition.checkId)),
     );
 
+    if (this.#changes.begun > ended) return true;
     // All in one turn, so that no state in between is published, such as a service without its checks.
     const wantedChecks = new Set(wanted.checks.map(({ definition }) => definition.checkId));
     const outcomes: Promise<AgentOutcome>[] = [
@@ -80,6 +93,14 @@ export class AgentFileFollower {
     for (const outcome of await Promise.all(outcomes))
       if (outcome.kind === 'refused')
         throw new StartupError(`a registration cannot be taken over: ${outcome.message}`);
+    return outcomes.length > 0;
+  }
+
+  /** With EnableTagOverride, a gateway takes the tags from the catalog, while Consul's file keeps the old ones. */
+  #withTagsOf({ value: { tags } }: LocalService, service: LocalService): LocalService {
+    return service.value.enableTagOverride && this.#config().server
+      ? { ...service, value: { ...service.value, tags } }
+      : service;
   }
 
   #adoptTtls({ ttls }: ConsulFiles): void {

@@ -27,7 +27,15 @@ export function identityFindings(
   nodeId: string,
   { Config, Member }: Self,
 ): readonly Finding[] {
-  if (Config.Server) return [blocks("this is one of Consul's servers: only client agents are swapped")];
+  if (Config.Server !== config.server) {
+    return [
+      blocks(
+        Config.Server
+          ? `this is one of Consul's servers: "grapevine migrate init" writes the file for its swap`
+          : "this is none of Consul's servers: remove the servers' file from it, which has the gateways' secrets",
+      ),
+    ];
+  }
   const facts = [
     ['node name', Config.NodeName, config.nodeName, '-node'],
     ['datacenter', Config.Datacenter, config.datacenter, '-datacenter'],

@@ -16,8 +16,26 @@ export function settingsFindings(
   running: Self['DebugConfig'],
   successor: object,
 ): readonly Finding[] {
+  const grpcPort = Math.max(running.GRPCPort ?? -1, running.GRPCTLSPort ?? -1);
+  return [
+    ...differenceFindings(config, running, successor),
+    // A service of the mesh is a loss of its own.
+    grpcPort > 0 && note(`the gRPC port ${grpcPort} closes. Only proxies of the mesh use it`),
+    (running.UIConfig?.Enabled ?? running.EnableUI) === true &&
+      note("this host's UI goes away: open the UI of a gateway"),
+  ].filter((finding) => finding !== false);
+}
+
+/** The part that holds for a server too. */
+export function differenceFindings(
+  config: AgentConfig,
+  running: Self['DebugConfig'],
+  successor: object,
+): readonly Finding[] {
   const differences = [
-    ...hostDifferences(running, successor).filter(({ key }) => !key.startsWith('ui_config.')),
+    ...hostDifferences(running, successor).filter(
+      ({ key }) => config.server || !key.startsWith('ui_config.'),
+    ),
     ...(running.ACLsEnabled && !config.fleetAcl.enabled
       ? [{ key: 'acl.enabled', value: 'true', refuses: true }]
       : []),
@@ -27,7 +45,6 @@ export function settingsFindings(
     differences.filter((each) => !each.refuses),
   ];
   const watches = (running.Watches?.length ?? 0) - config.watches.length;
-  const grpcPort = Math.max(running.GRPCPort ?? -1, running.GRPCTLSPort ?? -1);
   return [
     noticed.length > 0 && loses(toAdd('Clients would notice', noticed)),
     others.length > 0 && note(toAdd('They change no response', others)),
@@ -39,10 +56,6 @@ export function settingsFindings(
       loses(
         '"consul exec" would no longer reach this host: run such commands in another way, and restart Consul\'s agent with disable_remote_exec = true',
       ),
-    // A service of the mesh is a loss of its own.
-    grpcPort > 0 && note(`the gRPC port ${grpcPort} closes. Only proxies of the mesh use it`),
-    (running.UIConfig?.Enabled ?? running.EnableUI) === true &&
-      note("this host's UI goes away: open the UI of a gateway"),
   ].filter((finding) => finding !== false);
 }
 

@@ -150,7 +150,10 @@ export function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {
 }
 
 /** What would keep the light agent from starting, or from listening once Consul's agent is gone. */
-async function startFindings({ config, startProblems }: Sides): Promise<readonly Finding[]> {
+export async function startFindings({
+  config,
+  startProblems,
+}: Pick<Sides, 'config' | 'startProblems'>): Promise<readonly Finding[]> {
   const { httpListeners, httpsListeners, dnsListeners, dataDir = '' } = config;
   const tcp = [...httpListeners, ...httpsListeners, ...dnsListeners].filter((each) => each.kind === 'tcp');
   const problems = [

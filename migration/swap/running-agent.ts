@@ -10,7 +10,7 @@ import type { Results } from './host.ts';
 
 export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
 
-const selfForm = z.object({
+export const selfForm = z.object({
   Config: z.object({
     Datacenter: z.string(),
     NodeName: z.string(),
@@ -35,7 +35,7 @@ const selfForm = z.object({
 });
 export type Self = z.infer<typeof selfForm>;
 
-const servicesForm = z.record(
+export const servicesForm = z.record(
   z.string(),
   z.object({
     Service: z.string(),
@@ -44,7 +44,7 @@ const servicesForm = z.record(
     Tags: z.nullish(z.array(z.string())),
   }),
 );
-const checksForm = z.record(z.string(), z.object({ Status: z.string(), Output: z.string() }));
+export const checksForm = z.record(z.string(), z.object({ Status: z.string(), Output: z.string() }));
 
 /** What an agent runs, as far as some tokens may see it. */
 export interface Running {
@@ -96,20 +96,14 @@ export class RunningAgent {
     };
   }
 
-  /** Only a refused connection proves that no agent listens. */
   isListening(): Promise<boolean> {
-    return new Promise((resolve) => {
-      const socket = connect(this.#listener);
-      const end = (isListening: boolean): void => {
-        socket.destroy();
-        resolve(isListening);
-      };
-      socket.setTimeout(answerMsMax, () => end(true));
-      socket.once('connect', () => end(true));
-      socket.once('error', ({ code }: NodeJS.ErrnoException) =>
-        end(code !== 'ECONNREFUSED' && code !== 'ENOENT'),
-      );
-    });
+    return isListening(this.#listener);
+  }
+
+  /** The RPC addresses of Consul's servers. Needs no token. */
+  async servers(): Promise<readonly string[]> {
+    const { status, text } = await this.#ask('GET', '/v1/status/peers', '');
+    return this.#decoded(z.array(z.string()), status, text);
   }
 
   /** Needs no token: Consul has no such endpoint, and Grapevine responds 503 while it is not ready. */
@@ -159,10 +153,7 @@ export class RunningAgent {
         if (status !== 403) Object.assign(into, this.#decoded<object>(form, status, text));
       }
     }
-    const results = Object.entries(checks).flatMap(([id, { Status: status, Output: output }]) =>
-      isCheckStatus(status) ? [[id, { status, output }] as const] : [],
-    );
-    return { services, results: new Map(results) };
+    return { services, results: resultsOf(checks) };
   }
 
   /** Returns why it refuses. An agent that ends may not respond, which is no refusal. */
@@ -206,4 +197,29 @@ export class RunningAgent {
       status === 200 ? 'its response is not that of an agent' : `it responds ${status} ${text.slice(0, 300)}`;
     throw new StartupError(`cannot ask the agent at ${this.address}: ${why}`);
   }
+}
+
+/** Only a refused connection proves that no agent listens. */
+export function isListening(
+  listener: { readonly host: string; readonly port: number } | { readonly path: string },
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(listener);
+    const end = (isOpen: boolean): void => {
+      socket.destroy();
+      resolve(isOpen);
+    };
+    socket.setTimeout(answerMsMax, () => end(true));
+    socket.once('connect', () => end(true));
+    socket.once('error', ({ code }: NodeJS.ErrnoException) =>
+      end(code !== 'ECONNREFUSED' && code !== 'ENOENT'),
+    );
+  });
+}
+
+export function resultsOf(checks: z.infer<typeof checksForm>): Results {
+  const results = Object.entries(checks).flatMap(([id, { Status: status, Output: output }]) =>
+    isCheckStatus(status) ? [[id, { status, output }] as const] : [],
+  );
+  return new Map(results);
 }

@@ -87,7 +87,7 @@ export async function takeOver<Agent extends NewAgent>(
   // The results that the swap takes over are fresh, whenever an earlier light agent ran.
   rmSync(join(config.dataDir ?? '', lastRunFile), { force: true });
   const light = await openAgent();
-  const follower = new AgentFileFollower(config, light.local);
+  const follower = new AgentFileFollower(() => config, light.local);
   try {
     await follower.begin(inspection.results);
     checkNotInterrupted(options);

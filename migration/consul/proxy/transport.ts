@@ -12,6 +12,7 @@ import { framedHeaders, isIdempotent, type UpstreamRequest } from '../../../comp
 import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
+import { RestartHold } from './restart-hold.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;
@@ -29,6 +30,7 @@ export type Sent =
   | { readonly kind: 'failed'; readonly unsent: boolean; readonly code: string };
 
 interface Target {
+  readonly address: string;
   /** Options of every request to it. */
   readonly options: http.RequestOptions;
   readonly request: (options: http.RequestOptions) => http.ClientRequest;
@@ -57,7 +59,9 @@ export class Transport {
   readonly #settings: SourceSettings;
   readonly #targets: Target[];
   /** By address. Undefined: it is not HTTPS. */
-  readonly #streams: Readonly<Record<Watcher, readonly (WatchStreams | undefined)[]>>;
+  readonly #streams: Readonly<Record<Watcher, (WatchStreams | undefined)[]>>;
+  readonly #openStreams: (watcher: Watcher, target: Target) => WatchStreams | undefined;
+  readonly #hold: RestartHold | undefined;
   readonly #stopping: AbortSignal;
   /** To be called with the X-Consul-Index of each response. */
   readonly sawIndex: (header: string | string[] | undefined) => void;
@@ -84,21 +88,23 @@ export class Transport {
     this.#countMoved = gateway.metrics.counter('proxy.moved_on');
     this.#targets = settings.addresses.map((address) => targetOf(address, settings));
     this.sent = new SentReads(gateway.clock.monoMs);
-    const streamsOf = (watcher: Watcher): readonly (WatchStreams | undefined)[] =>
-      this.#targets.map(({ agent, options: { host, port } }) =>
-        agent instanceof https.Agent
-          ? new WatchStreams({
-              clock: gateway.clock,
-              host: host ?? '',
-              port: Number(port ?? 443),
-              tls: () => settings.tls,
-              connectionsMax: watchConnectionsMax[watcher],
-              waitsForCrowd: watcher === 'clients',
-              mayBeConsul,
-            })
-          : undefined,
-      );
-    this.#streams = { gateway: streamsOf('gateway'), clients: streamsOf('clients') };
+    this.#openStreams = (watcher, { agent, options: { host, port } }) =>
+      agent instanceof https.Agent
+        ? new WatchStreams({
+            clock: gateway.clock,
+            host: host ?? '',
+            port: Number(port ?? 443),
+            tls: () => settings.tls,
+            connectionsMax: watchConnectionsMax[watcher],
+            waitsForCrowd: watcher === 'clients',
+            mayBeConsul,
+          })
+        : undefined;
+    this.#streams = {
+      gateway: this.#targets.map((target) => this.#openStreams('gateway', target)),
+      clients: this.#targets.map((target) => this.#openStreams('clients', target)),
+    };
+    this.#hold = settings.awaitsRestart && new RestartHold(gateway.clock, () => this.#readSelf(), stopping);
     this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.clock.monoMs,
@@ -130,6 +136,7 @@ export class Transport {
 
   /** The HTTP/2 connections to the address in use. */
   streams(watcher: Watcher): WatchStreams | undefined {
+    this.#target(this.health.current);
     return this.#streams[watcher][this.health.current];
   }
 
@@ -141,6 +148,7 @@ export class Transport {
     blocksMs: number,
     signal: AbortSignal,
   ): Promise<WatchResponse> | undefined {
+    if (this.#hold?.over !== undefined) return undefined;
     const { basePath } = this.#target(this.health.current);
     const limitMs = blocksMs + blockSlackMs;
     const response = this.streams(watcher)?.send({ path: `${basePath}${path}`, headers, limitMs }, signal);
@@ -158,10 +166,40 @@ export class Transport {
     return this.#once(at, request, signal);
   }
 
+  send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
+    return this.#hold === undefined
+      ? this.#inTurn(request, signal, staysAtAddress)
+      : this.#overRestart(this.#hold, request, signal);
+  }
+
+  async #overRestart(hold: RestartHold, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
+    await hold.over;
+    const first = await this.#inTurn(request, signal, false);
+    if (first.kind === 'response' || !/^ECONN(REFUSED|RESET)$/.test(first.code)) return first;
+    const isHeld = this.#settings.awaitsRestart?.() === true && hold.begin();
+    if (!isHeld || !(first.unsent || isIdempotent(request))) return first;
+    await hold.over;
+    const second = await this.#inTurn(request, signal, false);
+    return second.kind === 'response' ? second : { ...second, unsent: first.unsent && second.unsent };
+  }
+
+  async #readSelf(): Promise<string> {
+    const headers = { 'X-Consul-Token': this.#settings.token };
+    const request = {
+      method: 'GET',
+      path: '/v1/agent/self',
+      headers,
+      body: undefined,
+      blocksMs: undefined,
+    } as const;
+    const sent = await this.#once(0, request, AbortSignal.timeout(2000));
+    return sent.kind === 'response' ? wholeBody(sent.response.stream, 2 ** 24).then(String, () => '') : '';
+  }
+
   /**
    * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read or a renewal.
    */
-  async send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
+  async #inTurn(request: UpstreamRequest, signal: AbortSignal, staysAtAddress: boolean): Promise<Sent> {
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
     const order = staysAtAddress ? [this.health.current] : this.health.order;
     // Consul may have closed a connection just now. So the first address is tried twice.
@@ -269,16 +307,23 @@ export class Transport {
     closeIdle(agent);
   }
 
-  /** After a reload new requests get new connections, and the old ones close as their requests end. */
+  /** After a reload or a move of Consul, new requests get new connections, and the old ones close as their requests end. */
   #target(at: number): Target {
     const target = this.#targets[at] as Target;
-    if (target.tls === this.#settings.tls) return target;
+    const address = this.#settings.addresses[at] as string;
+    if (target.tls === this.#settings.tls && target.address === address) return target;
     target.agent.maxFreeSockets = 0;
     closeIdle(target.agent);
-    return (this.#targets[at] = targetOf(this.#settings.addresses[at] as string, this.#settings));
+    const next = (this.#targets[at] = targetOf(address, this.#settings));
+    for (const watcher of address === target.address ? [] : (['gateway', 'clients'] as const)) {
+      this.#streams[watcher][at]?.reset();
+      this.#streams[watcher][at] = this.#openStreams(watcher, next);
+    }
+    return next;
   }
 
   #answered(at: number): void {
+    this.#hold?.responded();
     if (this.#trouble === undefined) return;
     this.#gateway.log.info({ address: this.#targets[at]?.shown }, 'Consul responds again');
     this.#trouble = undefined;
@@ -360,6 +405,7 @@ function targetOf(address: string, settings: SourceSettings): Target {
   };
   const basePath = pathname.replace(/\/$/, '');
   return {
+    address,
     options,
     request: isTls ? https.request : http.request,
     basePath,

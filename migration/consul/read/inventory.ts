@@ -104,7 +104,7 @@ export async function readMemberNames(consul: Consul): Promise<Reading<ReadonlyS
 }
 
 /** `unread`: why some sorts are missing. `unanswered`: one of these reasons that may pass. */
-export async function readMesh(consul: Consul): Promise<{
+export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   readonly found: readonly MeshParts[];
   readonly unread: readonly string[];
   readonly unanswered?: string | undefined;
@@ -169,13 +169,13 @@ export async function readAclPrimary(consul: Consul, datacenter: string): Promis
   return ok(status.value?.['Enabled'] === true ? stringOf(status.value, 'SourceDatacenter') : '');
 }
 
-async function readList(consul: Consul, path: string): Promise<Reading<readonly JsonObject[]>> {
+async function readList(consul: Pick<Consul, 'ask'>, path: string): Promise<Reading<readonly JsonObject[]>> {
   const body = await read(consul, path);
   return body.ok ? decodeInSlices(body.value, decodeObjects) : body;
 }
 
 /** A feature that this Consul does not have is an empty list. */
-async function read(consul: Consul, path: string): Promise<Reading<Buffer>> {
+async function read(consul: Pick<Consul, 'ask'>, path: string): Promise<Reading<Buffer>> {
   const answer = await consul.ask({ method: 'GET', path });
   // Without the name of a node, which not every operator may read.
   const endpoint = path.split('/', 4).join('/');

@@ -62,7 +62,7 @@ export function hostDifferences(
 }
 
 /** What to know before these values are pasted, in sentences. */
-function cautionsOf(departures: readonly Departure[]): readonly string[] {
+export function cautionsOf(departures: readonly Departure[]): readonly string[] {
   return departures.flatMap(({ key, value }) =>
     value.includes('= "hidden"')
       ? `Consul shows some values of ${key} as "hidden": copy those from its files`

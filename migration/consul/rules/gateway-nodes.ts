@@ -1,10 +1,13 @@
 import { hasOwnName, isAttachedNode, isKeptNode } from '../../../src/state/catalog/attached-nodes.ts';
-import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { getNode, getService, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
 import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
+import { serverServiceId, sharedNodeMeta } from '../../../compat/agent/own-catalog-entries.ts';
+import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
-// under a node named `grapevine-<name>`. A host that was swapped with -keep-node, and a new host, have their own name there.
+// under a node named `grapevine-<name>`. A swapped server, a host that was swapped with -keep-node, and a new host, have their
+// own name there.
 
 /** The check that stands for `serfHealth` on such a node at Consul. A kept node has both. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
@@ -42,9 +45,25 @@ export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefin
   );
 }
 
+/** Whether the node is that of a swapped server. Consul's agent there keeps it at Consul, so it is never exported. */
+export function isSharedNode(view: RowView, nodeName: string): boolean {
+  const row = getService(view, nodeName, serverServiceId);
+  return (
+    row !== undefined &&
+    isGatewayVersion(row) &&
+    serviceValue(row).meta?.[sharedNodeMeta] !== undefined &&
+    !isAttachedNode(view, nodeName)
+  );
+}
+
+/** Whether a gateway or light agent has a node at Consul that is a member of Consul's gossip, and so has `serfHealth`. */
+export function isConsulMember(view: RowView, nodeName: string): boolean {
+  return isKeptNode(view, nodeName) || isSharedNode(view, nodeName);
+}
+
 /** Whether Consul knows a gateway or light agent as `grapevine-NAME`. */
 export function isPrefixed(view: RowView, nodeName: string): boolean {
-  return !isKeptNode(view, nodeName) && !hasOwnName(view, nodeName);
+  return !isConsulMember(view, nodeName) && !hasOwnName(view, nodeName);
 }
 
 /** The name at Consul of a gateway or light agent. */
@@ -60,7 +79,7 @@ export function ownerAtConsul(
 ): string | undefined {
   // A Consul agent may have taken a new host's name, so only the gateways' check tells whose session it is.
   const isNew = hasOwnName(fleet.view, node) && checks.includes(gatewayHealthCheck);
-  return node.startsWith(gatewayNodePrefix) || isKeptNode(fleet.view, node) || isNew
+  return node.startsWith(gatewayNodePrefix) || isConsulMember(fleet.view, node) || isNew
     ? ownNodeName(node, fleet)
     : undefined;
 }

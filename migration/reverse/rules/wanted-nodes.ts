@@ -1,5 +1,5 @@
 import { gatewayNodeMeta, gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
-import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
+import { gatewayHealthCheck, isSharedNode } from '../../consul/rules/gateway-nodes.ts';
 import { renderCheck, renderNodeService } from '../../../compat/wire/catalog-json.ts';
 import { isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { forEach, type Steps } from '../../../src/kernel/steps.ts';
@@ -60,7 +60,7 @@ export function gatewayNode(
   view: ReadView,
   { nodeName, alive }: { readonly nodeName: string; readonly alive: boolean },
 ): WantedNode | undefined {
-  return exportedNode(view, nodeName, alive, 'prefixed');
+  return isSharedNode(view, nodeName) ? undefined : exportedNode(view, nodeName, alive, 'prefixed');
 }
 
 function exportedNode(

@@ -1,0 +1,195 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { z } from 'zod';
+import { shellWord } from '../../compat/text/format.ts';
+import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
+import { findConsulProcess } from '../../migration/swap/consul-process.ts';
+import { blocks, note, type Finding } from '../../migration/swap/findings.ts';
+import { isListening } from '../../migration/swap/running-agent.ts';
+import type { Api } from '../../migration/swap/server/api.ts';
+import { idleMs, type Place } from '../../migration/swap/server/client-ports.ts';
+import { hasUnits, inspectUnits, restartConsul } from '../../migration/swap/server/consul-units.ts';
+import {
+  fleetProblem,
+  quorumProblem,
+  readStatus,
+  turnProblem,
+  undoFindings,
+} from '../../migration/swap/server/fleet-findings.ts';
+import { apiOf, inspectServer, restartFindings } from '../../migration/swap/server/inspect-server.ts';
+import { behindHcl, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
+import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
+import { reconnectText } from '../../migration/swap/swap-order.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
+
+export interface MoveOptions {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+  readonly undo?: boolean;
+  readonly timeoutMs: number;
+}
+
+/** How long the command waits for the gateways to join, and for the server before this one to be healthy. */
+const turnMsMax = 30_000;
+
+/**
+ * `swap -take-ports`, and `swap -undo` on a server. It records the move and has Consul restarted; the gateway does the rest
+ * (migration/swap/server/client-ports.ts). It can be repeated after a crash at any point. Returns the exit code.
+ */
+export async function movePorts(files: ServerFiles, settings: object, options: MoveOptions): Promise<number> {
+  const { undo = false, force = false } = options;
+  const record = new SwapRecord(files.gateway);
+  const before = record.read();
+  if (before === undefined || (undo && before === 'joined'))
+    return undo
+      ? done('Consul has the client ports of this server: there is nothing to undo.')
+      : refusal(
+          'no gateway has joined on this server: run "sudo systemctl start grapevine-agent" on every server first',
+        );
+  if (!followsConsul(before))
+    return undo
+      ? refusal("the migration is finished, and Consul's data is outdated")
+      : done('This server is swapped already.');
+
+  const place = await findConsul(files);
+  const goal = undo ? 'front' : 'behind';
+  // A Consul that is down, or has moved already, is not ended.
+  const consul = place === undefined || place === goal ? undefined : apiOf(files, place);
+  if (place === undefined && before === 'joined')
+    return refusal(`Consul does not listen at ${urlOf(files.front)}: start it first`);
+  if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
+  if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
+
+  if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
+  if (consul !== undefined) {
+    const problem = await obstacle(files, consul, undo);
+    if (problem !== undefined) {
+      record.write(before);
+      return refusal(problem);
+    }
+    await handOverLeadership(consul);
+    await delay(2 * idleMs);
+  }
+  if (hasUnits()) await restartConsul(undo ? undefined : behindHcl(files));
+  else if (place !== goal) return done(byHandText(files, undo));
+  await untilMoved(files, goal, options.timeoutMs, !undo && place === 'front');
+  return done(
+    undo
+      ? undoneText
+      : `${files.gateway.nodeName} is swapped. Consul listens behind the gateway, at ${urlOf(files.behind)}.`,
+  );
+}
+
+const undoneText =
+  'Consul has the client ports again. The gateway stays in its group, and "sudo grapevine swap -take-ports" swaps this server again.\n' +
+  'To end the migration, undo all servers, and then run "sudo systemctl disable --now grapevine-agent" on each.';
+
+async function findConsul(files: ServerFiles): Promise<Place | undefined> {
+  // Only a gateway has this endpoint.
+  const answer = await apiOf(files, 'front', '').ask({ method: 'GET', path: '/v1/grapevine/ready' });
+  if (answer.kind === 'answer' && answer.status === 404) return 'front';
+  return (await isListening(files.behind)) ? 'behind' : undefined;
+}
+
+/** `consul`: undefined if it need not be ended. */
+async function inspectMove(
+  files: ServerFiles,
+  settings: object,
+  consul: Api | undefined,
+  { undo = false, timeoutMs }: MoveOptions,
+): Promise<readonly Finding[]> {
+  const units = hasUnits() ? await inspectUnits() : { findings: [], bound: [] };
+  const ofUndo = undo
+    ? undoFindings(await readStatus(apiOf(files, 'gateway')).catch(() => undefined), files.gateway.nodeName)
+    : [];
+  if (consul === undefined) return [...units.findings, ...ofUndo];
+  const problem = await lasting(() => obstacle(files, consul, undo), Math.min(timeoutMs, turnMsMax));
+  return [
+    ...units.findings,
+    ...(undo ? ofUndo : (await inspectServer(files, settings)).findings),
+    ...(problem === undefined ? [] : [blocks(problem)]),
+    ...(await restartFindings(files, consul, units.bound)),
+    note(reconnectText),
+  ];
+}
+
+/** Why Consul must not be restarted here now. An undo must work without the gateways. */
+async function obstacle(files: ServerFiles, consul: Api, isUndo: boolean): Promise<string | undefined> {
+  const gateway = apiOf(files, 'gateway');
+  const ofGateways = isUndo
+    ? await readStatus(gateway).then(
+        (status) => turnProblem(status, files.gateway.nodeName),
+        () => undefined,
+      )
+    : await fleetProblem(files, gateway);
+  return ofGateways ?? quorumProblem(consul);
+}
+
+const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
+
+async function handOverLeadership(consul: Api): Promise<void> {
+  if ((await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader !== 'true') return;
+  const answer = await consul.ask({ method: 'POST', path: '/v1/operator/raft/transfer-leader' });
+  say(
+    answer.kind === 'answer' && answer.status === 200
+      ? "This server has handed Consul's leadership to another one."
+      : 'Warning: this server leads Consul, and cannot hand that over. Writes wait for an election, for about 10 s.',
+  );
+}
+
+/** Resolves when Consul is a healthy voter at its new place. `returns`: if it does not start, it gets its ports back. */
+async function untilMoved(
+  files: ServerFiles,
+  goal: Place,
+  timeoutMs: number,
+  returns: boolean,
+): Promise<void> {
+  const record = new SwapRecord(files.gateway);
+  const unit = goal === 'behind' ? 'grapevine-consul' : 'consul';
+  const absent = await lasting(
+    async () => ((await findConsul(files)) === goal ? undefined : 'Consul does not listen yet'),
+    timeoutMs,
+  );
+  if (absent !== undefined) {
+    if (returns) {
+      record.write('to-consul');
+      await restartConsul(undefined);
+    }
+    throw new StartupError(
+      `Consul did not start, and "journalctl -u ${unit}" says why${returns ? '. The swap was undone' : ''}`,
+    );
+  }
+  // The gateway may be down.
+  if (goal === 'front') record.write('joined');
+  const settled: SwapState = goal === 'front' ? 'joined' : 'swapped';
+  const problem = await lasting(
+    async () =>
+      record.read() === settled ? quorumProblem(apiOf(files, goal)) : 'the gateway has not opened the ports',
+    timeoutMs,
+  );
+  if (problem !== undefined)
+    throw new StartupError(
+      `${problem}: see "journalctl -u ${unit} -u grapevine-agent", and repeat this command`,
+    );
+}
+
+function byHandText(files: ServerFiles, isUndo: boolean): string {
+  const found = findConsulProcess(files.consul);
+  return [
+    `The gateway is ready. Change the command that starts Consul, so that it ${isUndo ? 'no longer ends' : 'ends'} with this flag:`,
+    `  ${shellWord(`-hcl=${behindHcl(files)}`)}`,
+    'Then end Consul by this signal, with which it stays a voter, and start it again at once:',
+    `  kill -KILL ${found.ok ? found.value.pid : 'PID'}`,
+    'Run this command again afterwards. It waits until this server is healthy.',
+  ].join('\n');
+}
+
+/** Returns the problem if there still is one after that time. Each that lasts for some seconds is printed. */
+async function lasting(look: () => Promise<string | undefined>, waitMs: number): Promise<string | undefined> {
+  const startMs = performance.now();
+  for (let said = ''; ; await delay(idleMs)) {
+    const problem = await look();
+    if (problem === undefined || performance.now() - startMs > waitMs) return problem;
+    if (problem !== said && performance.now() - startMs > 3000) say(`Waiting: ${(said = problem)}`);
+  }
+}

@@ -1,0 +1,138 @@
+import { existsSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { agentTokenNames } from '../../compat/acl/agent-tokens.ts';
+import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
+import { AgentFileFollower } from '../../migration/swap/agent-file-follower.ts';
+import type { Results } from '../../migration/swap/host.ts';
+import { isListening } from '../../migration/swap/running-agent.ts';
+import { ClientPorts } from '../../migration/swap/server/client-ports.ts';
+import { persistedTokens } from '../../migration/swap/server/inspect-server.ts';
+import { socketOf, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
+import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
+import { systemClock } from '../../src/io/host/clock.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
+import type { Logger } from '../../src/kernel/logger.ts';
+import { Task } from '../../src/kernel/task.ts';
+import type { ServerHooks, ServerParts } from '../gateway/server-hooks.ts';
+
+const followMs = 1000;
+
+/** What a gateway does on the machine of a Consul server: it shares the ports with Consul, and follows Consul's agent. */
+export class ServerGateway implements ServerHooks {
+  readonly machine: ServerHooks['machine'];
+  readonly #files: ServerFiles;
+  readonly #record: SwapRecord;
+  readonly #ports: ClientPorts;
+  readonly #tasks: readonly Task[];
+  readonly #results: Results;
+  readonly #log: Logger;
+  #started: (ServerParts & { readonly follower: AgentFileFollower }) | undefined;
+  #isConsulOff = false;
+
+  /** `results`: those of Consul's checks, at the first start. */
+  constructor(files: ServerFiles, results: Results, log: Logger) {
+    this.#files = files;
+    this.#results = results;
+    this.#log = log;
+    this.machine = { hostname: hostname(), address: files.gateway.advertiseAddr };
+    this.#record = new SwapRecord(files.gateway);
+    this.#ports = new ClientPorts({
+      record: this.#record,
+      isListening: (place) => isListening(files[place]),
+      open: () => must(this.#started).openPorts(),
+      close: () =>
+        must(this.#started)
+          .closePorts()
+          .then(() => this.#openSocket()),
+      onMoved: () => void must(this.#started).reload(),
+      monoMs: systemClock.monoMs,
+      log,
+    });
+    this.#tasks = [
+      this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
+      this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
+    ];
+  }
+
+  get state(): SwapState {
+    return this.#record.read() ?? 'joined';
+  }
+
+  get consulAddress(): string {
+    // Only the gateway's user could listen at that path.
+    if (this.#isConsulOff) return `unix://${socketOf(this.#files)}.consul-is-off`;
+    return urlOf(this.#files[this.#ports.consulIs]);
+  }
+
+  async start(parts: ServerParts): Promise<void> {
+    const { dataDir } = this.#files.consul;
+    const follower = new AgentFileFollower(() => ({ ...parts.config(), dataDir }), parts.local);
+    this.#started = { ...parts, follower };
+    if (this.#record.read() === undefined) {
+      await follower.begin(this.#results);
+      this.#record.write('joined');
+    }
+    await this.#openSocket();
+    await this.#ports.look();
+    for (const task of this.#tasks) task.start();
+    if (this.state === 'joined')
+      this.#log.info(
+        {},
+        'Consul has the client ports. When all servers have joined, run "grapevine swap -take-ports" on one at a time',
+      );
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#tasks.map((task) => task.stop()));
+  }
+
+  registered(): ReturnType<ServerHooks['registered']> {
+    const { local } = must(this.#started);
+    return { services: [...local.services().keys()], checks: [...local.checks().keys()] };
+  }
+
+  changing<T>(change: () => Promise<T>): Promise<T> {
+    return must(this.#started).follower.without(change);
+  }
+
+  advance(state: 'final' | 'consul-off'): void {
+    this.#isConsulOff = state === 'consul-off';
+    this.#record.write(state);
+    this.#log.info(
+      {},
+      this.#isConsulOff ? 'Consul is off on this machine' : "the gateway no longer follows Consul's agent",
+    );
+    // Also when Consul is off: the last runs of its own watches had outdated data.
+    this.#started?.restartWatches();
+  }
+
+  async #openSocket(): Promise<void> {
+    await must(this.#started).listenAt(socketOf(this.#files));
+  }
+
+  async #follow(): Promise<number> {
+    if (!followsConsul(this.state)) return Infinity;
+    const { follower, tokens } = must(this.#started);
+    const raft = join(this.#files.consul.dataDir ?? '', 'raft');
+    if (!existsSync(raft)) throw new Error(`${raft} is missing, so the gateway keeps what it has`);
+    const persisted = persistedTokens(this.#files);
+    for (const name of agentTokenNames)
+      if (!['', tokens.get(name)].includes(persisted.get(name))) tokens.set(name, persisted.get(name));
+    const left = await follower.follow();
+    if (left.length > 0) throw new Error(left.map(({ id, file, why }) => `${id || file}: ${why}`).join('; '));
+    return followMs;
+  }
+
+  /** Logs each failure once. */
+  #task(work: () => Promise<number>, failure: string): Task {
+    let logged = '';
+    const round = (): Promise<number> =>
+      work().catch((error: unknown) => {
+        if (logged !== errorText(error)) this.#log.warn({ why: (logged = errorText(error)) }, failure);
+        return followMs;
+      });
+    return new Task(systemClock, { round, retryMs: followMs });
+  }
+}

@@ -1,0 +1,105 @@
+import { join, relative, resolve } from 'node:path';
+import type { AgentConfig, Listener } from '../../../compat/config/agent-config.ts';
+import { inNetworks } from '../../../compat/config/ip-address.ts';
+import { blocks, loses, note, type Finding } from '../findings.ts';
+import { textOf } from '../processes.ts';
+import type { ServerFiles } from './server-files.ts';
+
+// After the swap of a server nobody may do more than before, and hosts must be able to attach.
+
+/** What is wrong with the gateway's own file. */
+export function ownFileFindings({ consul, gateway }: ServerFiles): readonly Finding[] {
+  const key = gateway.gossip.encryptKey;
+  const consulKeys = `${consul.gossip.encryptKey} ${textOf(join(consul.dataDir ?? '', 'serf/local.keyring'))}`;
+  const isInside = !relative(consul.dataDir ?? '', gateway.dataDir ?? '').startsWith('..');
+  const given = new Set(gateway.loadOptions.paths.map((path) => resolve(path)));
+  const misplaced = gateway.sources.filter(
+    (file) => !consul.sources.includes(file) && !given.has(resolve(file)),
+  );
+  return [
+    key === undefined &&
+      blocks(
+        `this is one of Consul's servers, and its gateway has no file with a gossip key: "grapevine migrate init" writes it`,
+      ),
+    key !== undefined &&
+      consulKeys.includes(key) &&
+      blocks(
+        `the gateway has Consul's gossip key, with which any host could join and read all data: use the key of "grapevine migrate init"`,
+      ),
+    isInside && blocks("the gateway's data_dir must be outside Consul's"),
+    ...misplaced.map((file) =>
+      blocks(`Consul would not start with ${file}: move it to /etc/grapevine-agent.hcl`),
+    ),
+  ].filter((each) => each !== false);
+}
+
+/** What the gateway's own file opens. `hasDefaultToken`: at the gateway. */
+export function openingFindings(
+  { consul, gateway }: ServerFiles,
+  hasDefaultToken: boolean,
+): readonly Finding[] {
+  const denies = ({ fleetAcl }: AgentConfig): boolean =>
+    fleetAcl.enabled && fleetAcl.defaultPolicy === 'deny';
+  const isGuarded = (config: AgentConfig): boolean =>
+    !isReached(config, config.httpListeners) && config.httpsTls.verifyIncoming;
+  const isUnguarded = consul.httpsListeners.length > 0 && isGuarded(consul) && !isGuarded(gateway);
+  const isExposed = !isReached(consul) && isReached(gateway);
+  if (isUnguarded && !denies(consul))
+    return [
+      blocks(
+        "the gateway's file lets clients in without a certificate, which needs ACLs that deny by default",
+      ),
+    ];
+  if (!isUnguarded && !isExposed) return [];
+  const opens = `the gateway's file opens this server's API to ${isExposed ? 'other machines' : 'clients without a certificate'}`;
+  if (hasDefaultToken)
+    return [loses(`${opens}, and their requests without a token get this server's default token`)];
+  return gateway.checks.enableScriptChecks && !denies(consul)
+    ? [loses(`${opens}, which can then run programs here because of enable_script_checks`)]
+    : [note(opens)];
+}
+
+/** Consul's agents use its RPC port. Light agents use the API. */
+export function attachFindings({ gateway }: ServerFiles): readonly Finding[] {
+  const { given, httpListeners, httpsListeners, httpsTls } = gateway;
+  const rpc = { ...given, ...given.tls?.defaults, ...given.tls?.internal_rpc };
+  const needsTls = rpc.verify_outgoing === true || rpc.verify_server_hostname === true;
+  const cannot = "hosts could not attach to this server. Add this to the gateway's file on all servers";
+  if (!needsTls && isReached(gateway, httpListeners)) return [];
+  if (!isReached(gateway, httpsListeners)) {
+    const port = gateway.ports.https > 0 ? '' : 'ports { https = 8501 } ';
+    const keys =
+      needsTls || httpsListeners.length > 0
+        ? `${port}addresses { https = "0.0.0.0" }`
+        : 'addresses { http = "0.0.0.0" }';
+    return [blocks(`${cannot}: ${keys}`)];
+  }
+  if (!httpsTls.verifyIncoming || given.auto_encrypt?.allow_tls !== true) return [];
+  return [
+    loses(
+      `a light agent gets no certificate by auto_encrypt, so ${cannot}: tls { https { verify_incoming = false } }. Or give each host a certificate ("grapevine tls cert create -client")`,
+    ),
+  ];
+}
+
+/** The gateway's writes come from this machine. */
+export function writeFindings({ consul, front }: ServerFiles): readonly Finding[] {
+  const allowed = consul.http.allowWriteHttpFrom;
+  const from = new Set(['127.0.0.1', ...(inNetworks(front.host, ['127.0.0.0/8']) ? [] : [front.host])]);
+  return [...from]
+    .filter((address) => allowed.length > 0 && !inNetworks(address, allowed))
+    .map((address) =>
+      blocks(
+        `Consul would refuse the gateway's writes: add ${address} to http_config.allow_write_http_from, and restart Consul`,
+      ),
+    );
+}
+
+/** Whether other machines reach one of the listeners at the server's address. */
+function isReached(
+  config: AgentConfig,
+  listeners: readonly Listener[] = [...config.httpListeners, ...config.httpsListeners],
+): boolean {
+  const reached = new Set(['0.0.0.0', '::', config.advertiseAddr, config.bindAddr]);
+  return listeners.some((each) => each.kind === 'tcp' && reached.has(each.host));
+}

@@ -1,0 +1,45 @@
+import type { z } from 'zod';
+import type { ClientFlags } from '../../../compat/client/client-flags.ts';
+import { openClient, type GatewayClient } from '../../../compat/client/http-client.ts';
+import { StartupError } from '../../../src/kernel/startup-error.ts';
+import type { Consul } from '../../consul/consul.ts';
+
+const answerMsMax = 15_000;
+
+/** Consul or a gateway, as `migrate init` and the swap of a server ask them. */
+export class Api implements Pick<Consul, 'ask'> {
+  readonly #client: GatewayClient;
+
+  /** @throws StartupError if the flags cannot be used */
+  constructor(flags: ClientFlags, env: NodeJS.ProcessEnv = {}) {
+    const client = openClient(flags, env);
+    if (!client.ok) throw new StartupError(client.error);
+    this.#client = client.value;
+  }
+
+  readonly ask: Consul['ask'] = async ({ method, path, body }) => {
+    const sent = typeof body === 'string' ? body : undefined;
+    const answer = await this.#client.request(method, path, sent, AbortSignal.timeout(answerMsMax));
+    if (!answer.ok) return { kind: 'unknown', why: answer.error };
+    return { kind: 'answer', ...answer.value, header: (name) => answer.value.headers[name]?.toString() };
+  };
+
+  /** A GET, or with `content` a PUT. @throws StartupError */
+  async json<T>(path: string, form: Pick<z.ZodType<T>, 'parse'>, content?: object): Promise<T> {
+    const answer = await this.ask(
+      content === undefined
+        ? { method: 'GET', path }
+        : { method: 'PUT', path, body: JSON.stringify(content) },
+    );
+    if (answer.kind !== 'answer') throw new StartupError(answer.why);
+    const [where, text] = [this.#client.target.shown + path, answer.body.toString()];
+    if (answer.status !== 200)
+      throw new StartupError(`${where} responds ${answer.status} ${text.slice(0, 300).trim()}`);
+    try {
+      return form.parse(JSON.parse(text));
+    } catch {
+      // The body may hold secrets, and is not shown.
+      throw new StartupError(`${where} does not respond as Consul does`);
+    }
+  }
+}

@@ -1,0 +1,197 @@
+import { z } from 'zod';
+import { AgentTokens, agentTokens } from '../../../compat/acl/agent-tokens.ts';
+import { duration } from '../../../compat/text/format.ts';
+import { nsPerMs } from '../../../compat/wire/go-duration.ts';
+import { readConsulFiles } from '../consul-files.ts';
+import { findConsulProcess, supervisionOf } from '../consul-process.ts';
+import {
+  blocks,
+  checkFindings,
+  identityFindings,
+  loses,
+  note,
+  runningFindings,
+  unmovableFindings,
+  type Finding,
+} from '../findings.ts';
+import { hostRegistrations, probeOnce, type Results } from '../host.ts';
+import { nodeIdOf, userFindings } from '../inspect.ts';
+import { differenceFindings } from '../inspect-settings.ts';
+import { textOf } from '../processes.ts';
+import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../running-agent.ts';
+import { attachFindings, openingFindings, writeFindings } from './access-findings.ts';
+import { Api } from './api.ts';
+import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
+import { readSite } from './site.ts';
+
+// What speaks against the two rounds of a server's swap. Nothing here changes anything.
+
+/** With the gateway's token and certificates, so that a success proves them. */
+export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway', given?: string): Api {
+  const {
+    token: own,
+    tokenFile,
+    caFile,
+    certFile,
+    keyFile,
+    tlsServerName,
+    tlsSkipVerify,
+  } = files.gateway.migration;
+  const token = given ?? (tokenFile === undefined ? own : textOf(tokenFile).trim());
+  if (place === 'gateway') return new Api({ httpAddr: `unix://${socketOf(files)}`, token });
+  const tls = {
+    CONSUL_CACERT: caFile,
+    CONSUL_CLIENT_CERT: certFile,
+    CONSUL_CLIENT_KEY: keyFile,
+    CONSUL_TLS_SERVER_NAME: tlsServerName,
+    CONSUL_HTTP_SSL_VERIFY: String(!tlsSkipVerify),
+  };
+  return new Api({ httpAddr: urlOf(files[place]), token }, tls);
+}
+
+/** For both rounds, while Consul has the ports. `settings`: the `DebugConfig` that Consul's files give. */
+export async function inspectServer(
+  files: ServerFiles,
+  settings: object,
+): Promise<{ readonly findings: readonly Finding[]; readonly results: Results }> {
+  const { consul, gateway, behind } = files;
+  const api = apiOf(files, 'front');
+  const self = await api.json('/v1/agent/self', selfForm);
+  const site = await readSite(api);
+  const stored = readConsulFiles(consul);
+  const host = hostRegistrations(consul, stored);
+  const running = {
+    services: await api.json('/v1/agent/services', servicesForm),
+    results: resultsOf(await api.json('/v1/agent/checks', checksForm)),
+  };
+  const expected = gateway.bootstrap ? 1 : gateway.bootstrapExpect;
+  const findings = [
+    ...identityFindings({ ...consul, server: true }, nodeIdOf(consul), self),
+    ...site.findings,
+    expected !== site.servers.length &&
+      blocks(
+        `Consul has ${site.servers.length} servers, and the gateway's file has bootstrap_expect = ${expected}: write it again with "grapevine migrate init"`,
+      ),
+    gateway.nodeName !== consul.nodeName &&
+      blocks("the gateway must have the name of Consul's server: remove node_name from its file"),
+    (await isListening(behind)) &&
+      blocks(`${urlOf(behind)} is in use, and Consul needs it behind the gateway`),
+    ...(await processFindings(files)),
+    ...writeFindings(files),
+    ...(site.hosts.length > 0 ? attachFindings(files) : []),
+    ...(await tokenFindings(files)),
+    ...differenceFindings(consul, self.DebugConfig, settings),
+    ...unmovableFindings(stored, host),
+    ...runningFindings(self, running, host, stored),
+  ].filter((each) => each !== false);
+  return { findings, results: running.results };
+}
+
+/** For the first round only. It runs each check once, so it must not run as root. */
+export async function joinFindings(
+  { consul, gateway }: ServerFiles,
+  results: Results,
+): Promise<readonly Finding[]> {
+  const taken: Finding[] = [];
+  for (const [key, port] of Object.entries({
+    serf_lan: gateway.ports.serfLan,
+    serf_wan: gateway.ports.serfWan,
+  }))
+    if (port > 0 && (await isListening({ host: gateway.advertiseAddr, port })))
+      taken.push(
+        blocks(`the gateway's gossip port ${port} is in use: set ports.${key} and retry_join in its file`),
+      );
+  const ofUser = userFindings(consul);
+  if (ofUser.length > 0) return [...taken, ...ofUser];
+  const { checks } = hostRegistrations(consul, readConsulFiles(consul));
+  const hasScripts = checks.some(({ definition }) => definition.args.length > 0);
+  return [
+    ...taken,
+    ...checkFindings(results, await probeOnce(consul, checks)),
+    ...(hasScripts
+      ? [note('Consul and the gateway both run the checks of this server, so its scripts run twice as often')]
+      : []),
+  ];
+}
+
+const sessionsForm = z.array(
+  z.object({
+    Name: z.string(),
+    NodeChecks: z.array(z.string()).nullish(),
+    ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
+  }),
+);
+
+/** What a restart of Consul costs. It forgets the results of all checks but TTLs. */
+export async function restartFindings(
+  { consul, gateway }: ServerFiles,
+  api: Api,
+  bound: readonly string[],
+): Promise<readonly Finding[]> {
+  const probes = hostRegistrations(consul, readConsulFiles(consul))
+    .checks.filter(({ definition, maintenance, source }) => {
+      const startsPassing = source === 'config' && definition.status === 'passing';
+      return !maintenance && definition.ttlNs === 0 && !startsPassing;
+    })
+    .map(({ definition }) => definition);
+  const sessions = await api.json(`/v1/session/node/${encodeURIComponent(consul.nodeName)}`, sessionsForm);
+  const ending = sessions.flatMap(({ Name, NodeChecks, ServiceChecks }) => {
+    const ids = [...(NodeChecks ?? []), ...(ServiceChecks ?? []).map(({ ID }) => ID)];
+    const probe = probes.find(({ checkId }) => ids.includes(checkId));
+    return probe === undefined
+      ? []
+      : loses(
+          `session ${JSON.stringify(Name)} ends with its locks, because it depends on check ${JSON.stringify(probe.checkId)}: make a switchover first`,
+        );
+  });
+  const longestMs = Math.max(0, ...probes.map(({ intervalNs }) => intervalNs / nsPerMs));
+  const hasSessions = sessions.some(({ Name }) => !Name.startsWith('grapevine'));
+  return [
+    ...ending,
+    gateway.bootstrap &&
+      loses("this is Consul's only server, so the whole datacenter has no leader for about 10 s"),
+    bound.length > 0 &&
+      (hasSessions ? loses : note)(
+        `${bound.join(', ')} restart with Consul (BindsTo=), and give up their locks`,
+      ),
+    probes.length > 0 &&
+      note(
+        `as after any restart of Consul, these checks are critical until they run, for up to ${duration(longestMs)}: ${probes.map(({ checkId }) => checkId).join(', ')}`,
+      ),
+  ].filter((each) => each !== false);
+}
+
+async function processFindings({ consul }: ServerFiles): Promise<readonly Finding[]> {
+  const found = findConsulProcess(consul);
+  if (!found.ok) return [blocks(found.error)];
+  const { restarter } = await supervisionOf(found.value.pid);
+  return restarter === 'its container runtime'
+    ? [blocks('Consul runs in a container, which needs separate gateways')]
+    : [];
+}
+
+/** Tokens that were set by API and not persisted would be lost at Consul's restart too. */
+async function tokenFindings(files: ServerFiles): Promise<readonly Finding[]> {
+  const { consul, gateway } = files;
+  const tokens = agentTokens(consul);
+  const isKept = (persistedTokens(files).get('default') || gateway.acl.defaultToken) !== '';
+  const opening = openingFindings(files, consul.fleetAcl.enabled && isKept);
+  if (!consul.fleetAcl.enabled) return opening;
+  const { SecretID } = await apiOf(files, 'front', '')
+    .json('/v1/acl/token/self', z.object({ SecretID: z.string() }))
+    .catch(() => ({ SecretID: 'anonymous' }));
+  const remedy = `Put it into acl.tokens in Consul's files`;
+  return [
+    ...opening,
+    !['anonymous', tokens.get('default')].includes(SecretID) &&
+      loses(`Consul has a default token that was set by API, and that its restart would lose. ${remedy}`),
+    !consul.fleetAcl.persistsTokens &&
+      note(
+        `Consul's restart loses any other token from "consul acl set-agent-token", such as that for DNS. ${remedy}`,
+      ),
+  ].filter((each) => each !== false);
+}
+
+export function persistedTokens({ consul }: ServerFiles): AgentTokens {
+  return new AgentTokens({}, consul.fleetAcl.persistsTokens ? consul.dataDir : undefined);
+}

@@ -1,0 +1,40 @@
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
+import { replaceFile } from '../../../src/io/host/replace-file.ts';
+import { swapStates, type SwapState } from '../../ports/swapped-server.ts';
+import { textOf } from '../processes.ts';
+
+/** The state of a server's swap, in the gateway's data directory. A command asks for a move there, and the gateway completes it. */
+export class SwapRecord {
+  readonly #directory: string;
+  readonly #file: string;
+  #last: SwapState | undefined;
+
+  constructor({ dataDir = '' }: AgentConfig) {
+    this.#directory = dataDir;
+    this.#file = join(dataDir, 'swap-state');
+  }
+
+  /** Undefined: the gateway has never run. A read that fails, as for lack of file descriptors, changes nothing. */
+  read(): SwapState | undefined {
+    const text = textOf(this.#file).trim();
+    return (this.#last = swapStates.find((state) => state === text) ?? this.#last);
+  }
+
+  get ageMs(): number {
+    return Date.now() - (statSync(this.#file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+  }
+
+  /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */
+  write(state: SwapState): void {
+    const isRoot = process.geteuid?.() === 0;
+    if (isRoot) process.seteuid?.(statSync(this.#directory).uid);
+    try {
+      replaceFile(this.#file, `${state}\n`);
+      this.#last = state;
+    } finally {
+      if (isRoot) process.seteuid?.(0);
+    }
+  }
+}
