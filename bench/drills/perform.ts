@@ -35,10 +35,10 @@ function assignServer(host: Machine): void {
 }
 
 async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>> {
-  const prepare: FleetOptions['prepare'] = (machine, authority) => {
+  const prepare: FleetOptions['prepare'] = (machine, authority, servers) => {
     machines.push(machine);
     if (!machine.isServer && drill.phase === undefined) assignServer(machine);
-    drill.fleet?.prepare?.(machine, authority);
+    drill.fleet?.prepare?.(machine, authority, servers);
   };
   const options = { hosts: ['eu', 'eu', 'eu', 'us'], ...drill.fleet, site: network, prepare } as const;
   if (drill.phase === undefined) {

@@ -7,6 +7,7 @@ import { addSourceFlags } from './source-flags.ts';
 import { registerFinish } from './finish.ts';
 import { registerMigrateLive } from './live.ts';
 import { runOn } from './run-on.ts';
+import { registerInit } from './init.ts';
 
 export function registerMigrate(program: Command): void {
   const migrate = program
@@ -17,6 +18,7 @@ export function registerMigrate(program: Command): void {
         'live, prefix by prefix and with a rollback (docs/runbook.md). Send them to a gateway that has migration.source.',
     )
     .usage('<command> [flags]');
+  registerInit(migrate);
   registerCopy(migrate);
   registerCompare(migrate);
   registerAcl(migrate);

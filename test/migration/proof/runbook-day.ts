@@ -16,6 +16,7 @@ import { ConsulLock, DayClients } from './day-clients.ts';
 import { isPatient, patientConsulConfig, shortQueries } from '../../support/patience.ts';
 import { DayLeaders } from './day-leaders.ts';
 import { DayTasks } from './day-tasks.ts';
+import { filesOfInit } from '../../support/reference/init-files.ts';
 
 const lockKey = 'app/leader/.lock';
 
@@ -73,7 +74,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
           hostConfig: patientConsulConfig,
         }),
     });
-    fleet = await ReferenceFleet.start({ source: consul });
+    fleet = await ReferenceFleet.start({ source: consul, prepare: filesOfInit(consul) });
     if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
     const from = `-from=${must(consul.servers[0]).url}`;

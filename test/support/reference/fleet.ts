@@ -39,7 +39,7 @@ export interface FleetOptions {
   readonly hostConfig?: object;
   readonly site?: Site;
   /** Is called for each machine before its first start. */
-  readonly prepare?: (machine: Machine, authority: TestAuthority) => void;
+  readonly prepare?: (machine: Machine, authority: TestAuthority, servers: readonly Machine[]) => void;
   /** Runs in place of this tree's `grapevine`, such as an earlier release. */
   readonly program?: () => readonly string[];
 }
@@ -273,7 +273,7 @@ export class ReferenceFleet {
     machine.write('y-test.json', JSON.stringify((machine.isServer ? serverConfig : hostConfig) ?? {}));
     if (machine.isServer && this.#options.serversMax === 1)
       machine.write('y-lone.json', JSON.stringify({ bootstrap_expect: this.servers.length === 1 ? 1 : 0 }));
-    prepare?.(machine, this.#authority);
+    prepare?.(machine, this.#authority, this.servers);
     return machine.start([...(program?.() ?? this.#system.program()), 'agent', '-config-dir=.']);
   }
 

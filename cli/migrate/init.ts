@@ -1,0 +1,67 @@
+import { isIP } from 'node:net';
+import type { Command } from 'commander';
+import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
+import { CommandFailure, exitCodeOf, Misuse } from '../../compat/client/failure.ts';
+import { listFlag, textFlag } from '../../compat/client/flags.ts';
+import { terminalText } from '../../compat/text/format.ts';
+import type { Region } from '../../migration/init/separate.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
+
+export function registerInit(migrate: Command): void {
+  addClientFlags(
+    migrate
+      .command('init')
+      .summary("Write the gateways' files from a running Consul, and print the next commands")
+      .description(
+        'Send it to Consul, with a management token. It creates the migration token with its policy, and changes nothing else there.\n' +
+          "It overwrites no file, and can be repeated. Without -region the gateways take the place of Consul's servers.",
+      )
+      .addOption(
+        listFlag(
+          'region',
+          'name=addresses',
+          'For separate gateways: a region, with the IP addresses of 1, 3 or 5 new machines.',
+        ),
+      )
+      .addOption(textFlag('out', 'directory', 'Where the files go. Default: ./grapevine-files.')),
+  )
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ grapevine migrate init
+  $ grapevine migrate init -region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3
+
+Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 usage.`,
+    )
+    .action(async (flags: ClientFlags & { readonly region?: readonly string[]; readonly out?: string }) => {
+      process.exitCode = await exitCodeOf(async () => {
+        const options = {
+          ...flags,
+          directory: flags.out ?? 'grapevine-files',
+          regions: regionsOf(flags.region ?? []),
+        };
+        const { init } = await import('../../migration/init/init.ts');
+        await init(options, (line) => console.log(terminalText(line))).catch((error: unknown) => {
+          throw new CommandFailure(`Error: ${errorText(error)}`);
+        });
+      });
+    });
+}
+
+function regionsOf(given: readonly string[]): readonly Region[] {
+  const regions = given.map((text) => {
+    const [, name = '', list = ''] = /^([\w-]+)=(.*)$/.exec(text) ?? [];
+    const addresses = list.split(',').map((each) => each.trim());
+    if (![1, 3, 5].includes(addresses.length) || addresses.some((each) => isIP(each) === 0))
+      throw new Misuse(
+        `-region ${text}: give a name and 1, 3 or 5 IP addresses, as in eu=10.0.0.1,10.0.0.2,10.0.0.3`,
+      );
+    return { name, addresses };
+  });
+  const twice = regions
+    .flatMap(({ name, addresses }) => [name, ...addresses])
+    .find((each, at, all) => all.indexOf(each) < at);
+  if (twice !== undefined) throw new Misuse(`-region names ${twice} twice`);
+  return regions;
+}

@@ -1,0 +1,173 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { basename, dirname, join } from 'node:path';
+import { z } from 'zod';
+import type { ClientFlags } from '../../compat/client/client-flags.ts';
+import { joinHostPort } from '../../compat/config/ip-address.ts';
+import { plural, shellWord } from '../../compat/text/format.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
+import { Api } from '../swap/server/api.ts';
+import { readSite, type Site } from '../swap/server/site.ts';
+import { inPlace } from './in-place.ts';
+import { ensureMigrationToken } from './migration-token.ts';
+import { separate, type Region, type SeparateBasis } from './separate.ts';
+
+export interface InitOptions extends ClientFlags {
+  readonly directory: string;
+  /** Empty: in place. */
+  readonly regions: readonly Region[];
+}
+
+const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3';
+
+/** `migrate init`. It creates a token and its policy at Consul, overwrites no file, and prints no secret. @throws StartupError */
+export async function init(options: InitOptions, say: (line: string) => void): Promise<void> {
+  const { directory, regions } = options;
+  const consul = new Api(options, process.env);
+  const body = await consul.json('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
+  const self = agentSelfOf(JSON.stringify(body));
+  if (self === undefined) throw new StartupError('that address does not respond as an agent of Consul');
+  if ('grapevine' in body.Stats && !existsSync(join(directory, 'gossip.key')))
+    throw new StartupError(
+      'a gateway responds at that address, so the migration has begun. New files would have another gossip key',
+    );
+  const [site, datacenter] = [await readSite(consul), String(self.fields('Datacenter'))];
+  const against = site.findings.filter(({ level }) => level !== 'note').map(({ text }) => text);
+  say(
+    `Consul has ${plural(site.servers.length, 'server')} and ${plural(site.hosts.length, 'host')} in ${datacenter}.`,
+  );
+  if (against.length === 0)
+    say(
+      "It can be migrated in place: the gateways take the servers' machines, addresses and files, and no client changes.",
+    );
+  for (const text of against) say(`It cannot be migrated in place: ${text}.`);
+  if (against.length > 0 && regions.length === 0)
+    throw new StartupError(
+      `nothing was changed. For separate gateways, name the new machines of each region: ${regionExample}`,
+    );
+
+  const reached = regions.length === 0 ? undefined : await findSources(options, self, site);
+  const gossipKey = ensureGossipKey(directory);
+  const made =
+    self.fields('ACLsEnabled') === true
+      ? await ensureMigrationToken(consul, reached === undefined)
+      : undefined;
+  if (made !== undefined) say(made.line);
+  const basis = { site, datacenter, fields: self.fields, directory, gossipKey, token: made?.secret ?? '' };
+  const { files, steps } =
+    reached === undefined
+      ? inPlace(basis, connectionFlags(options))
+      : separate({
+          ...basis,
+          ...reached,
+          regions,
+          departures: self.departures,
+          abroad: otherGateways(directory, datacenter),
+        });
+  for (const [path, lines] of files) say(writeOnce(path, `${lines.join('\n')}\n`));
+  for (const caution of cautionsOf(reached ? self.departures : [])) say(`Warning: ${caution}.`);
+  if (against.some((text) => text.includes('federation')))
+    say(
+      'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
+    );
+  say('');
+  say('Install the package of Grapevine on every machine. Then:');
+  for (const [at, { text, commands }] of steps.entries())
+    for (const line of ['', `${at + 1}. ${text}`, ...commands.map((command) => `  ${command}`)]) say(line);
+}
+
+/** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */
+async function findSources(
+  options: InitOptions,
+  self: AgentSelf,
+  site: Site,
+): Promise<Pick<SeparateBasis, 'sources' | 'serverName'>> {
+  if (!self.isServer)
+    throw new StartupError(
+      `the gateways need the settings of a server: point -http-addr at one, such as ${site.servers[0]?.address}`,
+    );
+  const used = [...site.servers, ...site.hosts].find(({ address }) =>
+    options.regions.some(({ addresses }) => addresses.includes(address)),
+  );
+  if (used !== undefined)
+    throw new StartupError(
+      `Consul runs on ${used.address}, and a separate gateway needs a machine of its own`,
+    );
+  const [scheme, port] = apiPortsOf(self.fields).at(-1)?.split(':') ?? [];
+  if (scheme === undefined)
+    throw new StartupError(
+      "Consul's servers offer their API to no other machine: add their own addresses to client_addr, and restart them",
+    );
+  const sources = site.servers
+    .map(({ address }) => `${scheme}://${joinHostPort(address, Number(port))}`)
+    .toSorted();
+  if (scheme === 'http') return { sources, serverName: undefined };
+  const usual = `server.${String(self.fields('Datacenter'))}.${String(self.fields('DNSDomain'))}`.replace(
+    /\.$/,
+    '',
+  );
+  const { tlsServerName = process.env['CONSUL_TLS_SERVER_NAME'], tokenFile: _, ...flags } = options;
+  for (const serverName of new Set([usual, tlsServerName, undefined])) {
+    const env = { ...process.env, CONSUL_TLS_SERVER_NAME: serverName, CONSUL_HTTP_TOKEN_FILE: '' };
+    const server = new Api({ ...flags, httpAddr: sources[0] ?? '', token: 'anonymous' }, env);
+    if ((await server.ask({ method: 'GET', path: '/v1/status/leader' })).kind === 'answer')
+      return { sources, serverName };
+  }
+  throw new StartupError(
+    `cannot verify ${sources[0]}, which the gateways will use: add -ca-file, and if need be -tls-server-name and a client certificate`,
+  );
+}
+
+/** All datacenters of a federation share it. */
+function ensureGossipKey(directory: string): string {
+  const file = join(directory, 'gossip.key');
+  writeOnce(file, `${randomBytes(32).toString('base64')}\n`);
+  return readFileSync(file, 'utf8').trim();
+}
+
+/** The addresses for which earlier runs have written files, in other datacenters. */
+function otherGateways(directory: string, datacenter: string): readonly string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((path) => dirname(path) !== datacenter)
+    .map((path) => basename(path, '.hcl'))
+    .filter((name) => isIP(name) !== 0)
+    .toSorted();
+}
+
+/** Returns a line that says what has happened. */
+function writeOnce(path: string, text: string): string {
+  if (existsSync(path))
+    return readFileSync(path, 'utf8') === text
+      ? `Kept ${path}.`
+      : `Warning: kept ${path}, which differs from what this run would write. To replace it, delete it and repeat this command.`;
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  writeFileSync(path, text, { flag: 'wx', mode: 0o600, flush: true });
+  return `Wrote ${path}.`;
+}
+
+function connectionFlags({
+  httpAddr,
+  token,
+  tokenFile,
+  caFile,
+  caPath,
+  clientCert,
+  clientKey,
+  tlsServerName,
+}: ClientFlags): readonly string[] {
+  const given = {
+    'http-addr': httpAddr,
+    'token-file': tokenFile,
+    'ca-file': caFile,
+    'ca-path': caPath,
+    'client-cert': clientCert,
+    'client-key': clientKey,
+    'tls-server-name': tlsServerName,
+  };
+  const flags = Object.entries(given).flatMap(([name, value]) =>
+    value ? shellWord(`-${name}=${value}`) : [],
+  );
+  return token ? [...flags, '-token=TOKEN'] : flags;
+}
