@@ -1,19 +1,20 @@
-# Installs Grapevine and swaps Consul's client agents in batches (docs/light-agents.md#with-ansible). No batch starts after a refusal.
+# Installs Grapevine and swaps Consul: the group consul_servers one at a time, and then consul_clients in batches. Nothing starts after a
+# refusal (docs/in-place.md#with-ansible). Servers are swapped only with the file of `grapevine migrate init`.
 #
+#   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e server_file=$PWD/grapevine-files/grapevine-agent.hcl
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
 #   ansible-playbook … -e swap_flags=    # in place of -keep-node: the hosts get other names at Consul, and lose their sessions
-#   ansible-playbook -i INVENTORY swap.yml -e undo=true    # -e force=true: also where that releases a lock
-- name: Swap Consul's agents
-  hosts: consul_clients
+#   ansible-playbook -i INVENTORY swap.yml -e undo=true    # hosts, then servers. -e force=true: also where that releases a lock
+- name: Start a gateway beside each of Consul's servers
+  hosts: &swapped "{{ 'consul_servers' if server_file is defined and not undo | default(false) | bool else '!all' }}"
   become: true
   gather_subset: [min]
-  serial: "{{ batch | default([1, '10%']) }}"
   any_errors_fatal: true
-  vars:
+  vars: &package
     format: "{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
     pattern: '{{ packages }}/grapevine-*-{{ ansible_facts.architecture }}.{{ format }}'
   tasks:
-    - when: not undo | default(false) | bool
+    - &install
       block:
         - name: Find the package
           ansible.builtin.assert:
@@ -30,6 +31,51 @@
         - name: Install the .rpm, which is not signed
           ansible.builtin.dnf: { name: /var/cache/grapevine.rpm, disable_gpg_check: true }
           when: format == 'rpm'
+    - name: Look for the gateway's file
+      ansible.builtin.stat: { path: /etc/grapevine-agent.hcl }
+      register: own
+    - name: Give the gateway its file, unless it has one
+      ansible.builtin.copy:
+        src: '{{ server_file }}'
+        dest: /etc/grapevine-agent.hcl
+        group: consul
+        mode: '0640'
+      diff: false
+      when: own.stat.size | default(0) == 0
+    - block:
+        - name: Join. Consul is not touched
+          ansible.builtin.systemd: { name: grapevine-agent, state: started }
+      rescue:
+        - name: Show why the gateway did not start
+          ansible.builtin.shell: journalctl --sync; journalctl --unit=grapevine-agent --output=cat --lines=30; exit 1
+
+- name: Give the client ports to the gateways
+  hosts: *swapped
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tasks:
+    - name: Restart Consul behind the gateway, and wait until it is a healthy voter
+      ansible.builtin.command: grapevine swap -take-ports {{ '-force' if force | default(false) | bool else '' }}
+      register: moved
+      changed_when: moved.stderr != ''
+    - &warnings
+      name: Show its warnings
+      ansible.builtin.debug: { var: moved.stderr_lines }
+      when: moved.stderr | default('') != ''
+
+- name: Swap Consul's agents
+  hosts: consul_clients
+  become: true
+  gather_subset: [min]
+  serial: "{{ batch | default([1, '10%']) }}"
+  any_errors_fatal: true
+  vars: *package
+  tasks:
+    - when: not undo | default(false) | bool
+      block:
+        - *install
         - name: Name the gateways
           ansible.builtin.lineinfile:
             path: /etc/grapevine-agent.hcl
@@ -38,6 +84,7 @@
             create: true
             group: consul
             mode: '0640'
+          when: gateways is defined
         - name: Set the flags of the swap
           ansible.builtin.lineinfile:
             path: /etc/default/grapevine-agent
@@ -83,3 +130,17 @@
           when: enabled.stat.exists
         - name: Start Consul's agent
           ansible.builtin.systemd: { name: consul, enabled: true, state: started }
+
+- name: Give the client ports back to Consul's servers
+  hosts: "{{ 'consul_servers' if undo | default(false) | bool else '!all' }}"
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tasks:
+    - name: Restart Consul with its own unit, where a gateway has joined
+      ansible.builtin.command:
+        cmd: grapevine swap -undo {{ '-force' if force | default(false) | bool else '' }}
+        removes: /etc/systemd/system/multi-user.target.wants/grapevine-agent.service
+      register: moved
+    - *warnings
