@@ -22,6 +22,7 @@ export interface NodeAgent {
   readonly name: string;
   readonly url: string;
   readonly token?: string;
+  readonly registers?: boolean;
 }
 
 export interface Program {
@@ -68,13 +69,13 @@ const idOfPostgres = (flag: string): number =>
 
 export const patroni: Program = {
   lockKey: 'service/db/leader',
-  start: ({ name, url, token }) =>
+  start: ({ name, url, token, registers }) =>
     launch(
       ['patroni'],
       (address, place) => ({
         scope: 'db',
         name,
-        consul: { url, token },
+        consul: { url, token, register_service: registers },
         restapi: { listen: address(0), connect_address: address(0) },
         bootstrap: {
           dcs: { ttl: 30, loop_wait: 2, retry_timeout: 10 },

@@ -1,9 +1,18 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { must } from '../../src/kernel/assert.ts';
 import { type CommandResult, runCommand } from '../support/agent-process.ts';
 import { eventually } from '../support/reference/fleet.ts';
@@ -18,6 +27,10 @@ const masked = ['console-getty', 'ldconfig', 'dbus'].concat(
 /** A container that boots real systemd. It has this machine's loopback, and a copy-on-write view of its /usr. Needs root and Debian. */
 export class SystemdHost {
   readonly #place = mkdtempSync(join(tmpdir(), 'grapevine-host-'));
+  /** Containers in one control group would take each other's processes for those of their own units. */
+  readonly #groups = ['', 'systemd', 'unified']
+    .filter((tree) => existsSync(join('/sys/fs/cgroup', tree, 'cgroup.procs')))
+    .map((tree) => join('/sys/fs/cgroup', tree, basename(this.#place)));
   #container: ChildProcess | undefined;
 
   constructor() {
@@ -71,8 +84,11 @@ export class SystemdHost {
   async boot(): Promise<void> {
     await this.#shutDown();
     const container = spawn(
-      'systemd-nspawn',
+      'sh',
       [
+        '-ec',
+        `for group in ${this.#groups.join(' ')}; do mkdir -p $group; echo $$ >$group/cgroup.procs; done; exec "$0" "$@"`,
+        'systemd-nspawn',
         ...[
           '--quiet',
           '--boot',
@@ -82,7 +98,7 @@ export class SystemdHost {
           '--resolv-conf=off',
           '--console=read-only',
         ],
-        `--machine=grapevine-${process.pid}`,
+        `--machine=${basename(this.#place)}`,
         `--directory=${this.path('')}`,
         `--overlay=/usr:${join(this.#place, 'changes')}:/usr`,
       ],
@@ -102,10 +118,26 @@ export class SystemdHost {
 
   /** Runs lines of the shell as root, until one fails. */
   command(script: string): Promise<CommandResult> {
-    const { pid } = must(this.#container);
-    const init = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim();
+    const [program, ...args] = this.enter();
+    return runCommand(program, [...args, 'sh', '-ec', script]);
+  }
+
+  /** What stands before a command that runs in the container. */
+  enter(): readonly [string, ...string[]] {
     const env = ['PATH=/usr/sbin:/usr/bin', 'HOME=/root', 'LC_ALL=C.UTF-8'];
-    return runCommand('nsenter', [`--target=${init}`, '--all', 'env', '-i', ...env, 'sh', '-ec', script]);
+    return ['nsenter', `--target=${this.#init}`, '--all', 'env', '-i', ...env];
+  }
+
+  /** Ends all processes at once. */
+  async crash(): Promise<void> {
+    if (this.#container?.exitCode !== null) return;
+    process.kill(this.#init, 'SIGKILL');
+    await once(this.#container, 'exit');
+  }
+
+  get #init(): number {
+    const { pid } = must(this.#container);
+    return Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8'), 10);
   }
 
   /** As `command`, for lines that must succeed. Returns their output. */
@@ -123,5 +155,6 @@ export class SystemdHost {
 
   async #shutDown(): Promise<void> {
     if (this.#container?.kill() === true) await once(this.#container, 'exit');
+    for (const group of this.#groups) await runCommand('find', [group, '-type', 'd', '-delete']);
   }
 }

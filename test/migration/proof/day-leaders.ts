@@ -10,12 +10,19 @@ import {
 } from '../../../bench/drills/leader-programs.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
-import type { ReferenceFleet } from '../../support/reference/fleet.ts';
 import { until } from '../../support/until.ts';
 import { isInstalled } from './day-tasks.ts';
 
 /** Longer than twice Patroni's session TTL, so a session that nobody can renew ends within it. */
 const sessionsMsMax = 35_000;
+
+interface LeaderSite {
+  readonly hosts: readonly { readonly url: string }[];
+  readonly tokens: { readonly app: string };
+  readonly servers: readonly { client(token: string): FleetClient }[];
+  /** Patroni registers its primary as a service. */
+  readonly registers?: boolean;
+}
 
 interface Pair {
   readonly name: string;
@@ -35,7 +42,7 @@ export class DayLeaders {
   readonly #watching: Promise<void>[] = [];
   #isOver = false;
 
-  async start(consul: ReferenceFleet): Promise<void> {
+  async start(consul: LeaderSite): Promise<void> {
     for (const [name, program] of Object.entries({ patroni, vault })) {
       if (isInstalled(name)) await this.#startPair(consul, name, program);
     }
@@ -51,6 +58,10 @@ export class DayLeaders {
         );
     }
     return [...this.#wrong];
+  }
+
+  has(name: string): boolean {
+    return this.#pairs.some((pair) => pair.name === name);
   }
 
   async outlastSessions(): Promise<void> {
@@ -73,12 +84,12 @@ export class DayLeaders {
   }
 
   async #startPair(
-    { hosts, tokens, servers }: ReferenceFleet,
+    { hosts, tokens, servers, registers = false }: LeaderSite,
     name: string,
     program: Program,
   ): Promise<void> {
     const node = (n: number): Promise<Contender> =>
-      program.start({ name: `${name}-${n}`, url: must(hosts[n - 1]).url, token: tokens.app });
+      program.start({ name: `${name}-${n}`, url: must(hosts[n - 1]).url, token: tokens.app, registers });
     const leader = await node(1);
     await until(() => leads(leader), 180_000).catch((cause: unknown) => {
       throw new Error(`${name} elected no leader; it printed:\n${leader.output()}`, { cause });

@@ -1,0 +1,75 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { expect } from '@jest/globals';
+import type { FleetClient } from '../../support/fleet-client.ts';
+import { eventually } from '../../support/reference/fleet.ts';
+
+/** The programs of one machine, at the address that they always had: a service with a TTL, a lock that depends on it, and a writer. */
+export class MachineClients {
+  readonly #name: string;
+  readonly #api: FleetClient;
+  readonly #acknowledged: string[] = [];
+  #session = '';
+  #running: Promise<void> | undefined;
+  #isStopped = false;
+  #pauseMs = 0;
+  /** The responses that were neither a success nor a broken connection. */
+  readonly errors: string[] = [];
+
+  constructor(name: string, api: FleetClient) {
+    this.#name = name;
+    this.#api = api;
+  }
+
+  async start(): Promise<void> {
+    const api = this.#api;
+    await api.put('/v1/agent/service/register', JSON.stringify({ Name: 'db', Check: { TTL: '1h' } }));
+    await api.put('/v1/agent/check/pass/service:db');
+    const session = { Name: this.#name, Checks: ['serfHealth', 'service:db'], LockDelay: '1ms' };
+    await eventually(async () =>
+      Boolean((this.#session = (await api.json<{ ID: string }>('/v1/session/create', session)).ID)),
+    );
+    expect((await api.put(`/v1/kv/locks/${this.#name}?acquire=${this.#session}`)).text.trim()).toBe('true');
+    this.#running ??= this.#write();
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#running;
+  }
+
+  /** The longest time between two successful writes, since the last call. */
+  takePauseMs(): number {
+    const ms = this.#pauseMs;
+    this.#pauseMs = 0;
+    return Math.round(ms);
+  }
+
+  async holdsLock(through: FleetClient): Promise<boolean> {
+    const [entry] = await through.json<{ Session?: string }[]>(`/v1/kv/locks/${this.#name}?consistent`);
+    return entry?.Session === this.#session;
+  }
+
+  async lostWrites(through: FleetClient): Promise<readonly string[]> {
+    const acknowledged = [...this.#acknowledged];
+    const stored = new Set(await through.json<string[]>(`/v1/kv/ledger/${this.#name}/?keys&consistent`));
+    return acknowledged.filter((key) => !stored.has(key));
+  }
+
+  async #write(): Promise<void> {
+    for (let n = 0, lastMs = performance.now(); !this.#isStopped; n += 1) {
+      const key = `ledger/${this.#name}/${n}`;
+      if (await this.#put(`/v1/kv/${key}`)) {
+        this.#acknowledged.push(key);
+        this.#pauseMs = Math.max(this.#pauseMs, performance.now() - lastMs);
+        lastMs = performance.now();
+      }
+      await delay(200);
+    }
+  }
+
+  async #put(path: string): Promise<boolean> {
+    const answer = await this.#api.put(path, 'x').catch(() => undefined);
+    if (answer !== undefined && answer.status !== 200) this.errors.push(`${answer.status} ${answer.text}`);
+    return answer?.status === 200;
+  }
+}

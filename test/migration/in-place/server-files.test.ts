@@ -1,0 +1,130 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from '@jest/globals';
+import { noOptions } from '../../../compat/config/load-options.ts';
+import { migrationRules } from '../../../migration/init/migration-token.ts';
+import {
+  attachFindings,
+  openingFindings,
+  ownFileFindings,
+  writeFindings,
+} from '../../../migration/swap/server/access-findings.ts';
+import { behindHcl, loadServerFiles, type ServerFiles } from '../../../migration/swap/server/server-files.ts';
+
+const place = mkdtempSync(join(tmpdir(), 'grapevine-server-files-'));
+afterAll(() => rmSync(place, { recursive: true }));
+
+const [consulKey, ownKey] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')];
+const mutual = {
+  ports: { http: -1, https: 8501 },
+  ca_file: 'ca',
+  cert_file: 'cert',
+  key_file: 'key',
+  verify_incoming: true,
+};
+const unverified = { tls: { https: { verify_incoming: false } } };
+const denying = { acl: { enabled: true, default_policy: 'deny' } };
+
+function filesOf(consul: object, own: object = {}): Promise<ServerFiles> {
+  const base = {
+    server: true,
+    data_dir: join(place, 'data'),
+    bind_addr: '192.0.2.1',
+    client_addr: '0.0.0.0',
+    encrypt: consulKey,
+  };
+  const paths = [
+    { ...base, ...consul },
+    { encrypt: ownKey, grapevine: {}, ...own },
+  ].map((content, at) => {
+    writeFileSync(join(place, `${at}.json`), JSON.stringify(content));
+    return join(place, `${at}.json`);
+  });
+  return loadServerFiles({ ...noOptions, paths });
+}
+
+test("the gateway has the server's settings, but not those of Consul's cluster and process", async () => {
+  const ofCluster = {
+    retry_join: ['192.0.2.2'],
+    bootstrap: true,
+    encrypt_verify_incoming: false,
+    leave_on_terminate: true,
+  };
+  const { gateway } = await filesOf({ ...mutual, ...ofCluster, domain: 'site', pid_file: '/run/consul.pid' });
+  expect(gateway).toMatchObject({
+    dns: { domain: 'site.' },
+    httpsTls: { verifyIncoming: true },
+    ports: { https: 8501, serfLan: 8311 },
+    join: { retryJoin: [] },
+    gossip: { encryptKey: ownKey, encryptVerifyIncoming: true },
+    leave: { onTerminate: false },
+    bootstrap: false,
+    pidFile: undefined,
+    migration: { sources: ['https://127.0.0.1:18501'], certFile: 'cert' },
+  });
+});
+
+test.each([
+  [200, 4096],
+  [9000, 9000],
+  [0, 0],
+])('behind the gateway, a limit of %i connections becomes %i', async (given, limit) => {
+  expect(behindHcl(await filesOf({ limits: { http_max_conns_per_client: given } }))).toContain(
+    `per_client = ${limit} }`,
+  );
+});
+
+test('an API only on a Unix socket is refused', async () => {
+  await expect(filesOf({ addresses: { http: 'unix:///run/consul.sock' } })).rejects.toThrow(
+    'every local user',
+  );
+});
+
+test.each([
+  ['no gossip key', {}, { encrypt: '' }, /^blocks .*no file with a gossip key/],
+  ["Consul's gossip key", {}, { encrypt: consulKey }, /^blocks .*any host could join/],
+  ["Consul's data directory", {}, { data_dir: join(place, 'data/own') }, /^blocks .*outside Consul's/],
+  [
+    'no writes from loopback',
+    { http_config: { allow_write_http_from: ['10.0.0.0/8'] } },
+    {},
+    /^blocks .*add 127.0.0.1/,
+  ],
+  ['an API only on loopback', { client_addr: '127.0.0.1' }, {}, /^blocks hosts could not attach/],
+  [
+    'hosts that insist on TLS',
+    { verify_outgoing: true, ca_file: 'ca' },
+    {},
+    /^blocks .*ports \{ https = 8501 \}/,
+  ],
+  [
+    'hosts without certificates',
+    { ...mutual, auto_encrypt: { allow_tls: true } },
+    {},
+    /^loses .*auto_encrypt/,
+  ],
+  ['no certificates and no ACLs', mutual, unverified, /^blocks .*deny by default/],
+  ['no certificates and a default token', { ...mutual, ...denying }, unverified, /^loses .*default token/],
+  ['nothing unusual', { ...mutual, ...denying }, {}, /^$/],
+])('the swap of a server judges %s', async (_, consul, own, text) => {
+  const files = await filesOf(consul, own);
+  const findings = [
+    ownFileFindings(files),
+    writeFindings(files),
+    attachFindings(files),
+    openingFindings(files, true),
+  ];
+  expect(
+    findings
+      .flat()
+      .map((each) => `${each.level} ${each.text}`)
+      .join('\n'),
+  ).toMatch(text);
+});
+
+test('the token of `migrate init` has the policy of deploy/fleet', () => {
+  const rules = readFileSync('deploy/fleet/policies/migration.hcl', 'utf8').replaceAll(/^#.*\n/gm, '');
+  expect(migrationRules(false).split(/\s+/)).toEqual(rules.trim().split(/\s+/));
+});

@@ -1,0 +1,3 @@
+import { describeDrill } from './drill.ts';
+
+describeDrill('dedicated');

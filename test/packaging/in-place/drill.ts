@@ -1,0 +1,151 @@
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
+import { patientFlags } from '../../support/patience.ts';
+import { describeRealConsul } from '../../support/real-consul.ts';
+import { eventually } from '../../support/reference/fleet.ts';
+import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
+import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
+import { Programs } from './programs.ts';
+
+const stepMsMax = 600_000;
+const report = (line: string): boolean => process.stderr.write(`${line}\n`);
+const commandsIn = (output: string): readonly string[] =>
+  output.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
+const isGateway = async ({ api }: SiteMachine): Promise<boolean> =>
+  (await api.get('/v1/grapevine/ready')).status !== 404;
+
+/** An operator migrates a site in place, and types only what the commands print. Each test goes on from the one before. */
+export function describeDrill(kind: SiteKind): void {
+  describeAsRoot(`the ${kind} site`, () =>
+    describeWithTool('systemd-nspawn', 'under systemd', () =>
+      describeRealConsul('is migrated in place', () => steps(kind)),
+    ),
+  );
+}
+
+function steps(kind: SiteKind): void {
+  let site: Machines;
+  let programs: Programs;
+  let printed: readonly string[];
+  let untouched: readonly string[];
+  let hasFailed = false;
+
+  /** The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write. */
+  async function type(line: string): Promise<string> {
+    report(`$ ${line}`);
+    if (line.includes('-to cutover')) await site.type('grapevine migrate report -restart -reason swapped');
+    const flags = line.includes('migrate run')
+      ? ['-yes', ...patientFlags]
+      : line.includes('migrate finish')
+        ? ['-yes']
+        : [];
+    return site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+  }
+
+  /** The operator's files, and the process of a unit that requires Consul. */
+  const fingerprints = (): Promise<readonly string[]> =>
+    Promise.all(
+      site.all.map(({ system }) =>
+        system.run('cksum /etc/consul.d/*; systemctl show -p MainPID application'),
+      ),
+    );
+  const pauses = (): string => programs.clients.map((each) => each.takePauseMs()).join(', ');
+  const step = (title: string, work: () => Promise<void>): void =>
+    test(
+      `${kind}: ${title}`,
+      async () => {
+        expect({ hasFailed }).toEqual({ hasFailed: false });
+        hasFailed = true;
+        await work();
+        hasFailed = false;
+      },
+      stepMsMax,
+    );
+
+  beforeAll(async () => {
+    site = new Machines(kind);
+    await site.start();
+    programs = new Programs(site);
+    await programs.start();
+    untouched = await fingerprints();
+  }, stepMsMax);
+  afterAll(async () => {
+    await programs?.close();
+    await site?.close();
+  }, stepMsMax);
+
+  step('the commands of `migrate init` lead to the cutover', async () => {
+    printed = commandsIn(await type('grapevine migrate init'));
+    for (const line of printed.slice(0, -1)) {
+      pauses();
+      await type(line);
+      if (line.includes('-take-ports'))
+        report(`longest gap between two writes, 200 ms apart, on each machine: ${pauses()} ms`);
+    }
+    report(`${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`);
+    await programs.expectUnharmed();
+  });
+
+  step('after a rollback and an undo Consul has its ports again', async () => {
+    await type('grapevine migrate run -to shadow');
+    // The undo of a host ends its sessions, and hosts need one gateway.
+    if (kind === 'small') await site.playbook('-e undo=true');
+    else await type(`ssh ${must(site.servers[0]).address} sudo grapevine swap -undo`);
+    expect(await isGateway(must(site.servers[0]))).toBe(false);
+    await programs.expectUnharmed();
+    expect(await fingerprints()).toEqual(untouched);
+  });
+
+  if (kind === 'small') {
+    step('a server that crashes before or after the link of the swap serves again by itself', async () => {
+      const last = must(site.servers[2]);
+      for (const [at, isSwapped] of [
+        ['enable', false],
+        ['kill', true],
+      ] as const) {
+        // The script ends at this call of systemctl.
+        await last.system
+          .run(`printf '#!/bin/sh\\ncase "$*" in *${at}*) exit 1 ;; esac\\nexec /usr/bin/systemctl "$@"\\n' >/usr/sbin/systemctl
+          chmod +x /usr/sbin/systemctl; grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm /usr/sbin/systemctl`);
+        await last.system.crash();
+        await last.system.boot();
+        await eventually(async () => (await last.api.put('/v1/kv/up')).status === 200);
+        expect(await isGateway(last)).toBe(isSwapped);
+      }
+      const clients = must(programs.clients[2]);
+      if (!(await clients.holdsLock(last.api))) await clients.start();
+      untouched = await fingerprints();
+    });
+  }
+
+  step('the playbook swaps the site again', async () => {
+    await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    for (const machine of site.all) expect(await isGateway(machine)).toBe(true);
+    await programs.expectUnharmed();
+  });
+
+  step('`finish` says how to turn Consul off, and no leader has changed', async () => {
+    await type(must(printed.at(-2)));
+    const last = commandsIn(await type(must(printed.at(-1))));
+    for (const line of last) await type(line);
+    for (const { system } of site.servers) await system.run('! grep -qx consul /proc/[0-9]*/comm');
+    await programs.outlastSessions();
+    await programs.expectUnharmed();
+    expect(await fingerprints()).toEqual(untouched);
+    const errors = programs.clients.flatMap((each) => each.errors);
+    report(
+      `${1 + printed.length + last.length} commands without the way back; ${errors.length} writes got an error: ${[...new Set(errors)].join('; ')}`,
+    );
+  });
+
+  step("without Consul's package, each machine serves again after a reboot", async () => {
+    for (const { system, api } of site.all) {
+      await system.run('dpkg --purge consul');
+      await system.boot();
+      await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
+      await system.run('systemctl is-active application');
+    }
+    const { api } = must(site.servers[0]);
+    for (const each of programs.clients) expect(await each.lostWrites(api)).toEqual([]);
+  });
+}

@@ -1,0 +1,235 @@
+import { execFileSync } from 'node:child_process';
+import { randomBytes, randomUUID } from 'node:crypto';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { machine as architecture, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { packNative } from '../../../scripts/package/native.ts';
+import { layOut, type Arch } from '../../../scripts/package/tree.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { runCommand } from '../../support/agent-process.ts';
+import { FleetClient } from '../../support/fleet-client.ts';
+import { patientConsulConfig } from '../../support/patience.ts';
+import { consulBinary, withoutGrpc } from '../../support/real-consul.ts';
+import { eventually } from '../../support/reference/fleet.ts';
+import { loopbackSite, type Site } from '../../support/reference/site.ts';
+import { SystemdHost } from '../systemd-host.ts';
+
+/** `small`: three servers that also run the applications. `dedicated`: three servers, two hosts, TLS and ACLs. */
+export type SiteKind = 'small' | 'dedicated';
+
+export interface SiteMachine {
+  readonly name: string;
+  readonly address: string;
+  readonly url: string;
+  readonly system: SystemdHost;
+  readonly api: FleetClient;
+}
+
+/** As that of Consul's package. */
+const consulUnit = `[Unit]
+Requires=network-online.target
+After=network-online.target
+ConditionFileNotEmpty=/etc/consul.d/consul.hcl
+[Service]
+Type=notify
+EnvironmentFile=-/etc/consul.d/consul.env
+User=consul
+Group=consul
+ExecStart=/usr/bin/consul agent \\
+  -config-dir=/etc/consul.d/
+ExecReload=/bin/kill --signal HUP $MAINPID
+KillMode=process
+KillSignal=SIGTERM
+Restart=on-failure
+[Install]
+WantedBy=multi-user.target
+`;
+const applicationUnit =
+  '[Unit]\nRequires=consul.service\nAfter=consul.service\n[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n';
+
+/** A site whose machines boot real systemd, and have the packages of Consul and of Grapevine. */
+export class Machines {
+  readonly servers: SiteMachine[] = [];
+  readonly hosts: SiteMachine[] = [];
+  readonly place = mkdtempSync(join(tmpdir(), 'grapevine-site-'));
+  readonly caFile = join(this.place, 'consul-agent-ca.pem');
+  /** Empty without ACLs. */
+  readonly tokens: { readonly root: string; readonly app: string };
+  readonly #isSecure: boolean;
+  readonly #gossipKey = randomBytes(32).toString('base64');
+  #network: Site | undefined;
+
+  constructor(kind: SiteKind) {
+    this.#isSecure = kind === 'dedicated';
+    this.tokens = this.#isSecure ? { root: randomUUID(), app: randomUUID() } : { root: '', app: '' };
+  }
+
+  get all(): readonly SiteMachine[] {
+    return [...this.servers, ...this.hosts];
+  }
+
+  /** What the operator and the backup job have set for `consul`. */
+  env(caFile = this.caFile): Readonly<Record<string, string>> {
+    const secure = {
+      CONSUL_HTTP_TOKEN: this.tokens.root,
+      CONSUL_CACERT: caFile,
+      CONSUL_TLS_SERVER_NAME: 'localhost',
+    };
+    return { CONSUL_HTTP_ADDR: must(this.servers[0]).url, ...(this.#isSecure && secure) };
+  }
+
+  async start(): Promise<void> {
+    const [arch, tree] = [process.arch as Arch, join(this.place, 'tree')];
+    layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
+    packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
+    for (const words of ['ca create', 'cert create -server'])
+      execFileSync(consulBinary(), ['tls', ...words.split(' ')], { cwd: this.place });
+    this.#network = await loopbackSite();
+    for (const name of [
+      'server-1',
+      'server-2',
+      'server-3',
+      ...(this.#isSecure ? ['host-1', 'host-2'] : []),
+    ]) {
+      const { address } = await this.#network.add(name);
+      const isServer = name.startsWith('server');
+      const url = isServer && this.#isSecure ? `https://${address}:8501` : `http://${address}:8500`;
+      const credentials = {
+        token: this.tokens.root,
+        ca: readFileSync(this.caFile, 'utf8'),
+        servername: 'localhost',
+      };
+      const machine = {
+        name,
+        address,
+        url,
+        system: new SystemdHost(),
+        api: new FleetClient(url, credentials),
+      };
+      (isServer ? this.servers : this.hosts).push(machine);
+    }
+    await Promise.all(this.servers.map((each) => this.#install(each)));
+    const { api } = must(this.servers[0]);
+    await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
+    if (!this.#isSecure) return;
+    const Rules = ['key', 'node', 'service', 'session', 'agent']
+      .map((each) => `${each}_prefix "" { policy = "write" }`)
+      .join('\n');
+    await api.json('/v1/acl/policy', { Name: 'app', Rules });
+    await api.json('/v1/acl/token', { SecretID: this.tokens.app, Policies: [{ Name: 'app' }] });
+    await Promise.all(this.hosts.map((each) => this.#install(each)));
+  }
+
+  /** Types a line as root on the first server. `ssh` enters another machine's container. */
+  async type(line: string): Promise<string> {
+    const { system } = must(this.servers[0]);
+    const env = Object.entries(this.env('/etc/consul.d/ca.pem')).map((pair) => pair.join('='));
+    const entries = this.all.map(
+      (each) => `${each.address}) exec ${each.system.enter().join(' ')} sh -c "\${command#sudo }" ;;`,
+    );
+    this.#program(
+      'grapevine',
+      `exec ${system.enter().join(' ')} ${env.join(' ')} env -C /root grapevine "$@"`,
+    );
+    this.#program(
+      'ssh',
+      `while [ "\${1#127.}" = "$1" ]; do shift; done\nhost=$1\nshift\ncommand=$*\ncase $host in\n${entries.join('\n')}\nesac`,
+    );
+    const PATH = `${join(this.place, 'bin')}:${process.env['PATH']}`;
+    const { code, stdout, stderr } = await runCommand('sh', ['-ec', line], {
+      cwd: system.path('root'),
+      env: { PATH, LC_ALL: 'C.UTF-8' },
+    });
+    if (code === 0) return stdout + stderr;
+    const where = this.all.find(({ address }) => line.includes(`${address} `))?.system ?? system;
+    const journal = await where.command('journalctl --output=cat --lines=40');
+    throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}\n${journal.stdout}`);
+  }
+
+  playbook(flags: string): Promise<string> {
+    const group = (name: string, machines: readonly SiteMachine[]): string =>
+      `[${name}]\n${machines.map(({ address }) => `${address}\n`).join('')}`;
+    const variables =
+      'ansible_python_interpreter=/usr/bin/python3\nansible_pipelining=true\nansible_user=root\nansible_ssh_transfer_method=piped\n';
+    const inventory = join(this.place, 'inventory');
+    writeFileSync(
+      inventory,
+      `${group('consul_servers', this.servers)}${group('consul_clients', this.hosts)}[all:vars]\n${variables}`,
+    );
+    return this.type(
+      `/usr/bin/ansible-playbook -i ${inventory} ${this.place}/tree/deploy/ansible/swap.yml -e packages=${this.place} ${flags}`,
+    );
+  }
+
+  async close(): Promise<void> {
+    for (const { api } of this.all) api.close();
+    await Promise.all(this.all.map(({ system }) => system.crash().then(() => system.close())));
+    await this.#network?.close();
+    rmSync(this.place, { recursive: true, force: true });
+  }
+
+  get #package(): string {
+    return join(this.place, `grapevine-1-${architecture()}.deb`);
+  }
+
+  #program(name: string, script: string): void {
+    mkdirSync(join(this.place, 'bin'), { recursive: true });
+    writeFileSync(join(this.place, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  }
+
+  async #install(machine: SiteMachine): Promise<void> {
+    const { system, url } = machine;
+    system.copy(this.#package, 'var/cache/grapevine.deb');
+    system.copy('test/packaging/consul-package', 'srv/consul');
+    system.copy(consulBinary(), 'srv/consul/usr/bin/consul');
+    system.write('srv/consul/usr/lib/systemd/system/consul.service', consulUnit);
+    system.write('srv/consul/etc/consul.d/consul.hcl', 'data_dir = "/opt/consul"\n');
+    system.write('etc/consul.d/site.json', JSON.stringify(this.#configuration(machine)));
+    system.copy(this.caFile, 'etc/consul.d/ca.pem');
+    for (const end of this.servers.includes(machine) ? ['.pem', '-key.pem'] : [])
+      system.copy(join(this.place, `dc1-server-consul-0${end}`), `etc/consul.d/server${end}`);
+    system.write('etc/systemd/system/application.service', applicationUnit);
+    // Older guides have this line. If it ran during a swap, the gateway would leave.
+    if (!this.#isSecure)
+      system.write(
+        'etc/systemd/system/consul.service.d/leave.conf',
+        `[Service]\nExecStop=/usr/bin/consul leave -http-addr=${url}\n`,
+      );
+    await system.boot();
+    await system.run(`chmod -R go-w /srv/consul; dpkg-deb -Znone --build /srv/consul; dpkg -i /srv/consul.deb /var/cache/grapevine.deb
+      rm -r /srv/consul /srv/consul.deb; systemctl enable --now consul application`);
+  }
+
+  #configuration(machine: SiteMachine): object {
+    const { root, app } = this.tokens;
+    const isServer = this.servers.includes(machine);
+    const secure = {
+      ca_file: '/etc/consul.d/ca.pem',
+      verify_outgoing: true,
+      verify_server_hostname: true,
+      acl: {
+        enabled: true,
+        default_policy: 'deny',
+        tokens: { default: app, ...(isServer && { master: root, agent: root }) },
+      },
+      ...(isServer && {
+        cert_file: '/etc/consul.d/server.pem',
+        key_file: '/etc/consul.d/server-key.pem',
+        ports: { http: -1, https: 8501, ...withoutGrpc() },
+      }),
+    };
+    return {
+      ...patientConsulConfig,
+      node_name: machine.name,
+      bind_addr: machine.address,
+      client_addr: machine.address,
+      disable_update_check: true,
+      encrypt: this.#gossipKey,
+      retry_join: this.servers.map(({ address }) => address),
+      retry_interval: '2s',
+      ports: withoutGrpc(),
+      ...(isServer && { server: true, bootstrap_expect: 3 }),
+      ...(this.#isSecure && secure),
+    };
+  }
+}
