@@ -1,4 +1,4 @@
-import { questions } from '../migration/gates/gate.ts';
+import { questions } from '../migration/gate.ts';
 import { gateTable, type Row } from '../migration/gates/table.ts';
 import { reportRows } from '../migration/report/gate-table.ts';
 import { msText } from '../migration/report/number-text.ts';

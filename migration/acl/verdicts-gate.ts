@@ -1,5 +1,5 @@
 import { plural } from '../../compat/text/format.ts';
-import type { GateFinding } from '../gates/gate.ts';
+import type { GateFinding } from '../gate.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 
 type Compared = Extract<VerdictsFact, { kind: 'compared' }>;

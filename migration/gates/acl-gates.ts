@@ -8,11 +8,6 @@ import { gateTable } from './table.ts';
 
 // The gates of the import of ACLs, as the command gathers them.
 
-export interface CommandFacts extends Pick<Reading, 'usedMethodsLeft'> {
-  readonly enterprise: string | undefined;
-  readonly lacksKeyListPolicy: boolean;
-}
-
 /** The gates of `migrate acl` that `-skip` takes. */
 export const skippableGates: readonly string[] = gateTable
   .filter(({ steps, passedBy }) => steps.includes('import') && passedBy !== 'nothing')

@@ -13,7 +13,7 @@ import {
   metricsIntervalMs,
   serverMetricsOf,
 } from '../consul/rules/server-metrics.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { readUnswapped } from './left-behind.ts';
 import { nsPerMs, parseGoDuration } from '../../compat/wire/go-duration.ts';

@@ -4,7 +4,7 @@ import { ok } from '../../src/kernel/result.ts';
 import { authorityOf, phases, type Phase } from '../../src/state/migration/phases.ts';
 import type { SourceContext } from '../ports/parts.ts';
 import { readAclPrimary, readDatacenters, type Reading } from '../consul/read/inventory.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 
 // The other datacenters of Consul's federation, and the steps that have to wait for them.
 //

@@ -2,8 +2,8 @@ import { duration, plural } from '../../compat/text/format.ts';
 import { phases } from '../../src/state/migration/phases.ts';
 import { judgeLostLocks, withOversized } from '../locks/lost-locks.ts';
 import { judgeUnmovedHolders } from '../locks/unmoved-holders.ts';
-import type { GateFinding } from './gate.ts';
-import type { GateFacts } from './gates.ts';
+import type { GateFinding } from '../gate.ts';
+import type { GateFacts } from './facts.ts';
 import { judgeServers } from './left-behind.ts';
 import { unknownCause } from '../ports/problem.ts';
 

@@ -9,7 +9,7 @@ import {
   type Reading,
 } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import type { RowView } from '../../src/state/store.ts';

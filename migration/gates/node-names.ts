@@ -3,7 +3,7 @@ import { getService } from '../../src/state/catalog/catalog.ts';
 import { decodeObject } from '../consul/read/decode.ts';
 import { hiddenServiceIds } from '../consul/rules/hidden-services.ts';
 import type { ConsulContext } from '../ports/parts.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 
 /** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */

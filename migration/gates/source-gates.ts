@@ -5,7 +5,7 @@ import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
 import { closedPortsText, missingSettingsText } from '../status-troubles.ts';
 import type { SettingsStatus } from '../status.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a

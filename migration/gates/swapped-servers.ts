@@ -2,7 +2,7 @@ import { askAll, type Answer, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 import type { PartContext } from '../ports/parts.ts';
-import type { GateFinding } from './gate.ts';
+import type { GateFinding } from '../gate.ts';
 
 export type SwappedServers = readonly Answer<ReplyOf<typeof calls.swappedServer>>[];
 

@@ -2,10 +2,9 @@ import { phases, type Phase } from '../../src/state/migration/phases.ts';
 import { judgeVerdicts } from '../acl/verdicts-gate.ts';
 import { judgeLostLocks } from '../locks/lost-locks.ts';
 import { reportRows } from '../report/gate-table.ts';
-import type { CommandFacts } from './acl-gates.ts';
 import { judgeFederation } from './federation.ts';
-import type { GateFinding, GateRow } from './gate.ts';
-import type { GateFacts } from './gates.ts';
+import type { GateFinding, GateRow } from '../gate.ts';
+import type { CommandFacts, GateFacts } from './facts.ts';
 import * as judges from './judges.ts';
 import {
   judgeClientAgents,

@@ -10,7 +10,7 @@ import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import type { Peer } from '../fleet/peers.ts';
-import type { GateFinding } from '../gates/gate.ts';
+import type { GateFinding } from '../gate.ts';
 
 // The gate `no-held-locks`. Held locks cross every step, so it names only those that a step would harm.
 

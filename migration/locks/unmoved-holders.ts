@@ -7,7 +7,7 @@ import { calls } from '../calls/table.ts';
 import type { Reading } from '../consul/read/inventory.ts';
 import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
-import type { GateFinding } from '../gates/gate.ts';
+import type { GateFinding } from '../gate.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { type HeldLock, locksBelow, locksOfRule } from './held-locks.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';

@@ -3,7 +3,7 @@ import { renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Requester } from '../consul/http/connection.ts';
-import type { Gate } from '../gates/gate.ts';
+import type { Gate } from '../gate.ts';
 import {
   answerBytesMax,
   answerTo,

@@ -1,4 +1,4 @@
-import type { GateRow } from '../gates/gate.ts';
+import type { GateRow } from '../gate.ts';
 import * as judges from './gates.ts';
 import type { Gate, Report } from './model.ts';
 import type { GateLimits, Thresholds } from './thresholds.ts';

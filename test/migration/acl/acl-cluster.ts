@@ -6,7 +6,7 @@ import { openFleetVerdicts } from '../../../migration/acl/fleet-verdicts.ts';
 import { SourceAccess } from '../../../migration/acl/source-access.ts';
 import { VerdictCheck } from '../../../migration/acl/verdict-check.ts';
 import { judgeVerdicts } from '../../../migration/acl/verdicts-gate.ts';
-import type { GateFinding } from '../../../migration/gates/gate.ts';
+import type { GateFinding } from '../../../migration/gate.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { SourceAcl } from '../../../src/state/migration/phases.ts';
 import { startAgent, type AgentProcess } from '../../support/agent-process.ts';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
-import { gatesOf, type GateFacts } from '../../../migration/gates/gates.ts';
+import { gatesOf } from '../../../migration/gates/gates.ts';
+import type { GateFacts } from '../../../migration/gates/facts.ts';
 import type { TailProgress } from '../../../migration/ports/parts.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 

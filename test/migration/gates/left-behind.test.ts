@@ -7,7 +7,7 @@ import {
   type LeftBehind,
 } from '../../../migration/gates/left-behind.ts';
 import { judgeFederation, readFederation } from '../../../migration/gates/federation.ts';
-import type { GateFinding } from '../../../migration/gates/gate.ts';
+import type { GateFinding } from '../../../migration/gate.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Gate } from '../../../migration/gates/gate.ts';
+import type { Gate } from '../../../migration/gate.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { must } from '../../../src/kernel/assert.ts';

@@ -2,7 +2,7 @@ import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Gate } from '../../../../migration/gates/gate.ts';
+import type { Gate } from '../../../../migration/gate.ts';
 import { gateTable } from '../../../../migration/gates/table.ts';
 import type { StepReport } from '../../../../migration/steps/step-coordinator.ts';
 import { must } from '../../../../src/kernel/assert.ts';

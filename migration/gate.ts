@@ -1,5 +1,5 @@
-import type { MigrationKind, Phase } from '../../src/state/migration/phases.ts';
-import type { Cause } from '../ports/problem.ts';
+import type { MigrationKind, Phase } from '../src/state/migration/phases.ts';
+import type { Cause } from './ports/problem.ts';
 
 /** What the gates ask. Refusals and docs/gates.md are grouped by these, in this order. */
 export const questions = {
@@ -20,7 +20,7 @@ export const questions = {
 /** A phase stands for the forward step into it. `rollback` leaves `cutover`, `back` is any other step back, and `import` is that of the ACLs. */
 export type StepName = Phase | 'rollback' | 'back' | 'import';
 
-/** What every row of table.ts has. Its texts are Markdown. */
+/** What every row of gates/table.ts has. Its texts are Markdown. */
 export interface GateRow extends Pick<Gate, 'name' | 'passedBy'> {
   readonly question: keyof typeof questions;
   readonly steps: readonly StepName[];
