@@ -146,8 +146,8 @@ module.exports = {
       name: 'migration-on-ports',
       severity: 'error',
       comment:
-        'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor. A swap runs on a host, without a gateway.',
-      from: { path: '^migration/(?!swap/)' },
+        'A migration asks the gateway around it through migration/ports, and meets HTTP at the interceptor. A swap and `migrate init` run without a gateway.',
+      from: { path: '^migration/(?!swap/|init/)' },
       to: {
         path: '^(compat/(agent|checks|config|dns|fleet|watch)|src/(io|runtime|node|swim|replication|group)|daemon|cli|bin|test)/',
         // The commands among them run on the clock of their own process, and connections to Consul look up names as all others do.

@@ -1,6 +1,7 @@
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { renderJson } from '../wire/go-json.ts';
+import { sharedNodeMeta } from '../../src/state/catalog/own-node-version.ts';
 
 /**
  * The version of Consul that clients see: in the members' `build` tag, `Config.Version` of agent/self and the
@@ -11,9 +12,6 @@ export const consulVersion = '1.21.4';
 
 /** Id and name of the service of all Consul servers. */
 export const serverServiceId = 'consul';
-
-/** In the metadata of that service, at a gateway that shares its node with one of Consul's servers. */
-export const sharedNodeMeta = 'grapevine_swapped';
 
 /** This gateway's node, as a Consul agent registers itself. */
 export function ownNode(gateway: GatewayFacts): NodeValue {

@@ -85,7 +85,7 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       unseen: [
         ...(lacking ?? []).filter(({ isEssential }) => isEssential).map(lackText),
         ...blind.filter(({ queries }) => queries === undefined).map(({ text }) => text),
-        ...left.mesh.unread.filter((what) => what.startsWith('sidecars')),
+        ...(left.mesh.unreadSidecars === undefined ? [] : [left.mesh.unreadSidecars]),
       ],
       distances,
     }),

@@ -1,6 +1,6 @@
 import { askJson } from '../../compat/acl/login/ask-json.ts';
 import { LoginMethods } from '../../compat/acl/login/login-methods.ts';
-import { bindingRuleOf, bodyFields } from '../../compat/routes/acl/decode.ts';
+import { bindingRuleOf, bodyFields } from '../../compat/acl/decode-entries.ts';
 import { GoFields, renderJson } from '../../compat/wire/go-json.ts';
 import { unknownFields } from '../consul/rules/unkept-fields.ts';
 import { policyWarning } from '../../compat/acl/rules.ts';

@@ -5,7 +5,7 @@ import { isJsonObject, renderJson, type JsonValue } from '../../wire/go-json.ts'
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, lifeNsMin, methodFieldsOf } from './decode.ts';
+import { bodyFields, decodeAclBody, lifeNsMin, methodFieldsOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';

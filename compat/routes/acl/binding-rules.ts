@@ -4,7 +4,7 @@ import { bindingRuleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, sameId } from './decode.ts';
+import { bodyFields, decodeAclBody, sameId } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';

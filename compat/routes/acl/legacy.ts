@@ -28,7 +28,7 @@ import {
   refusedWrite,
   removing,
 } from './common.ts';
-import { decodeAclBody } from './decode.ts';
+import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';

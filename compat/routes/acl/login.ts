@@ -20,7 +20,7 @@ import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, needsAclOn, refusedWrite, removing } from './common.ts';
-import { bodyFields, decodeAclBody, tokenNameOf } from './decode.ts';
+import { bodyFields, decodeAclBody, tokenNameOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';

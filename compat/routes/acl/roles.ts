@@ -3,7 +3,7 @@ import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.
 import { roleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, decodeGrants, sameId } from './decode.ts';
+import { bodyFields, decodeAclBody, decodeGrants, sameId } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';

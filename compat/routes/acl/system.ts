@@ -10,7 +10,7 @@ import { failure, json, type ApiRequest, type Reply, type RouteResult } from '..
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { atServer } from './at-server.ts';
 import { changing, needsAclOn, needsAclRead, refusedWrite } from './common.ts';
-import { decodeAclBody } from './decode.ts';
+import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter } from '../datacenter.ts';

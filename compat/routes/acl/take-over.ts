@@ -9,7 +9,7 @@ import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { atServer } from './at-server.ts';
 import { changing, refusedWrite } from './common.ts';
-import { accessorOf, bindingRuleOf, itemsOf, methodFieldsOf, tokenNameOf } from './decode.ts';
+import { accessorOf, bindingRuleOf, itemsOf, methodFieldsOf, tokenNameOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { needsAclWrite } from '../../acl/rights.ts';

@@ -29,7 +29,7 @@ import {
   sameId,
   accessorOf,
   tokenNameOf,
-} from './decode.ts';
+} from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';

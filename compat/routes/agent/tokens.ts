@@ -1,7 +1,7 @@
 import { agentTokenName } from '../../acl/agent-tokens.ts';
 import { empty, failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { needsAclOn } from '../acl/common.ts';
-import { decodeAclBody } from '../acl/decode.ts';
+import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { needsAgent } from '../../acl/rights.ts';
 import type { AgentRoute } from '../route.ts';

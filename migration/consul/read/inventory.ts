@@ -21,6 +21,7 @@ export interface MeshParts {
 }
 
 const aliveStatus = 1;
+const sidecars = 'sidecars and mesh gateways';
 
 /** Kinds of config entries in Consul 1.21. `service-intentions` are listed as intentions. */
 const configKinds = [
@@ -107,12 +108,14 @@ export async function readMemberNames(consul: Consul): Promise<Reading<ReadonlyS
 export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   readonly found: readonly MeshParts[];
   readonly unread: readonly string[];
+  /** The line of `unread` about sidecars, if there is one. */
+  readonly unreadSidecars?: string | undefined;
   readonly unanswered?: string | undefined;
 }> {
   const name = (each: JsonObject): string => stringOf(each, 'Name');
   const lists: readonly (readonly [string, string, (each: JsonObject) => string | undefined])[] = [
     [
-      'sidecars and mesh gateways',
+      sidecars,
       '/v1/internal/ui/services',
       (each) => (stringOf(each, 'Kind') === '' ? undefined : name(each)),
     ],
@@ -141,6 +144,7 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   }
   return {
     found: [...found].map(([sort, names]) => ({ sort, names })),
+    unreadSidecars: unread.get(sidecars),
     unread: [...unread.values()],
     unanswered,
   };

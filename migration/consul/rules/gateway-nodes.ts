@@ -2,8 +2,7 @@ import { hasOwnName, isAttachedNode, isKeptNode } from '../../../src/state/catal
 import { getNode, getService, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { RowView } from '../../../src/state/store.ts';
 import { gatewayNodePrefix, type NodeNames } from './gateway-names.ts';
-import { serverServiceId, sharedNodeMeta } from '../../../compat/agent/own-catalog-entries.ts';
-import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
+import { isGatewayVersion, sharedNodeMeta } from '../../../src/state/catalog/own-node-version.ts';
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
 // under a node named `grapevine-<name>`. A swapped server, a host that was swapped with -keep-node, and a new host, have their
@@ -47,7 +46,7 @@ export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefin
 
 /** Whether the node is that of a swapped server. Consul's agent there keeps it at Consul, so it is never exported. */
 export function isSharedNode(view: RowView, nodeName: string): boolean {
-  const row = getService(view, nodeName, serverServiceId);
+  const row = getService(view, nodeName, 'consul');
   return (
     row !== undefined &&
     isGatewayVersion(row) &&

@@ -65,3 +65,6 @@ export function sourceVersionOver(
     writerCode.source;
   return { term: ownNodeTerm, timeline, stamp: told.stamp };
 }
+
+/** In the metadata of the service `consul`, at a gateway that shares its node with one of Consul's servers. */
+export const sharedNodeMeta = 'grapevine_swapped';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { bodyFields, decodeAclBody, decodeGrants } from '../../../compat/routes/acl/decode.ts';
+import { bodyFields, decodeAclBody, decodeGrants } from '../../../compat/acl/decode-entries.ts';
 
 function problemOf(body: object): string | undefined {
   const decoded = decodeAclBody(Buffer.from(JSON.stringify(body)), 'refused', bodyFields.token);

@@ -1,14 +1,14 @@
-import { err, ok, type Result } from '../../../src/kernel/result.ts';
-import type { AclGrantsOrder, AclLink } from '../../../src/state/acl/links.ts';
-import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../src/state/acl/values.ts';
-import { canonicalSessionId } from '../../../src/state/sessions/id.ts';
-import { isIdentityName } from '../../acl/identities.ts';
-import { distinctTemplatedPolicies, mergedServiceIdentities } from '../../acl/synthetic-policies.ts';
-import { templateProblem } from '../../acl/templates.ts';
-import { nsPerSecond } from '../../wire/go-duration.ts';
-import { GoFields, isJsonObject, type JsonValue } from '../../wire/go-json.ts';
-import { failure, type Reply } from '../../wire/http.ts';
-import { decodeJsonBody } from '../../wire/json-body.ts';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
+import type { AclGrantsOrder, AclLink } from '../../src/state/acl/links.ts';
+import type { AclAuthMethod, AclBindingRule, AclToken } from '../../src/state/acl/values.ts';
+import { canonicalSessionId } from '../../src/state/sessions/id.ts';
+import { isIdentityName } from './identities.ts';
+import { distinctTemplatedPolicies, mergedServiceIdentities } from './synthetic-policies.ts';
+import { templateProblem } from './templates.ts';
+import { nsPerSecond } from '../wire/go-duration.ts';
+import { GoFields, isJsonObject, type JsonValue } from '../wire/go-json.ts';
+import { failure, type Reply } from '../wire/http.ts';
+import { decodeJsonBody } from '../wire/json-body.ts';
 
 // Bodies of requests that change access control lists. Refusals have the newest Consul's words.
 
