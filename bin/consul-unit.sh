@@ -8,8 +8,8 @@
 # An alias would not do. Consul's drop-ins would apply to the light agent, and Consul's package would stop and disable the
 # light agent when it is removed.
 #
-# On a server, `swap -take-ports` makes that link. Consul then runs as grapevine-consul.service, which starts only while the link
-# exists. So after a crash at any point, a boot starts exactly one Consul.
+# On a server, `swap -take-ports` writes grapevine-consul.service, in which Consul runs from then on. That one file also takes the
+# place of the link. So after a crash at any point a boot starts exactly one Consul, and only an undo brings its own unit back.
 set -eu
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
@@ -23,11 +23,14 @@ bound=/run/grapevine-bound-units
 no_restart=/run/systemd/system/consul.service.d/zz-grapevine-swap.conf
 facts=/run/grapevine-consul-unit
 behind=grapevine-consul.service
+behind_file=/etc/systemd/system/$behind
+behind_link=/etc/systemd/system/multi-user.target.wants/$behind
 own_file=/etc/grapevine-agent.hcl
 stand_in=/run/systemd/system.control/consul.service
 directories=/etc/systemd/system/$agent.d/consul-runtime-directory.conf
 
 consul() { systemctl show --value --property="$1" consul.service; }
+is_swapped() { [ -L $swapped ] || [ -e $behind_file ]; }
 stand_in_runs() { grep -qsx sleep "/proc/$(consul MainPID)/comm"; }
 is_light_agent() { readlink "/proc/$(systemctl show --value --property=MainPID $agent)"/fd/* 2>/dev/null | grep -q '/agent\.db$'; }
 
@@ -38,7 +41,7 @@ replace() {
 
 # Units in the directory $1 win over those in /etc.
 generate() {
-  if [ ! -L $swapped ]; then
+  if ! is_swapped; then
     rm -f $stand_in
     return
   fi
@@ -178,7 +181,7 @@ reloading() {
 starting() {
   # A host of swapped servers needs no such file.
   exists $own_file || install -m 640 -g consul /dev/null $own_file
-  if [ -L $swapped ]; then
+  if is_swapped; then
     restore_files
     return
   fi
@@ -188,13 +191,17 @@ starting() {
   prevent_restart
 }
 
-has_stand_in() { [ -L $swapped ] && cmp -s "$0" $generator && [ "$(consul SourcePath)" = $generator ]; }
+has_stand_in() { is_swapped && cmp -s "$0" $generator && [ "$(consul SourcePath)" = $generator ]; }
+
+install_generator() { replace $generator 755 <"$0" && sync "${generator%/*}"; }
 
 install_stand_in() {
-  replace $generator 755 <"$0"
-  mkdir -p "${swapped%/*}"
-  ln -sf "$(systemctl show --value --property=FragmentPath $agent)" $swapped
-  sync "${generator%/*}" "${swapped%/*}"
+  install_generator
+  if [ ! -e $behind_file ]; then
+    mkdir -p "${swapped%/*}"
+    ln -sf "$(systemctl show --value --property=FragmentPath $agent)" $swapped
+    sync "${swapped%/*}"
+  fi
   systemctl daemon-reload
   if [ "$(consul SourcePath)" != $generator ]; then
     echo "systemd did not run $generator, so units that depend on consul.service would start Consul's agent again" >&2
@@ -218,11 +225,11 @@ start_dependents() {
 # Every step can be repeated, so the next start completes what a crash has interrupted.
 started() {
   save_user
+  systemctl --quiet --no-reload enable $agent
   if ! has_stand_in; then
-    systemctl --quiet --no-reload enable $agent
     if is_light_agent; then
       systemctl --quiet --no-reload disable consul.service || true
-    elif [ ! -L $swapped ]; then
+    elif ! is_swapped; then
       # The gateway of a server has only joined.
       allow_restart
       return
@@ -254,7 +261,7 @@ refuse() { echo "$1" >&2 && exit 1; }
 
 # Fails if a flag cannot be added to Consul's unit. Prints the units that restart with it.
 check_server() {
-  if [ ! -L $swapped ] && ! systemctl is-active --quiet $behind; then
+  if ! is_swapped && ! systemctl is-active --quiet $behind; then
     [ "$(consul NeedDaemonReload)" = no ] || refuse 'the files of consul.service have changed: run "systemctl daemon-reload", and restart Consul'
     set -f -- $(consul_command)
     [ "${2:-}" = agent ] && [ "$(head -c 4 "$(command -v "$1")" | tail -c 3)" = ELF ] ||
@@ -267,18 +274,21 @@ check_server() {
 behind_unit() {
   echo "# Written by \"grapevine swap -take-ports\" from consul.service."
   consul_settings | sed -E '/^(ExecStart|ExecStartPost|ExecStop|ExecStopPost|ExecReload|Alias|Also|WantedBy|RequiredBy)=/d'
-  printf '%s\n' '[Unit]' "Description=Consul's server, behind the gateway" "ConditionPathIsSymbolicLink=$swapped" Before=consul.service \
+  printf '%s\n' '[Unit]' "Description=Consul's server, behind the gateway" Before=consul.service \
     '[Service]' "ExecStart=$(consul_command) '-hcl=$1'" 'ExecReload=/bin/kill -HUP $MAINPID' KillSignal=SIGTERM \
     RuntimeDirectoryPreserve=yes '[Install]' WantedBy=multi-user.target
 }
 
 # take_ports HCL. Consul gets SIGKILL, because with other signals it may leave Raft.
 take_ports() {
-  if [ ! -L $swapped ]; then
+  if ! is_swapped; then
     note_bound_units
-    behind_unit "$1" | replace /etc/systemd/system/$behind 600
-    systemctl --quiet --no-reload enable $behind
-    sync /etc/systemd/system /etc/systemd/system/multi-user.target.wants
+    unit=$(behind_unit "$1")
+    install_generator
+    ln -sf $behind_file $behind_link
+    sync "${behind_link%/*}"
+    printf '%s\n' "$unit" | replace $behind_file 600
+    sync "${behind_file%/*}"
   fi
   has_stand_in || install_stand_in
   [ "$(consul MainPID)" = 0 ] || stand_in_runs || systemctl kill --kill-who=main --signal=KILL consul.service
@@ -291,9 +301,9 @@ take_ports() {
 return_ports() {
   # The stand-in ends first. As Consul's own unit, it would run that unit's ExecStop.
   stopped
-  rm -f $swapped
-  sync /etc/systemd/system/consul.service.wants || true
-  rm -f /etc/systemd/system/$behind /etc/systemd/system/multi-user.target.wants/$behind
+  rm -f $behind_file
+  sync "${behind_file%/*}"
+  rm -f $behind_link
   systemctl daemon-reload
   systemctl kill --kill-who=main --signal=KILL $behind || true
   systemctl stop $behind || true

@@ -49,7 +49,7 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (!followsConsul(before))
     return undo
       ? refusal("the migration is finished, and Consul's data is outdated")
-      : done('This server is swapped already.');
+      : afterFinish(files, options);
 
   const place = await findConsul(files);
   const goal = undo ? 'front' : 'behind';
@@ -84,11 +84,26 @@ const undoneText =
   'Consul has the client ports again. The gateway stays in its group, and "sudo grapevine swap -take-ports" swaps this server again.\n' +
   'To end the migration, undo all servers, and then run "sudo systemctl disable --now grapevine-agent" on each.';
 
+/** A server that `finish` has left out may still send its clients to Consul. Nothing depends on that Consul's quorum any more. */
+async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions): Promise<number> {
+  if ((await findConsul(files)) !== 'front') return done('This server is swapped already.');
+  if (!hasUnits())
+    return refusal(
+      'the migration is finished, and Consul still serves outdated data here: end it, and the gateway takes the ports',
+    );
+  if (!passes((await inspectUnits()).findings, false)) return refusedCode;
+  if (dryRun) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
+  await restartConsul(behindHcl(files));
+  return done('The gateway takes the ports. Now run "sudo systemctl disable --now grapevine-consul".');
+}
+
+/** Undefined: Consul is down. Whatever listens in front and is not known to be the gateway counts as Consul. */
 async function findConsul(files: ServerFiles): Promise<Place | undefined> {
   // Only a gateway has this endpoint.
   const answer = await apiOf(files, 'front', '').ask({ method: 'GET', path: '/v1/grapevine/ready' });
-  if (answer.kind === 'answer' && answer.status === 404) return 'front';
-  return (await isListening(files.behind)) ? 'behind' : undefined;
+  const status = answer.kind === 'answer' ? answer.status : 0;
+  if (status !== 404 && (await isListening(files.behind))) return 'behind';
+  return ![200, 503].includes(status) && (await isListening(files.front)) ? 'front' : undefined;
 }
 
 /** `consul`: undefined if it need not be ended. */

@@ -117,9 +117,9 @@ export class ServerGateway implements ServerHooks {
     const { follower, tokens } = must(this.#started);
     const raft = join(this.#files.consul.dataDir ?? '', 'raft');
     if (!existsSync(raft)) throw new Error(`${raft} is missing, so the gateway keeps what it has`);
-    const persisted = persistedTokens(this.#files);
+    const [ofConsul, own] = [persistedTokens(this.#files.consul), persistedTokens(this.#files.gateway)];
     for (const name of agentTokenNames)
-      if (!['', tokens.get(name)].includes(persisted.get(name))) tokens.set(name, persisted.get(name));
+      if (ofConsul.get(name) !== own.get(name)) tokens.set(name, ofConsul.get(name));
     const left = await follower.follow();
     if (left.length > 0) throw new Error(left.map(({ id, file, why }) => `${id || file}: ${why}`).join('; '));
     return followMs;

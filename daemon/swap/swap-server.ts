@@ -18,6 +18,7 @@ import { packageVersion } from '../package-version.ts';
 import { done, passes, refusedCode } from './findings-text.ts';
 import { movePorts, type MoveOptions } from './move-ports.ts';
 import { ServerGateway } from './server-gateway.ts';
+import { actAsConsul } from '../../migration/swap/server/consul-units.ts';
 
 // The swap of one of Consul's servers.
 //
@@ -33,6 +34,7 @@ export async function swapServer(
   options: MoveOptions & { readonly takePorts?: boolean },
 ): Promise<number> {
   const { dryRun = false, force = false, undo = false, takePorts = false } = options;
+  if (undo || takePorts) actAsConsul();
   const files = await loadServerFiles(config.loadOptions);
   const { consul, gateway } = files;
   const settings = debugConfig(

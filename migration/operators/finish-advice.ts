@@ -16,11 +16,9 @@ export async function finishAdvice(
   return [...(hadAcls ? [tokenAdvice(open, isFederated)] : []), ...(isFederated ? [sharingAdvice] : [])];
 }
 
-/** How to end Consul on the swapped servers where it still runs. */
+/** How to end Consul on swapped servers. */
 export function turnOffAdvice({ gateways }: StatusBody): readonly string[] {
-  const servers = gateways
-    .flatMap(({ status }) => status?.parts?.server ?? [])
-    .filter(({ state }) => state !== 'consul-off');
+  const servers = gateways.flatMap(({ status }) => status?.parts?.server ?? []);
   if (servers.length === 0) return [];
   return [
     'Do that now on all servers: until then it runs the watches of their files, with outdated data. No other unit stops with it.',

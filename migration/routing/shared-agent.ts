@@ -7,6 +7,7 @@ import type { ConsulContext } from '../ports/parts.ts';
 import { followsConsul, type SwappedServer } from '../ports/swapped-server.ts';
 import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
+import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 
 const ttlUpdate = /^\/v1\/agent\/check\/(pass|warn|fail|update)\//;
 const registration = /^\/v1\/agent\/(service\/|check\/|maintenance)/;
@@ -48,6 +49,7 @@ export class SharedAgent {
     const isAboutGossip =
       path === '/v1/operator/keyring' ||
       path === '/v1/agent/join/' ||
+      (path === '/v1/agent/force-leave/' && isSharedNode(this.#context.gateway.view, request.rest)) ||
       (path === '/v1/agent/members' && authorityOf(this.#phase) === 'source');
     return (
       isAboutGossip &&

@@ -47,7 +47,9 @@ export function identityFindings(
     .map(([what, running, configured, flag]) =>
       blocks(
         `Consul's agent has the ${what} ${quoted(running)}, and this configuration gives ${quoted(configured)}: ` +
-          `pass the flags and files that Consul's agent was started with (${flag})`,
+          (config.server
+            ? `put the value of Consul's flag ${flag} into its files`
+            : `pass the flags and files that Consul's agent was started with (${flag})`),
       ),
     );
 }

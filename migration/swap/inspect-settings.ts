@@ -93,7 +93,7 @@ export async function tokenFindings({
   return denied.ok && denied.value.length > 0 && (await resolvesOwnNode(config)) ? [lost('dns')] : [];
 }
 
-async function resolvesOwnNode({
+export async function resolvesOwnNode({
   dnsListeners: [listener],
   nodeName,
   dns,

@@ -9,6 +9,11 @@ for unit in /opt/grapevine/deploy/systemd/*; do
   [ ! -d /run/systemd/system ] || systemctl stop "${unit##*/}"
   ! command -v systemctl >/dev/null || systemctl --quiet disable "${unit##*/}"
 done
+# Without the stand-in, a boot would start Consul twice, or with data from before the migration.
+if [ -e /etc/systemd/system/grapevine-consul.service ]; then
+  echo 'This server was swapped, and now serves no client. Install Grapevine again, and start grapevine-agent. Its data is kept.' >&2
+  exit 0
+fi
 rm -f /run/systemd/system.control/consul.service /etc/systemd/system/grapevine-agent.service.d/consul-runtime-directory.conf
 rm -f /etc/systemd/system-generators/grapevine-consul /etc/sysusers.d/grapevine-consul.conf /var/lib/grapevine-consul/user.conf
 echo "Grapevine's configuration, its data and the user grapevine are kept."

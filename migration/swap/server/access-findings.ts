@@ -43,7 +43,8 @@ export function openingFindings(
   const isGuarded = (config: AgentConfig): boolean =>
     !isReached(config, config.httpListeners) && config.httpsTls.verifyIncoming;
   const isUnguarded = consul.httpsListeners.length > 0 && isGuarded(consul) && !isGuarded(gateway);
-  const isExposed = !isReached(consul) && isReached(gateway);
+  const writersOf = ({ http }: AgentConfig): number => http.allowWriteHttpFrom.length || Infinity;
+  const isExposed = (!isReached(consul) && isReached(gateway)) || writersOf(gateway) > writersOf(consul);
   if (isUnguarded && !denies(consul))
     return [
       blocks(
@@ -82,17 +83,35 @@ export function attachFindings({ gateway }: ServerFiles): readonly Finding[] {
   ];
 }
 
-/** The gateway's writes come from this machine. */
-export function writeFindings({ consul, front }: ServerFiles): readonly Finding[] {
-  const allowed = consul.http.allowWriteHttpFrom;
-  const from = new Set(['127.0.0.1', ...(inNetworks(front.host, ['127.0.0.0/8']) ? [] : [front.host])]);
-  return [...from]
-    .filter((address) => allowed.length > 0 && !inNetworks(address, allowed))
-    .map((address) =>
+/** The gateway writes at Consul from this machine, and a host attaches to the gateway by a write. */
+export function writeFindings(
+  { consul, gateway, front }: ServerFiles,
+  hosts: readonly { readonly address: string }[],
+): readonly Finding[] {
+  const own = refusedBy(consul, [
+    '127.0.0.1',
+    ...(inNetworks(front.host, ['127.0.0.0/8']) ? [] : [front.host]),
+  ]);
+  const [host] = refusedBy(
+    gateway,
+    hosts.map(({ address }) => address),
+  );
+  const key = 'http_config.allow_write_http_from';
+  return [
+    own.length > 0 &&
       blocks(
-        `Consul would refuse the gateway's writes: add ${address} to http_config.allow_write_http_from, and restart Consul`,
+        `Consul would refuse the gateway's writes: add ${own.join(' and ')} to ${key}, and restart Consul`,
       ),
-    );
+    host !== undefined &&
+      blocks(`hosts such as ${host} could not attach: add their networks to ${key} in the gateway's file`),
+  ].filter((each) => each !== false);
+}
+
+function refusedBy(
+  { http: { allowWriteHttpFrom: allowed } }: AgentConfig,
+  addresses: readonly string[],
+): readonly string[] {
+  return addresses.filter((address) => allowed.length > 0 && !inNetworks(address, allowed));
 }
 
 /** Whether other machines reach one of the listeners at the server's address. */

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
@@ -8,9 +9,30 @@ import { outputOf } from '../processes.ts';
 
 /** Whether grapevine-agent.service runs the gateway. It has then enabled itself. */
 export function hasUnits(): boolean {
-  return ['/run/systemd/system', '/etc/systemd/system/multi-user.target.wants/grapevine-agent.service'].every(
-    existsSync,
+  const units = ['multi-user.target.wants/grapevine-agent.service', 'grapevine-consul.service'];
+  return existsSync('/run/systemd/system') && units.some((unit) => existsSync(`/etc/systemd/system/${unit}`));
+}
+
+/** The user consul can write the files that the command reads, and they name further files. So root keeps its rights only for the units. */
+export function actAsConsul(): void {
+  if (process.getuid?.() !== 0 || !hasUnits()) return;
+  process.setgroups?.(
+    execFileSync('id', ['-G', 'consul'], { encoding: 'utf8' }).trim().split(' ').map(Number),
   );
+  process.setegid?.('consul');
+  process.seteuid?.('consul');
+}
+
+function asRoot(program: string, ...args: readonly string[]): ReturnType<typeof outputOf> {
+  const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
+  process.seteuid?.(0);
+  process.setegid?.(0);
+  try {
+    return outputOf(program, ...args);
+  } finally {
+    process.setegid?.(gid);
+    process.seteuid?.(uid);
+  }
 }
 
 /** `bound`: the running units that stop with consul.service. */
@@ -20,7 +42,7 @@ export async function inspectUnits(): Promise<{
 }> {
   if (process.getuid?.() !== 0)
     return { findings: [blocks("only root may change Consul's unit: use sudo")], bound: [] };
-  const checked = await outputOf(script(), 'check_server');
+  const checked = await asRoot(script(), 'check_server');
   return checked.ok
     ? { findings: [], bound: checked.value.split('\n').filter(Boolean) }
     : { findings: [blocks(checked.error)], bound: [] };
@@ -29,7 +51,7 @@ export async function inspectUnits(): Promise<{
 /** Restarts Consul with the flag `-hcl`, or else by its own unit. A unit does the work, so that a lost terminal interrupts nothing. */
 export async function restartConsul(hcl: string | undefined): Promise<void> {
   const step = hcl === undefined ? ['return_ports'] : ['take_ports', hcl];
-  const ran = await outputOf(
+  const ran = await asRoot(
     'systemd-run',
     '--unit=grapevine-swap',
     '--collect',

@@ -15,14 +15,15 @@ import {
   type Finding,
 } from '../findings.ts';
 import { hostRegistrations, probeOnce, type Results } from '../host.ts';
-import { nodeIdOf, userFindings } from '../inspect.ts';
-import { differenceFindings } from '../inspect-settings.ts';
+import { nodeIdOf, nodeToken, userFindings } from '../inspect.ts';
+import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
 import { textOf } from '../processes.ts';
 import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../running-agent.ts';
 import { attachFindings, openingFindings, writeFindings } from './access-findings.ts';
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
 import { readSite } from './site.ts';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 
 // What speaks against the two rounds of a server's swap. Nothing here changes anything.
 
@@ -77,9 +78,9 @@ export async function inspectServer(
     (await isListening(behind)) &&
       blocks(`${urlOf(behind)} is in use, and Consul needs it behind the gateway`),
     ...(await processFindings(files)),
-    ...writeFindings(files),
+    ...writeFindings(files, site.hosts),
     ...(site.hosts.length > 0 ? attachFindings(files) : []),
-    ...(await tokenFindings(files)),
+    ...(await tokenFindings(files, host.services.length + host.checks.length > 0)),
     ...differenceFindings(consul, self.DebugConfig, settings),
     ...unmovableFindings(stored, host),
     ...runningFindings(self, running, host, stored),
@@ -171,27 +172,36 @@ async function processFindings({ consul }: ServerFiles): Promise<readonly Findin
 }
 
 /** Tokens that were set by API and not persisted would be lost at Consul's restart too. */
-async function tokenFindings(files: ServerFiles): Promise<readonly Finding[]> {
+async function tokenFindings(files: ServerFiles, hasServices: boolean): Promise<readonly Finding[]> {
   const { consul, gateway } = files;
   const tokens = agentTokens(consul);
-  const isKept = (persistedTokens(files).get('default') || gateway.acl.defaultToken) !== '';
+  const isKept = (persistedTokens(consul).get('default') || gateway.acl.defaultToken) !== '';
   const opening = openingFindings(files, consul.fleetAcl.enabled && isKept);
   if (!consul.fleetAcl.enabled) return opening;
   const { SecretID } = await apiOf(files, 'front', '')
     .json('/v1/acl/token/self', z.object({ SecretID: z.string() }))
     .catch(() => ({ SecretID: 'anonymous' }));
+  // Consul shows no other token, so that of DNS is told by its effect.
+  const seen = await apiOf(files, 'front', tokens.get('dns') || tokens.get('default'))
+    .json(`/v1/catalog/node/${encodeURIComponent(consul.nodeName)}`, z.unknown())
+    .catch(() => null);
+  const hasOtherDnsToken = seen === null && (await resolvesOwnNode(consul));
+  const { persistsTokens, defaultPolicy } = consul.fleetAcl;
+  const mayLoseAgentToken = !persistsTokens && defaultPolicy === 'deny' && nodeToken(tokens) === '';
   const remedy = `Put it into acl.tokens in Consul's files`;
   return [
     ...opening,
     !['anonymous', tokens.get('default')].includes(SecretID) &&
       loses(`Consul has a default token that was set by API, and that its restart would lose. ${remedy}`),
-    !consul.fleetAcl.persistsTokens &&
-      note(
-        `Consul's restart loses any other token from "consul acl set-agent-token", such as that for DNS. ${remedy}`,
+    hasOtherDnsToken &&
+      loses(`Consul has a token for DNS that was set by API, and that its restart would lose. ${remedy}`),
+    mayLoseAgentToken &&
+      (hasServices ? loses : note)(
+        `these files give no agent token, and Consul's restart loses one that was set by API. ${remedy}`,
       ),
   ].filter((each) => each !== false);
 }
 
-export function persistedTokens({ consul }: ServerFiles): AgentTokens {
-  return new AgentTokens({}, consul.fleetAcl.persistsTokens ? consul.dataDir : undefined);
+export function persistedTokens({ fleetAcl, dataDir }: AgentConfig): AgentTokens {
+  return new AgentTokens({}, fleetAcl.persistsTokens ? dataDir : undefined);
 }

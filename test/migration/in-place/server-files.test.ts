@@ -92,6 +92,12 @@ test.each([
     {},
     /^blocks .*add 127.0.0.1/,
   ],
+  [
+    'no writes from hosts',
+    { http_config: { allow_write_http_from: ['127.0.0.0/8'] } },
+    {},
+    /^blocks hosts such as 10.0.0.9/,
+  ],
   ['an API only on loopback', { client_addr: '127.0.0.1' }, {}, /^blocks hosts could not attach/],
   [
     'hosts that insist on TLS',
@@ -112,7 +118,7 @@ test.each([
   const files = await filesOf(consul, own);
   const findings = [
     ownFileFindings(files),
-    writeFindings(files),
+    writeFindings(files, [{ address: '10.0.0.9' }]),
     attachFindings(files),
     openingFindings(files, true),
   ];

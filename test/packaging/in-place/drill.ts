@@ -97,25 +97,28 @@ function steps(kind: SiteKind): void {
   });
 
   if (kind === 'small') {
-    step('a server that crashes before or after the link of the swap serves again by itself', async () => {
-      const last = must(site.servers[2]);
-      for (const [at, isSwapped] of [
-        ['enable', false],
-        ['kill', true],
-      ] as const) {
-        // The script ends at this call of systemctl.
-        await last.system
-          .run(`printf '#!/bin/sh\\ncase "$*" in *${at}*) exit 1 ;; esac\\nexec /usr/bin/systemctl "$@"\\n' >/usr/sbin/systemctl
-          chmod +x /usr/sbin/systemctl; grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm /usr/sbin/systemctl`);
-        await last.system.crash();
-        await last.system.boot();
-        await eventually(async () => (await last.api.put('/v1/kv/up')).status === 200);
-        expect(await isGateway(last)).toBe(isSwapped);
-      }
-      const clients = must(programs.clients[2]);
-      if (!(await clients.holdsLock(last.api))) await clients.start();
-      untouched = await fingerprints();
-    });
+    step(
+      "a server that crashes before or after Consul's new unit is written serves again by itself",
+      async () => {
+        const last = must(site.servers[2]);
+        for (const [program, at, isSwapped] of [
+          ['mv', 'grapevine-consul.service', false],
+          ['systemctl', 'kill', true],
+        ] as const) {
+          // The script ends at this call.
+          await last.system
+            .run(`printf '#!/bin/sh\\ncase "$*" in *${at}*) exit 1 ;; esac\\nexec /usr/bin/${program} "$@"\\n' >/usr/sbin/${program}
+          chmod +x /usr/sbin/${program}; grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm /usr/sbin/${program}`);
+          await last.system.crash();
+          await last.system.boot();
+          await eventually(async () => (await last.api.put('/v1/kv/up')).status === 200);
+          expect(await isGateway(last)).toBe(isSwapped);
+        }
+        const clients = must(programs.clients[2]);
+        if (!(await clients.holdsLock(last.api))) await clients.start();
+        untouched = await fingerprints();
+      },
+    );
   }
 
   step('the playbook swaps the site again', async () => {
@@ -136,6 +139,14 @@ function steps(kind: SiteKind): void {
     report(
       `${1 + printed.length + last.length} commands without the way back; ${errors.length} writes got an error: ${[...new Set(errors)].join('; ')}`,
     );
+  });
+
+  step('Consul stays off after `systemctl reenable grapevine-agent` and a reboot', async () => {
+    const last = must(site.servers[2]);
+    await last.system.run('systemctl reenable grapevine-agent');
+    await last.system.boot();
+    await eventually(async () => (await last.api.put('/v1/kv/up')).status === 200);
+    await last.system.run('! grep -qx consul /proc/[0-9]*/comm');
   });
 
   step("without Consul's package, each machine serves again after a reboot", async () => {
