@@ -118,7 +118,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       });
     };
     const saveReport = async (name: string): Promise<string> => {
-      const file = join(leader.directory, `${name}.json`);
+      const file = join(leader.directory, `../${name}.json`);
       writeFileSync(file, await fleet.run(['migrate', 'report', '-json']));
       return file;
     };
