@@ -2,11 +2,14 @@ import { z } from 'zod';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { readerOf } from '../../../src/state/migration/phases.ts';
 import type { StatusBody } from '../../status.ts';
-import { blocks, loses, type Finding } from '../findings.ts';
+import { blocks, loses, note, type Finding } from '../findings.ts';
 import type { Api } from './api.ts';
 import type { ServerFiles } from './server-files.ts';
 
 // Whether the other servers allow a restart of this server's Consul.
+
+/** Consul's default `max_query_time`. */
+const watchMsMax = 600_000;
 
 const healthForm = z.object({
   FailureTolerance: z.number(),
@@ -88,6 +91,10 @@ export function undoFindings(status: StatusBody | undefined, own: string): reado
     isLast &&
       (status.hosts?.swapped ?? 0) > 0 &&
       blocks('this is the last gateway that serves hosts: undo their swaps first'),
+    status.rules.some(({ sinceMs }) => Date.now() - sinceMs < watchMsMax) &&
+      note(
+        'if the gateways served reads within the last ten minutes, a watch may still have one of their indexes. At Consul it then sees no change until its wait ends',
+      ),
     silent.length > 0 &&
       loses(
         `the gateways of ${silent.join(', ')} do not respond, so nothing keeps two servers from being undone at once`,
