@@ -22,7 +22,7 @@ async function run(isRefused: (rules: readonly RuleAt[]) => boolean): Promise<re
   const rules: RuleAt[] = [];
   const respond = (path: string, body?: object): unknown => {
     if (path.endsWith('/zones')) return zones;
-    if (path.endsWith('/status')) return { rules };
+    if (path.endsWith('/status')) return { gateways: [], rules };
     const { dryRun, kind, prefix, phase } = body as RuleAt & { dryRun: boolean };
     const report = { from: 'passthrough', to: phase, gates: [], overridden: [], actions: [], heldMs: null };
     if (dryRun) return report;
@@ -98,7 +98,7 @@ test.each([
   const respond = (path: string): unknown => {
     if (path.endsWith('/zones')) return [];
     for (const failure of failures.splice(0)) throw failure;
-    return { rules: [] };
+    return { gateways: [], rules: [] };
   };
   const ended = runnerOf(respond).all([{ kind: 'kv', prefix: '' }], 'passthrough');
   expect(
