@@ -27,9 +27,11 @@ export async function quorumProblem(consul: Api): Promise<string | undefined> {
   const text = answer.body.toString();
   if (!text.startsWith('{')) return `Consul does not tell its health: ${answer.status} ${text.slice(0, 200)}`;
   const { FailureTolerance = 0, Servers = [] } = healthForm.safeParse(JSON.parse(text)).data ?? {};
+  // The only server has a quorum whenever it responds.
+  if (Servers.length === 1) return undefined;
   const sick = Servers.filter(({ Healthy }) => !Healthy).map(({ Name }) => Name);
   if (sick.length > 0) return `Consul's autopilot counts ${sick.join(', ')} as unhealthy`;
-  return FailureTolerance > 0 || Servers.length === 1 ? undefined : 'Consul cannot spare a server';
+  return FailureTolerance > 0 ? undefined : 'Consul cannot spare a server';
 }
 
 /**
