@@ -27,7 +27,8 @@ const ofEntries = [
   { name: 'source-servers', what: "the service consul of the source's servers, and its checks" },
   {
     name: 'unnameable-nodes',
-    what: 'nodes whose name has an empty segment, a dot segment or a non-printable character',
+    // Only a leading or doubled slash still counts. Another text would change the hash, and no earlier report would compare.
+    what: 'nodes whose name has a slash, a dot segment or a non-printable character',
   },
 ] as const;
 
