@@ -2,10 +2,11 @@ import { isIP } from 'node:net';
 import type { Command } from 'commander';
 import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { CommandFailure, exitCodeOf, Misuse } from '../../compat/client/failure.ts';
-import { listFlag, textFlag } from '../../compat/client/flags.ts';
+import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
 import { terminalText } from '../../compat/text/format.ts';
 import type { Region } from '../../migration/init/separate.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import type { Step } from '../../migration/init/way.ts';
 
 export function registerInit(migrate: Command): void {
   addClientFlags(
@@ -23,7 +24,8 @@ export function registerInit(migrate: Command): void {
           'For separate gateways: a region, with the IP addresses of 1, 3 or 5 new machines.',
         ),
       )
-      .addOption(textFlag('out', 'directory', 'Where the files go. Default: ./grapevine-files.')),
+      .addOption(textFlag('out', 'directory', 'Where the files go. Default: ./grapevine-files.'))
+      .addOption(boolFlag('json', 'Print the files and the steps as JSON, and all else on stderr.')),
   )
     .addHelpText(
       'after',
@@ -34,19 +36,43 @@ Examples:
 
 Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 usage.`,
     )
-    .action(async (flags: ClientFlags & { readonly region?: readonly string[]; readonly out?: string }) => {
-      process.exitCode = await exitCodeOf(async () => {
-        const options = {
-          ...flags,
-          directory: flags.out ?? 'grapevine-files',
-          regions: regionsOf(flags.region ?? []),
-        };
-        const { init } = await import('../../migration/init/init.ts');
-        await init(options, (line) => console.log(terminalText(line))).catch((error: unknown) => {
-          throw new CommandFailure(`Error: ${errorText(error)}`);
+    .action(
+      async (
+        flags: ClientFlags & {
+          readonly region?: readonly string[];
+          readonly out?: string;
+          readonly json?: boolean;
+        },
+      ) => {
+        process.exitCode = await exitCodeOf(async () => {
+          const options = {
+            ...flags,
+            directory: flags.out ?? 'grapevine-files',
+            regions: regionsOf(flags.region ?? []),
+          };
+          const { init } = await import('../../migration/init/init.ts');
+          const say = (line: string): void =>
+            console[flags.json === true ? 'error' : 'log'](terminalText(line));
+          const made = await init(options, say).catch((error: unknown) => {
+            throw new CommandFailure(`Error: ${errorText(error)}`);
+          });
+          if (flags.json === true) console.log(JSON.stringify(made, null, 2));
+          else for (const line of stepLines(made.steps)) say(line);
         });
-      });
-    });
+      },
+    );
+}
+
+function stepLines(steps: readonly Step[]): readonly string[] {
+  return [
+    '',
+    'Install the package of Grapevine on every machine. Then:',
+    ...steps.flatMap(({ text, commands }, at) => [
+      '',
+      `${at + 1}. ${text}`,
+      ...commands.map((command) => `  ${command}`),
+    ]),
+  ];
 }
 
 function regionsOf(given: readonly string[]): readonly Region[] {

@@ -13,6 +13,7 @@ import { readSite, type Site } from '../swap/server/site.ts';
 import { inPlace } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
 import { separate, type Region, type SeparateBasis } from './separate.ts';
+import type { Step } from './way.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;
@@ -23,7 +24,10 @@ export interface InitOptions extends ClientFlags {
 const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3';
 
 /** `migrate init`. It creates a token and its policy at Consul, overwrites no file, and prints no secret. @throws StartupError */
-export async function init(options: InitOptions, say: (line: string) => void): Promise<void> {
+export async function init(
+  options: InitOptions,
+  say: (line: string) => void,
+): Promise<{ readonly files: readonly string[]; readonly steps: readonly Step[] }> {
   const { directory, regions } = options;
   const consul = new Api(options, process.env);
   const body = await consul.json('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
@@ -72,10 +76,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
-  say('');
-  say('Install the package of Grapevine on every machine. Then:');
-  for (const [at, { text, commands }] of steps.entries())
-    for (const line of ['', `${at + 1}. ${text}`, ...commands.map((command) => `  ${command}`)]) say(line);
+  return { files: [...files.keys()], steps };
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */
