@@ -182,7 +182,7 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       ['deny', false],
       ['allow', false],
     ] as const)(
-      'is unknown whichever response is lost, with the down policy %s (through a peer: %s)',
+      'is unknown whichever request gets no response, with the down policy %s (through a peer: %s)',
       async (downPolicy, viaPeer) => {
         const { secret } = await cluster.token(readsKeys);
         const states = new Set<string>();
@@ -191,8 +191,15 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
           await gateway.rights(secret);
           const ask = gateway.proxy.ask.bind(gateway.proxy);
           let sent = 0;
-          gateway.proxy.ask = (question) =>
-            ++sent === lost ? Promise.resolve({ kind: 'unknown', why: 'ECONNRESET' }) : ask(question);
+          // A failed comparison is made again, so the repetition of that request is lost too.
+          let unanswered = '';
+          gateway.proxy.ask = (question) => {
+            const request = `${question.path} ${question.token}`;
+            if (++sent === lost) unanswered = request;
+            return request === unanswered
+              ? Promise.resolve({ kind: 'unknown', why: 'ECONNRESET' })
+              : ask(question);
+          };
           const { state } = await gateway.gate();
           gateway.proxy.close();
           if (sent < lost) break;
