@@ -46,7 +46,7 @@ describeRealConsul('a migration in place of three servers that run the applicati
     await first.restartConsul();
     await second.move('-take-ports');
     await expect(site.migrate('local-reads')).rejects.toThrow(
-      'Consul still has the client ports of consul-eu-3',
+      /servers-swapped.*Consul still has the client ports of consul-eu-3/s,
     );
     await third.move('-take-ports');
     for (const server of site.servers) expect(await server.isGateway()).toBe(true);

@@ -32,6 +32,7 @@ const testedElsewhere = {
   'node-names': 'test/migration/proof/node-names.test.ts',
   'no-other-datacenters': 'test/migration/proof/federation.test.ts',
   'acl-auth-methods': 'test/migration/once/acl-command.test.ts',
+  'servers-swapped': 'test/migration/in-place/small-site.test.ts',
 };
 
 describeRealConsul('once the cause is gone, the remedy turns the gate green', () => {
