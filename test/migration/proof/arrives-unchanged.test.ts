@@ -67,6 +67,13 @@ const send = async (api: FleetClient, [method, path, body]: Offer): Promise<stri
   return status === 200 ? 'accepted' : `${status} ${text}`;
 };
 
+/** Not every seed makes such a name. */
+const nodeWithSlash: Offer = [
+  'PUT',
+  'catalog/register',
+  { Node: 'rack/n0n', Address: '192.0.2.1', Service: { Service: 'shared' } },
+];
+
 // These tests share their processes, and each goes on from the one before.
 describeRealConsul('whatever Consul accepts', () => {
   let source: ReferenceFleet;
@@ -91,6 +98,8 @@ describeRealConsul('whatever Consul accepts', () => {
       for (const offer of [odd.key(), ...(n % 4 === 0 ? [odd.query(), ...odd.acls()] : [])])
         await send(consul, offer);
     }
+    await consul.json('/v1/catalog/register', nodeWithSlash[2]);
+    registered.push(nodeWithSlash);
     fleet = await ReferenceFleet.start({ source, layout: 'one region' });
     gateway = must(fleet.servers.at(-1)).api;
     await eventually(async () => (await gateway.get('/v1/kv/absent')).status === 404);
@@ -119,7 +128,7 @@ describeRealConsul('whatever Consul accepts', () => {
       registered = registered.filter((offer) => !left.includes(offer));
     }
     expect(registered.length).toBeGreaterThan(30);
-    expect(registered.some((offer) => nodeOf(offer).includes('/'))).toBe(true);
+    expect(registered).toContain(nodeWithSlash);
   });
 
   test('reads the same after the cutover', async () => {

@@ -38,13 +38,13 @@ const mapKeys = ['a', 'B', '10', '2', 'under_score', 'constructor'];
 
 export class OddData {
   readonly #rng: Rng;
-  /** A Consul before 1.17 would refuse most requests if they had the fields of later versions. */
+  /** A Consul before 1.17 refuses the fields of later versions, or drops them where the gateways keep them. */
   readonly #newerShare: number;
   #serial = 0;
 
   constructor(rng: Rng, isCurrent: boolean) {
     this.#rng = rng;
-    this.#newerShare = isCurrent ? 0.4 : 0.02;
+    this.#newerShare = isCurrent ? 0.4 : 0;
   }
 
   key(): Offer {
