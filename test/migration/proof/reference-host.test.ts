@@ -125,7 +125,10 @@ describeRealConsul('a kept host at a group of three gateways, with TLS and ACLs'
     await Promise.all(fleet.servers.map((each) => each.kill()));
     expect(await swap('-undo', `-token=${consul.tokens.dns}`)).toMatchObject({ code: 0 });
     await web.start(agentCommand);
-    await web.api.put('/v1/agent/service/register', '{"Name":"since"}');
+    // Consul's agent cannot resolve a token until it has joined again.
+    await eventually(
+      async () => (await web.api.put('/v1/agent/service/register', '{"Name":"since"}')).status === 200,
+    );
     await eventually(
       async () =>
         (await web.api.put('/v1/session/create', '{"Checks":["serfHealth","service:web"]}')).status === 200,

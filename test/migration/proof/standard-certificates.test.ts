@@ -35,6 +35,7 @@ describeRealConsul('commands, beside a Consul with its standard certificate and 
   let fleet: FleetProcess | undefined;
   let from: string;
   let gatewayAddress: string;
+  let killedAtMs = 0;
 
   const file = (name: string): string => join(authority.directory, 'consul', `${name}.pem`);
   const flagsOf = (prefix: string): readonly string[] => [
@@ -65,6 +66,7 @@ describeRealConsul('commands, beside a Consul with its standard certificate and 
     change(config);
     writeFileSync(path, JSON.stringify(config));
     await gateway.kill();
+    killedAtMs = performance.now();
     await gateway.restart();
   };
 
@@ -181,7 +183,8 @@ describeRealConsul('commands, beside a Consul with its standard certificate and 
       expect(await cli(...finish, `-from=${from}`, ...flags.slice(0, given))).toEqual(
         says(1, ` ${must(flags[given]).split('=')[0]}`),
       );
-    // Consul may still be ending the watches of the gateway that was killed.
+    // The watches of the killed gateway look like a client's. Consul ends them within 48 s, and its metrics show them up to 20 s later.
+    await until(() => performance.now() - killedAtMs > 70_000, 90_000);
     const isGreen = async (): Promise<boolean> =>
       (await cli('migrate', 'phase', '', 'final', '-kind=catalog', '-dry-run')).text.includes(
         'could be made',
