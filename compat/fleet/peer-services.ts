@@ -31,6 +31,8 @@ export interface PeerServicesOptions {
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
   /** Answers a follower in another datacenter, or a gateway of this one that needs a copy to catch up. */
   readonly share?: (body: Uint8Array, pool: Called['pool']) => Promise<Uint8Array>;
+  /** Reports recent requests, or purges the history of keys. */
+  readonly incident?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Takes a part of an archive that is to be restored. */
   readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Whether this server gets the data of a zone that another one has taken over. */
@@ -130,6 +132,11 @@ export class PeerServices {
         return (
           (pool === 'lan' ? this.#options.restore?.(body) : undefined) ??
           Promise.reject(new Error('it takes no archive now'))
+        );
+      case 'incident':
+        return (
+          (pool === 'lan' ? this.#options.incident?.(body) : undefined) ??
+          Promise.reject(new Error('it is starting'))
         );
       case 'zone':
         if (pool === 'lan' && (await this.#options.receivesZone?.(grantForm.parse(unpack(body)))))

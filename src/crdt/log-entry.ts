@@ -24,6 +24,23 @@ export interface ReplicatedRecord extends VersionedValue {
   readonly born: number;
   /** Secondary key: a service's name, the session that locks a key, a node's id. */
   readonly ix: string | null;
+  /** Only sent while the history of keys is on. No register stores it, and merge ignores it. */
+  readonly attribution?: Attribution;
+}
+
+export interface Attribution {
+  readonly author: Author;
+  /** The stamp of the version that the writer replaced; 0 if it had no row. By it a receiver knows whether it has missed one. */
+  readonly replaces: number;
+}
+
+/** The client that asked for a write. */
+export interface Author {
+  /** An accessor ID, never a secret. */
+  readonly token: string;
+  /** What the request says about its host, and the address of its connection. */
+  readonly host: string;
+  readonly address: string;
 }
 
 /**

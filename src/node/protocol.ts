@@ -2,7 +2,7 @@ import type { ForwardedCommand } from './requests/command-schema.ts';
 
 /** The versions of the gossip protocol that this gateway speaks. In version 2 owners decide prepared queries. */
 export const protocolMin = 1;
-export const protocolMax = 5;
+export const protocolMax = 6;
 
 /** The first version with groups. Once a fleet has one, it refuses gateways of earlier versions. */
 export const groupsProtocol = 3;
@@ -18,6 +18,9 @@ export const orderedKeysProtocol = 4;
 
 /** From this version on an owner restores its part of an archive, and enforces quotas and the reserve of its disk. */
 export const recoveryProtocol = 5;
+
+/** From this version on a gateway counts requests for `grapevine top`, and purges its history of keys. */
+export const incidentProtocol = 6;
 
 /** The first version in which an owner takes a command. */
 export function protocolOf(command: ForwardedCommand['kind']): number {

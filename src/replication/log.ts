@@ -23,7 +23,7 @@ export interface OriginLog {
 export type MergeResult = 'applied' | 'seen' | 'deferred';
 
 /** A register with the dot that wrote it, as pages of whole state have it. */
-export interface DottedRecord extends ReplicatedRecord {
+export interface DottedRecord extends Omit<ReplicatedRecord, 'attribution'> {
   readonly origin: OriginId;
   readonly seq: number;
   /** How many other registers the same entry wrote. */

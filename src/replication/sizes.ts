@@ -20,8 +20,10 @@ export const headBytes = 36;
 export const claimBytes = 24;
 export const headsHeaderBytes = 57;
 
-export function recordBytes(record: Pick<ReplicatedRecord, 'key' | 'ix' | 'value'>): number {
-  return 30 + record.key.length + (record.ix?.length ?? 0) + (record.value?.length ?? 0);
+export function recordBytes(record: Pick<ReplicatedRecord, 'key' | 'ix' | 'value' | 'attribution'>): number {
+  const author = record.attribution?.author;
+  const authorBytes = author ? 20 + author.token.length + author.host.length + author.address.length : 0;
+  return 30 + authorBytes + record.key.length + (record.ix?.length ?? 0) + (record.value?.length ?? 0);
 }
 
 export function bodyBytes(body: EntryBody): number {

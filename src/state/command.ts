@@ -17,6 +17,7 @@ import type { Txn, TxnOutcome } from './kv/txn.ts';
 import type { ZoneCommand, ZoneOutcome } from './zones/commands.ts';
 import type { SharingCommand } from './sharing/commands.ts';
 import type { RestoreProgress } from './restore/parts.ts';
+import type { Author } from '../crdt/log-entry.ts';
 
 /** Everything that changes state. Commands are data, so that a gateway can send one to the owner of the key. */
 export type Command =
@@ -40,6 +41,9 @@ export type Command =
   | MigrationCommand
   | SharingCommand
   | AclCommand;
+
+/** While the history of keys is on, a client's command names that client. */
+export type AuthoredCommand<C = Command> = C & { readonly author?: Author };
 
 export type CommandOutcome =
   | KvOutcome

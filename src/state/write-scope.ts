@@ -4,11 +4,17 @@ import type { Instant } from '../kernel/instant.ts';
 import { freshIndex, nextStamp, type GatewayIndex, type Stamp } from '../kernel/stamp.ts';
 import { atOnce, type Steps } from '../kernel/steps.ts';
 import { compareVersions, type Version } from '../crdt/version.ts';
-import { registersPerEntryMax, type ReplicatedRecord } from '../crdt/log-entry.ts';
+import {
+  registersPerEntryMax,
+  type Attribution,
+  type Author,
+  type ReplicatedRecord,
+} from '../crdt/log-entry.ts';
 import { deletionsWin, isCatalog, isReplicated, Kind, ownNodeTerm } from './kinds.ts';
 import type { ManyKeys } from './kv/many-keys.ts';
 import type { ReadView, Row, Store } from './store.ts';
 import { touchedTopics } from './topics.ts';
+import type { Journal } from './journal.ts';
 
 /** When this process began to use the store or, in the draft of a group, to serve as its leader. */
 export interface ProcessStart {
@@ -40,6 +46,7 @@ export interface WriterContext {
   /** See `freshIndex`. Default: 0. */
   readonly lane?: number;
   readonly rights: WriteRights;
+  readonly journal?: Journal | undefined;
   /** Whether `WriteScope.changes` is kept. */
   readonly keepsChanges?: boolean;
   /** See `WriteScope.isFull`. Left out: no limit. */
@@ -104,6 +111,8 @@ export class WriteScope {
   #ownBytes = 0;
   /** A log entry also ends once its values have so many bytes. Other gateways may then show a part of a few writes. */
   entryBytesMax = Infinity;
+  /** The client whose command this scope carries out, if the history of keys is on. */
+  author: Author | undefined;
   /** Number of writes that are not logged here: local registers, and records of other gateways. */
   #otherWritten = 0;
   readonly #changes: Change[] = [];
@@ -249,7 +258,17 @@ export class WriteScope {
    */
   putMerged(record: ReplicatedRecord, dot: LogEntryRef, held: Row | undefined): Row {
     const { kind, key, value, ix, born } = record;
-    return this.#store(kind as Kind, key, held, value, ix, record, { born, of: held }, dot);
+    return this.#store(
+      kind as Kind,
+      key,
+      held,
+      value,
+      ix,
+      record,
+      { born, of: held },
+      dot,
+      record.attribution,
+    );
   }
 
   /**
@@ -364,7 +383,9 @@ export class WriteScope {
     const [touched, own] = [[...this.#touched], [...this.#own]];
     const [written, otherWritten, ownBytes] = [this.#written, this.#otherWritten, this.#ownBytes];
     const [changes, unreleased] = [this.#changes.length, this.unreleased.length];
+    const undoJournal = this.#context.journal?.savepoint();
     return () => {
+      undoJournal?.();
       this.unreleased.length = unreleased;
       this.#changes.length = changes;
       this.#touched.clear();
@@ -431,6 +452,7 @@ export class WriteScope {
     version: Version,
     life: { readonly born: number; readonly of: Row | undefined },
     dot?: LogEntryRef,
+    attribution: Attribution | undefined = this.author && { author: this.author, replaces: held?.stamp ?? 0 },
   ): Row {
     const replicated = dot === undefined && isReplicated(kind);
     const { born, of: earlier } = life;
@@ -467,6 +489,7 @@ export class WriteScope {
     }
     this.#context.store.put(row);
     touchedTopics(held, row, this.#touched);
+    this.#context.journal?.add(held, row, attribution);
     if (this.#context.keepsChanges === true) this.#changes.push({ before: held, after: row });
     return row;
   }

@@ -1,17 +1,25 @@
-import type { ReplicatedRecord } from '../crdt/log-entry.ts';
-import { bytes, nullable, struct, text, uint, type Schema } from './schema.ts';
+import type { Attribution, Author, ReplicatedRecord } from '../crdt/log-entry.ts';
+import { bytes, extended, nullable, struct, text, uint, type Schema } from './schema.ts';
 
 /** Consul's largest value is 512 KiB by default, and can be configured to more. */
 export const valueBytesMax = 64 * 1024 * 1024;
 export const keyCharsMax = 64 * 1024;
 
-export const record: Schema<ReplicatedRecord> = struct<ReplicatedRecord>({
-  kind: uint(0xffff),
-  key: text(keyCharsMax),
-  term: uint(),
-  timeline: uint(),
-  stamp: uint(),
-  value: nullable(bytes(valueBytesMax)),
-  born: uint(),
-  ix: nullable(text(keyCharsMax)),
-});
+export const authorCharsMax = 128;
+
+const authorText = text(authorCharsMax);
+export const author = struct<Author>({ token: authorText, host: authorText, address: authorText });
+
+export const record: Schema<ReplicatedRecord> = extended<ReplicatedRecord>(
+  {
+    kind: uint(0xffff),
+    key: text(keyCharsMax),
+    term: uint(),
+    timeline: uint(),
+    stamp: uint(),
+    value: nullable(bytes(valueBytesMax)),
+    born: uint(),
+    ix: nullable(text(keyCharsMax)),
+  },
+  { attribution: struct<Attribution>({ author, replaces: uint() }) },
+);

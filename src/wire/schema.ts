@@ -215,13 +215,13 @@ export function extended<T extends object>(
   const entries = Object.entries(further) as [keyof T & string, Schema<unknown>][];
   return {
     pack: (value) => {
-      const more = entries.map(([name, schema]) =>
-        value[name] === undefined ? null : schema.pack(value[name]),
-      );
-      return [
-        ...(base.pack(value) as unknown[]),
-        ...more.slice(0, more.findLastIndex((raw) => raw !== null) + 1),
-      ];
+      const packed = base.pack(value) as unknown[];
+      entries.forEach(([name, schema], i) => {
+        if (value[name] === undefined) return;
+        while (packed.length < length + i) packed.push(null);
+        packed.push(schema.pack(value[name]));
+      });
+      return packed;
     },
     unpack: (raw, at) => {
       const value = base.unpack(raw, at) as Record<string, unknown>;

@@ -2,7 +2,7 @@ import { must } from '../../kernel/assert.ts';
 import { decode, encode } from '../../kernel/codec.ts';
 import { atOnce } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
-import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { AuthoredCommand, CommandOutcome } from '../../state/command.ts';
 import { putGroup, readGroups } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../../state/kv/txn.ts';
@@ -13,6 +13,7 @@ import type { ReadView } from '../../state/store.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
 import { keyCharsMax } from '../../wire/record.ts';
 import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
+import type { Author } from '../../crdt/log-entry.ts';
 
 /**
  * A large command of a group, which is carried out in one part per batch. In a single batch it would stop the heartbeats for
@@ -40,14 +41,14 @@ const entryBytesMax = 256 * 1024;
 /** Undefined for a command that fits into a batch, and for one that the group must refuse. */
 export function jobOf(
   view: ReadView,
-  command: Command,
+  command: AuthoredCommand,
   ballot: number,
   isAllowed: () => boolean,
 ): Job | undefined {
   if (command.kind === 'restore') return isAllowed() ? restoreJob(command, ballot) : undefined;
   const prefixes = deletedTrees(command);
   if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
-  if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] });
+  if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] }, command.author);
   return txnJob(command, prefixes);
 }
 
@@ -76,9 +77,11 @@ interface Trees {
 class TreeDeletion implements Job {
   readonly outcome = { kind: 'kv', applied: true } as const;
   readonly #whole: Trees;
+  readonly #author: Author | undefined;
   #left: Trees;
 
-  constructor(trees: Trees) {
+  constructor(trees: Trees, author?: Author) {
+    this.#author = author;
     this.#whole = this.#left = trees;
   }
 
@@ -95,6 +98,7 @@ class TreeDeletion implements Job {
   }
 
   next(scope: WriteScope): boolean {
+    scope.author = this.#author;
     const isComplete = partOf(scope);
     const kept = new Set(this.#left.kept);
     for (const prefix of this.#left.prefixes) {
@@ -115,11 +119,11 @@ class TreeDeletion implements Job {
  * The first part is the transaction itself, in which `delete-tree` deletes only the keys that other operations name. That
  * decides whether it succeeds, and with which results. The rest of the trees follows.
  */
-function txnJob(txn: Txn, prefixes: readonly string[]): Job {
+function txnJob(txn: AuthoredCommand<Txn>, prefixes: readonly string[]): Job {
   const kept = [
     ...new Set(txn.ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : []))),
   ];
-  const rest = new TreeDeletion({ prefixes, from: '', kept });
+  const rest = new TreeDeletion({ prefixes, from: '', kept }, txn.author);
   let outcome: TxnOutcome | undefined;
   return {
     get outcome() {
@@ -131,6 +135,7 @@ function txnJob(txn: Txn, prefixes: readonly string[]): Job {
     changes: (prefix) => rest.changes(prefix),
     next: (scope) => {
       if (outcome !== undefined) return rest.next(scope);
+      scope.author = txn.author;
       outcome = readOfDeletedTree(txn) ?? applyToNamedKeys(scope, txn, kept);
       return outcome.kind !== 'txn' || outcome.errors.length > 0;
     },

@@ -12,7 +12,7 @@ import { WriteScope, type ProcessStart, type WriteRights } from '../../state/wri
 import { grantKey, type Zone, type Zones } from '../../state/zones/zones.ts';
 import { decide, highestOfKeys } from '../replica/decide.ts';
 import { FollowUpWrites } from '../replica/follow-up-writes.ts';
-import { recordOf } from '../replica/log-reader.ts';
+import { sentRecordOf } from '../replica/log-reader.ts';
 import type { Origin } from '../replica/origins.ts';
 import { ownershipRefusal } from '../replica/ownership.ts';
 import type { ReplicaCore } from '../replica/replica-core.ts';
@@ -122,6 +122,7 @@ export class GroupWriter implements Writer {
         now,
         start: this.#start,
         rights: this.#rights,
+        journal: core.journal,
         keepsChanges: true,
         room: { bytes: batchBytesMax, records: batchRecordsMax },
       });
@@ -131,7 +132,7 @@ export class GroupWriter implements Writer {
       highest = scope.stamp;
       for (let i = scope.entryCount; i > 0; i--) entries.push([]);
       for (const row of lastWrites(scope)) {
-        entries[row.seq - previous.seq - 1]?.push(recordOf(row));
+        entries[row.seq - previous.seq - 1]?.push(sentRecordOf(core, row));
         bytes += row.key.length + (row.value?.length ?? 0);
         records += 1;
         const holdsSession = row.kind === Kind.kv || row.kind === Kind.preparedQuery;
@@ -153,7 +154,9 @@ export class GroupWriter implements Writer {
         return outcome;
       },
     };
+    const undoJournal = core.journal?.savepoint();
     core.store.attempt(() => ({ keep: false, value: fill(draft) }));
+    undoJournal?.();
     return { entries, stamp: nextStamp(highest - 1, now.wallUs), restsOn: this.#dotsOf(basis) };
   }
 

@@ -4,7 +4,7 @@ import { applyAclCommand } from '../../state/acl/commands.ts';
 import { applyAttachedNode } from '../../state/catalog/attached-nodes.ts';
 import { applyCatalog } from '../../state/catalog/catalog.ts';
 import { collectTombstones } from '../../state/collect-tombstones.ts';
-import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { AuthoredCommand, Command, CommandOutcome } from '../../state/command.ts';
 import { applyConflictCommand } from '../../state/zones/conflicts.ts';
 import { applyGroupCommand } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
@@ -34,9 +34,10 @@ const logsPerCollection = 200;
 export function decide(
   core: ReplicaCore,
   scope: WriteScope,
-  command: Command,
+  command: AuthoredCommand,
   writer: Writer = core,
 ): CommandOutcome {
+  scope.author = command.author;
   const refusal =
     copyRefusal(scope.view, core.zones, command) ?? core.space?.admit(scope.view, command, writer.nodeId);
   if (refusal !== undefined) return refusal;
@@ -130,8 +131,9 @@ export function decide(
 export function* decideInSteps(
   core: ReplicaCore,
   scope: WriteScope,
-  command: Command,
+  command: AuthoredCommand,
 ): Steps<CommandOutcome> {
+  scope.author = command.author;
   const refusal = copyRefusal(scope.view, core.zones, command);
   if (refusal !== undefined) return refusal;
   if (command.kind === 'txn') return yield* applyTxn(scope, command);

@@ -61,12 +61,12 @@ function readRemainders(
   for (const row of core.store.byDots(ref, range.from, range.to)) {
     const last = list.at(-1);
     if (last?.seq === row.seq) {
-      last.records.push(recordOf(row));
+      last.records.push(sentRecordOf(core, row));
       last.size = Math.max(last.size, row.beside + 1);
     } else {
       if (list.length >= entriesMax || (list.length > 0 && bytes >= bytesMax))
         return { list, isComplete: false };
-      list.push({ seq: row.seq, records: [recordOf(row)], size: row.beside + 1 });
+      list.push({ seq: row.seq, records: [sentRecordOf(core, row)], size: row.beside + 1 });
     }
     bytes += sizeOf(row);
   }
@@ -146,6 +146,11 @@ function conflictsIn(core: ReplicaCore, from: Cursor, to: Cursor | undefined): r
 export function recordOf(row: Row | SetAside): ReplicatedRecord {
   const { kind, key, value, term, timeline, stamp, born, ix } = row;
   return { kind, key, value, term, timeline, stamp, born, ix };
+}
+
+/** As `recordOf`, with the attribution of a recent write. */
+export function sentRecordOf({ journal }: ReplicaCore, row: Row): ReplicatedRecord {
+  return journal?.attributed(recordOf(row)) ?? recordOf(row);
 }
 
 function sizeOf(row: Row): number {

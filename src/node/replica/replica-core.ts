@@ -20,6 +20,7 @@ import { Origins, type Origin } from './origins.ts';
 import { rightsOf } from './write-rights.ts';
 import type { Writer } from './writer.ts';
 import type { Space } from '../../state/space.ts';
+import type { Journal } from '../../state/journal.ts';
 
 export interface ReplicaOptions {
   readonly store: Store;
@@ -30,6 +31,8 @@ export interface ReplicaOptions {
   readonly nodeName?: string;
   /** Left out: no write is refused for its size. */
   readonly space?: Space;
+  /** Is told of every change. Left out: no history is kept. */
+  readonly journal?: Journal;
 }
 
 /**
@@ -41,6 +44,7 @@ export class ReplicaCore implements Writer {
   readonly nodeId: string;
   readonly origins: Origins;
   readonly space: Space | undefined;
+  readonly journal: Journal | undefined;
   readonly ambiguousStamps: AmbiguousStamps;
   /** The groups that this server leads. Their follow-up writes hear of all changes, this gateway's own included. */
   readonly led = new Set<Writer & { readonly followUps: FollowUpWrites }>();
@@ -79,6 +83,7 @@ export class ReplicaCore implements Writer {
     this.store = options.store;
     this.nodeId = options.nodeId;
     this.space = options.space;
+    this.journal = options.journal;
     this.lostDots = lostDots(options.store);
     this.#ownNode = options.nodeName?.toLowerCase();
     this.origins = new Origins(options.store, options.origin, options.nodeId);
@@ -135,6 +140,7 @@ export class ReplicaCore implements Writer {
       now,
       start: this.#startAt(now),
       rights: this.#rights,
+      journal: this.journal,
       keepsChanges: this.led.size > 0,
     });
   }
@@ -155,6 +161,7 @@ export class ReplicaCore implements Writer {
       keysAbove: isInOrder ? this.#keysAbove() : Infinity,
       lane: this.#lane,
       rights: this.#rights,
+      journal: this.journal,
     });
   }
 

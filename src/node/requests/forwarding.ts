@@ -1,6 +1,6 @@
 import { backoffMs } from '../../kernel/backoff.ts';
 import type { Instant } from '../../kernel/instant.ts';
-import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { AuthoredCommand, Command, CommandOutcome } from '../../state/command.ts';
 import { refused as refusedWith, type Refusal } from '../../state/refusal.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
@@ -45,7 +45,7 @@ const backoff = { firstMs: 10, ceilingMs: 200 };
 /** A client's command for a zone of another gateway. */
 interface Pending {
   readonly token: number;
-  readonly command: ForwardedCommand;
+  readonly command: AuthoredCommand<ForwardedCommand>;
   readonly dueMs: number;
   /** Gateways that have named another owner since the last delay (node ids). */
   readonly asked: readonly string[];
@@ -211,7 +211,7 @@ export class Forwarding {
   }
 
   receive(from: Endpoint, message: Forward | ForwardReply, now: Instant): void {
-    if (message.kind === 'forward') this.#owned.serve(from, message, now);
+    if (message.kind === 'forward') this.#owned.serve(from, withAuthoredCommand(message), now);
     else this.#receiveReply(from, message, now);
   }
 
@@ -314,6 +314,7 @@ export class Forwarding {
       waitMs: Math.max(0, Math.ceil(pending.dueMs - now.monoMs)),
       command,
       ...(route && { route }),
+      ...(command.author && { author: command.author }),
     });
   }
 
@@ -394,6 +395,14 @@ export class Forwarding {
   #name(nodeId: string): string {
     return this.#options.owner(nodeId)?.name ?? `node ${nodeId}`;
   }
+}
+
+/** On the wire the author is a field of the message, where earlier releases ignore it. */
+function withAuthoredCommand(forward: Forward): Forward {
+  const { author } = forward;
+  if (author === undefined) return forward;
+  const command: AuthoredCommand<ForwardedCommand> = { ...forward.command, author };
+  return { ...forward, command };
 }
 
 function dueMsOf({ pending, attempts }: Sent): number {

@@ -1,6 +1,6 @@
-import { originForm, type OriginId } from '../../crdt/log-entry.ts';
+import { originForm, type Author, type OriginId } from '../../crdt/log-entry.ts';
 import { nodeIdForm } from '../../swim/member.ts';
-import { keyCharsMax } from '../../wire/record.ts';
+import { author, keyCharsMax } from '../../wire/record.ts';
 import {
   bytes,
   extended,
@@ -38,6 +38,8 @@ export interface Forward {
   readonly command: ForwardedCommand;
   /** Set where the owner is a group. */
   readonly route?: GroupRoute;
+  /** Of an `AuthoredCommand`. */
+  readonly author?: Author;
 }
 
 /** How a command reaches a group exactly once: see `Receipts`. */
@@ -132,7 +134,8 @@ export type CallService =
   | 'share'
   | 'wan-relay'
   | 'restore'
-  | 'zone';
+  | 'zone'
+  | 'incident';
 
 export type RpcMessage =
   | Forward
@@ -175,6 +178,7 @@ export const rpcVariants = {
           isRepeat: flag,
           doneBelow: id,
         }),
+        author,
       },
     ),
   ],
@@ -211,6 +215,7 @@ export const rpcVariants = {
         'wan-relay',
         'restore',
         'zone',
+        'incident',
       ),
       body,
     }),
