@@ -13,7 +13,11 @@ const out = 'dist';
 const sqlite = 'node_modules/better-sqlite3';
 
 const bundle = await rolldown({
-  input: { 'bin/grapevine': 'bin/grapevine.ts', 'lib/thread-main': 'src/io/store/sqlite/thread-main.ts' },
+  input: {
+    'bin/grapevine': 'bin/grapevine.ts',
+    'lib/thread-main': 'src/io/store/sqlite/thread-main.ts',
+    'lib/history-main': 'src/io/history/history-main.ts',
+  },
   platform: 'node',
   plugins: [
     {
