@@ -112,6 +112,16 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     "Whether a service's name gives only the healthy instances of this region or, if it has none, of the nearest region that has. External nodes are always included. A host is in its gateway's region. Set it wherever DNS is served, also at light agents.",
     '`false`',
   ],
+  'grapevine.history.enabled': [
+    'Keeps [earlier values of keys](incidents.md#who-changed-a-key), and their authors.',
+    '`true` with `-dev` or a `history` block',
+  ],
+  'grapevine.history.max_age': ['How long a change is kept.', '`"168h"`'],
+  'grapevine.history.max_bytes': ['The size of `history.db`.', '`"256MiB"`; with `-dev` `"16MiB"`'],
+  'grapevine.history.exclude': [
+    'Prefixes that are never recorded. The list replaces the default.',
+    '`["vault/"]`',
+  ],
   'grapevine.quotas': [
     '[Limits for the keys below a prefix](recovery.md#a-client-writes-without-end): `{ prefix = "us/" max_bytes = "1GiB" }`. Give all servers the same list.',
     '',

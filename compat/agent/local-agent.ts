@@ -413,8 +413,8 @@ export class LocalAgent implements LocalPort {
   #onUpdate({ checkId, status, output, statusChanged, publish }: CheckUpdate): void {
     const check = this.#held.checks.get(checkId);
     if (check === undefined) return;
-    if (statusChanged && status === 'critical')
-      this.#options.log.warn({ check: checkId }, 'Check is now critical');
+    if (statusChanged)
+      this.#options.log[status === 'passing' ? 'info' : 'warn']({ check: checkId }, `Check is now ${status}`);
     if (publish) {
       const published = { ...check, published: { status, output } };
       this.#held.checks.set(checkId, published);

@@ -9,6 +9,7 @@ import type { Fragment } from './config-schema.ts';
 import type { LoadOptions } from './load-options.ts';
 import type { BudgetSettings } from '../../src/sharing/budgets.ts';
 import type { Quota } from '../../src/state/space.ts';
+import type { HistorySettings } from '../../src/io/history/history-file.ts';
 
 /** Where a server listens: a TCP address, or the path of a Unix socket. */
 export type Listener =
@@ -297,6 +298,8 @@ export interface AgentConfig {
   readonly migration: MigrationConfig;
   readonly sharing: BudgetSettings;
   readonly quotas: readonly Quota[];
+  /** Undefined: the history of keys is off. */
+  readonly history: HistorySettings | undefined;
   readonly leave: {
     /** For SIGTERM; `skipOnInterrupt` is for SIGINT. */
     readonly onTerminate: boolean;

@@ -78,6 +78,12 @@ export const fragmentSchema = block({
     dns_prefer_region: flag(),
     auto_group: flag(),
     regional: flag(),
+    history: block({
+      enabled: flag(),
+      max_age: text('a duration such as "168h"'),
+      max_bytes: text('a size such as "256MiB"'),
+      exclude: texts(),
+    }),
     quotas: listOf(block({ prefix: text(), max_bytes: text('a size such as "1GiB"') })),
     zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),
   }),

@@ -21,6 +21,7 @@ import { resolveServing } from './resolve-serving.ts';
 import { commandLine, Settings } from './settings.ts';
 import { resolveSharing } from './resolve-sharing.ts';
 import { resolveQuotas } from './resolve-quotas.ts';
+import { resolveHistory } from './resolve-history.ts';
 
 export interface ConfigFailure {
   /** At least one. `renderProblems` renders them. */
@@ -95,6 +96,7 @@ export async function loadAgentConfig(
   const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
   const sharing = resolveSharing(settings);
   const quotas = resolveQuotas(settings);
+  const history = resolveHistory(settings, light.gateways.length > 0);
   checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
   await refuseFileAsDataDir(settings, identity.dataDir);
   const warnings = [...found.warnings, ...settings.warnings];
@@ -111,6 +113,7 @@ export async function loadAgentConfig(
     migration,
     sharing,
     quotas,
+    history,
     ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
     warnings,
     sources: read.map((source) => source.name),

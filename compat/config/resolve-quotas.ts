@@ -30,7 +30,7 @@ export function resolveQuotas(settings: Settings): readonly Quota[] {
 }
 
 /** NaN for what is no size. */
-function parseSize(text: string): number {
+export function parseSize(text: string): number {
   const [, number, unit = ' ', binary] = /^(\d+(?:\.\d+)?) ?(?:([KMGT])(i)?B|B)?$/.exec(text) ?? [];
   return Math.floor(Number(number) * (binary ? 1024 : 1000) ** ' KMGT'.indexOf(unit));
 }

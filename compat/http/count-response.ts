@@ -1,4 +1,3 @@
-import { isIP } from 'node:net';
 import { unescape } from 'node:querystring';
 import { ownReadHeader } from '../light/protocol.ts';
 import { nodeHeader } from '../wire/http.ts';
@@ -12,6 +11,7 @@ import {
 import type { Exchange } from './exchange.ts';
 import { failedConditionOf, isDeniedTxn, isEmptyCatalog, isFalse, queryResultOf } from './found-in-body.ts';
 import { readHeadOf } from './found-in-head.ts';
+import { clientHost } from '../wire/client-host.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */
 const kinds = new Map<string, readonly [read: RequestKind, write?: RequestKind]>([
@@ -77,11 +77,7 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
 }
 
 function hostOf({ headers, socket }: Exchange['req']): string {
-  const node = headers[nodeHeader];
-  if (typeof node === 'string') return node;
-  const chain = headers['x-forwarded-for'];
-  const first = typeof chain === 'string' ? (chain.split(',', 1)[0] ?? '').trim() : '';
-  return first !== '' && isIP(first) !== 0 ? first : (socket.remoteAddress ?? '');
+  return clientHost(headers[nodeHeader], headers['x-forwarded-for'], socket.remoteAddress ?? '');
 }
 
 function noteRequest(asker: Draft, kind: RequestKind, url: string): void {

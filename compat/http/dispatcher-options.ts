@@ -19,6 +19,8 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly hasShared?: () => boolean;
   /** Decides who answers each request during a migration. */
   readonly interceptor?: Interceptor | undefined;
+  /** Where responses are counted. Left out: as the interceptor says. */
+  readonly responses?: Interceptor['responses'];
   /** http_config.block_endpoints: prefixes answered with 403. */
   readonly blockEndpoints: readonly string[];
   /** http_config.allow_write_http_from: whether this address may write. */

@@ -39,6 +39,7 @@ import { ownApiPrefix, Router, type Match } from './router.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { Exchange, HttpRequest, HttpResponse } from './exchange.ts';
 import { countResponse } from './count-response.ts';
+import type { ResponseSink } from '../wire/response-counts.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */
 const bodyBytesMaxDefault = 16 * 1024 * 1024;
@@ -64,11 +65,13 @@ export class Dispatcher {
   readonly #router: Router;
   readonly #sender: ResultSender;
   readonly #parsing: ParsingLimits;
+  readonly #responses: () => ResponseSink | undefined;
   readonly #forHosts = new WeakMap<object, Dispatcher>();
 
   constructor(options: DispatcherOptions, parsing = new ParsingLimits()) {
     this.#parsing = parsing;
     this.#options = options;
+    this.#responses = options.responses ?? (() => options.interceptor?.responses());
     this.#router = new Router(options.routes);
     this.#sender = new ResultSender(options);
   }
@@ -102,7 +105,7 @@ export class Dispatcher {
   /** Answers any request, also one for which there is no endpoint. */
   handle(req: HttpRequest, res: HttpResponse): void {
     const exchange = { req, res };
-    countResponse(this.#options.interceptor?.responses(), exchange);
+    countResponse(this.#responses(), exchange);
     const { rawPath, rawQuery } = splitUrl(req.url ?? '/');
     // `OPTIONS *` asks about the server as a whole.
     if (rawPath === '*' && req.method === 'OPTIONS') return writeReply(req, res, failure(200, ''), []);
@@ -134,15 +137,13 @@ export class Dispatcher {
 
   /** Answers a request for an endpoint. */
   serve(exchange: Exchange, endpoint: Endpoint): void {
-    countResponse(this.#options.interceptor?.responses(), exchange);
+    countResponse(this.#responses(), exchange);
     this.#serveForHost(exchange, endpoint);
   }
 
   /** Counts a refusal that the server has sent before it could read a request. */
   countRefusal(outcome: '400' | '429'): void {
-    this.#options.interceptor
-      ?.responses()
-      ?.add({ kind: 'other', outcome, by: 'gateway', fromMs: null, count: 1 });
+    this.#responses()?.add({ kind: 'other', outcome, by: 'gateway', fromMs: null, count: 1 });
   }
 
   #serveForHost(exchange: Exchange, endpoint: Endpoint): void {

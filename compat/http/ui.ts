@@ -147,7 +147,7 @@ export function createUi(options: UiOptions): RequestHandler {
 
 /** The pages that `app.html` shows, and below the name of a datacenter those that Consul's console had. */
 const pagesOfApp =
-  /^(overview|services|nodes|keys|locks|members|access|migration|reports)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
+  /^(overview|services|nodes|keys|locks|top|members|access|migration|reports)(\/|$)|^[^/]+\/(services|nodes|kv|acls|intentions|lock-sessions|overview)(\/|$)/;
 
 /** The file that is served for a path below the base. */
 function fileOf(name: string): string {

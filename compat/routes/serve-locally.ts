@@ -6,6 +6,7 @@ import type { Route } from './route.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
+import { withAuthor } from '../incident/author.ts';
 
 /** A request with the route that this gateway has for it. */
 export interface RoutedRequest {
@@ -23,7 +24,10 @@ export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
   const { request, route, context } = asked;
   const handler = route.methods[request.method];
   if (handler === undefined) return failure(405, `method ${request.method} not allowed`);
-  return refusalHere(asked) ?? handler(request, context, fresh);
+  const result = refusalHere(asked) ?? handler(request, context, fresh);
+  return result.kind === 'write' && context.incidents?.keys !== undefined
+    ? withAuthor(result, request)
+    : result;
 }
 
 /** What must pass the freshness check before `serveLocally`. Nobody is asked for a request that is refused anyway. */

@@ -40,6 +40,7 @@ import { readinessRoutes } from './readiness.ts';
 import type { Route, Family } from './route.ts';
 import { sharingRoutes } from './grapevine/sharing.ts';
 import { allKeys, allSessions, wholeCatalog } from '../wire/read-scope.ts';
+import { incidentRoutes } from './grapevine/incident.ts';
 
 /** Routes of one family, with the replicated data that they show. A route may declare its own. */
 function section(
@@ -67,7 +68,7 @@ export const routeTable: readonly Route[] = [
   ...section('own', null, agentCheckRoutes, agentClusterRoutes, agentHealthRoutes, agentObserveRoutes),
   ...section('own', null, agentRefusedRoutes, agentSelfRoutes, agentServiceRoutes, agentTokenRoutes),
   ...section('own', null, aclTakeOverRoutes, fleetStatusRoutes, readinessRoutes, keyringRoutes),
-  ...section('own', null, lightAgentRoutes, migrationRoutes),
+  ...section('own', null, lightAgentRoutes, migrationRoutes, incidentRoutes),
   ...section('own', () => allKeys, mirrorRoutes),
   ...section('own', null, sharingRoutes, zoneRoutes, groupRoutes, [openApiRoute(() => routeTable)]),
 ];

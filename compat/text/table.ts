@@ -17,6 +17,11 @@ export function ago(time: string, nowMs: number): string {
   return `${duration(Math.max(0, nowMs - thenMs))} ago`;
 }
 
+/** `2026-03-01 09:30:00 UTC`. */
+export function utcTime(time: string): string {
+  return `${new Date(time).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
+}
+
 export function roundTrip(ms: number | null): string {
   if (ms === null) return '-';
   return `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;

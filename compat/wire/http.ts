@@ -179,6 +179,9 @@ export type RouteResult = Reply | Read | Write | DeferredReply | Stream | Downlo
 /** Names the agent that a client has asked, in requests that this agent forwards. */
 export const nodeHeader = 'x-grapevine-node';
 
+/** Marks a request that another datacenter has forwarded. It has no connection, so its address says nothing. */
+export const abroadHeader = 'x-grapevine-abroad';
+
 export const jsonType = 'application/json';
 /** The content type of Consul's errors. Their text does not end in a newline. */
 export const textType = 'text/plain; charset=utf-8';

@@ -104,6 +104,19 @@ export interface ResponseSink {
   lookedUp?(what: 'service' | 'node', name: string): void;
 }
 
+/** A sink that passes everything on to those of the two that are there. */
+export function bothSinks(
+  a: ResponseSink | undefined,
+  b: ResponseSink | undefined,
+): ResponseSink | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return {
+    add: (...told) => [a, b].forEach((sink) => sink.add(...told)),
+    readForDns: (...told) => [a, b].forEach((sink) => sink.readForDns?.(...told)),
+    lookedUp: (...told) => [a, b].forEach((sink) => sink.lookedUp?.(...told)),
+  };
+}
+
 export function areAlike(a: ResponseCount, b: ResponseCount): boolean {
   return a.kind === b.kind && a.outcome === b.outcome && a.fromMs === b.fromMs && a.by === b.by;
 }

@@ -44,7 +44,7 @@ export interface FleetParts {
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
 export type Services = Pick<
   ConstructorParameters<typeof PeerServices>[0],
-  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share' | 'restore'
+  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share' | 'restore' | 'incident'
 >;
 
 export interface Fleet extends RunningFleet {
@@ -74,6 +74,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
+    incident: (body) => late?.incident?.(body),
     restore: (body) => late?.restore?.(body),
     receivesZone: (grant) => receivesZone(replica, systemClock, grant),
     wanRelay: (body) => relay?.(body),

@@ -41,6 +41,7 @@ export interface HttpParts {
   readonly fleet: GossipFleet;
   readonly sharing: Sharing;
   readonly interceptor: Interceptor;
+  readonly responses: Interceptor['responses'];
   readonly access: AccessControl;
   readonly holds: LoopStalls;
   /** A request has read a damaged row. */
@@ -115,6 +116,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     context,
     live,
     interceptor,
+    responses: parts.responses,
     propose: agent.propose,
     overLimit: (request) => limits.refusalOf(request),
     onRequest: countedRequests(agent.metrics, routeTable),

@@ -29,6 +29,7 @@ export interface LightAgentParts {
   readonly agent: BuiltAgent;
   readonly access: AccessControl;
   readonly interceptor: Interceptor;
+  readonly responses: Interceptor['responses'];
   /** Set while Consul owns the catalog during a migration. */
   readonly source: () => AskRemote | undefined;
   readonly isConsulOff: () => boolean;
@@ -74,7 +75,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     eventsAtSource: () => interceptor.forwardsEvents?.() === true,
     isConsulOff: parts.isConsulOff,
     claimName: parts.claimName,
-    responses: () => interceptor.responses(),
+    responses: parts.responses,
     gateways: () => knownGateways(fleet),
     peers: () => regionPeers(fleet),
     ...probes,

@@ -18,11 +18,14 @@ import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
 import { Space } from '../../src/state/space.ts';
+import { Journal } from '../../src/state/journal.ts';
+import { ownPrefix } from '../../compat/incident/key-history.ts';
 
 export interface State {
   readonly store: SqliteStore;
   readonly replica: Replica;
   readonly space: Space;
+  readonly journal: Journal;
   readonly nodeId: string;
   /** See `databaseWatch`; undefined where the state is in memory. */
   readonly databaseProblem: (() => string | undefined) | undefined;
@@ -48,8 +51,17 @@ export function openState(config: AgentConfig): State {
   removeDamage(store, file ?? '');
   store.countPrefixes(config.quotas.map(({ prefix }) => prefix));
   const space = new Space(config.nodeName, config.quotas, (prefix) => store.bytesBelow(prefix));
-  const replica = new Replica({ store, origin: loadOrigin(store), nodeId, nodeName: config.nodeName, space });
-  return { store, replica, space, nodeId, databaseProblem };
+  const unrecorded = config.history && [ownPrefix, ...config.history.excluded];
+  const journal = new Journal(unrecorded && ((key) => !unrecorded.some((prefix) => key.startsWith(prefix))));
+  const replica = new Replica({
+    store,
+    origin: loadOrigin(store),
+    nodeId,
+    nodeName: config.nodeName,
+    space,
+    journal,
+  });
+  return { store, replica, space, journal, nodeId, databaseProblem };
 }
 
 function hasPeers(store: SqliteStore): boolean {

@@ -42,7 +42,8 @@ export function kindTitle(kind: string): string {
 /** An error, or a limit. */
 export const isFailure: IsHit = ({ outcome }) => /^(5..|413|429|SERVFAIL)$/.test(outcome);
 /** Some clients get these every day. 401 only says that ACLs are off, and 409 that a transaction lost. */
-export const isRefusal: IsHit = ({ outcome }) => /^(40[035]|4xx|REFUSED|hidden)$/.test(outcome);
+export const isRefusal = ({ outcome }: { readonly outcome: string }): boolean =>
+  /^(40[035]|4xx|REFUSED|hidden)$/.test(outcome);
 export const isUnknownName: IsHit = ({ outcome }) => outcome === 'NXDOMAIN';
 
 export function total(rows: Responses): number {

@@ -48,7 +48,7 @@ export async function startFleet(source: Source, token: string): Promise<Fleet> 
           ports: { serf_lan: ports[0], serf_wan: -1 },
           datacenter: 'dc1',
           ui_config: { enabled: true },
-          grapevine: { region: regionOf(name) },
+          grapevine: { region: regionOf(name), history: { enabled: true } },
           migration: {
             source: source.urls[regionOf(name)],
             token,

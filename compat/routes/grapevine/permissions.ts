@@ -35,6 +35,14 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET status': read('gateways, groups, prefixes of zones, and counters'),
   'GET members': read('names and addresses of gateways'),
   'GET why/kv/': read('the writer, owner and version of one key', 'key:read'),
+  'GET why/service/': { requires: ['service:read'], reveals: 'earlier statuses and outputs of checks' },
+  'GET why/node/': { requires: ['node:read'], reveals: 'earlier statuses and outputs of checks' },
+  'GET history/kv/': {
+    requires: ['key:write'],
+    reveals: 'earlier values; with `operator:read` the accessors and addresses of their authors',
+  },
+  'DELETE history/kv/': write('the history of keys at all gateways', 'names of gateways', 'key:write'),
+  'GET top': read('counts of requests, and the accessors and addresses of clients'),
   'GET locks': {
     requires: 'token',
     reveals: 'sessions, the keys that they hold, and the number of those keys',

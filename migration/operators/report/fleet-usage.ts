@@ -54,9 +54,21 @@ export function openFleetUsage(context: PartContext, counts: UsageCounts): Fleet
       ...summary,
       clients: form === 'full' ? summary.clients : [],
       isComplete: summary.isComplete && notes.length === 0,
-      notes: [...notes, ...summary.notes],
+      notes: [...notes, ...uncountedNotes(context), ...summary.notes],
     });
   };
+}
+
+/** Requests are counted where the migration routes them. */
+function uncountedNotes({ phases }: PartContext): readonly string[] {
+  const rules = phases.rules.filter(({ of, prefix }) => of === 'kv' && prefix !== rehearsalPrefix);
+  const ended = rules.filter(({ phase }) => phase === 'final').map(({ sinceMs }) => sinceMs);
+  const instead = '"grapevine top" shows the present clients.';
+  if (rules.length === 0) return [`Nothing is counted, because no keys are being migrated. ${instead}`];
+  if (ended.length === 0) return [];
+  if (ended.length < rules.length) return [`Prefixes in the phase final are no longer counted. ${instead}`];
+  const time = new Date(Math.max(...ended)).toISOString().slice(0, 16).replace('T', ' ');
+  return [`Counting stopped at ${time} UTC, when the migration was finished. ${instead}`];
 }
 
 /** Leaves out the prefixes that the caller may not read, and adds the descriptions of tokens that it may. */

@@ -1,4 +1,4 @@
-import { isIP } from 'node:net';
+import { isNodeName } from '../../../compat/wire/client-host.ts';
 import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import { inTime } from '../../../src/kernel/clock.ts';
@@ -6,7 +6,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { EvidenceSnapshot } from '../../report/evidence/snapshot.ts';
 import type { Report } from '../../report/model.ts';
-import { localSocket, type Subject } from '../../report/subjects/subject-model.ts';
+import type { Subject } from '../../report/subjects/subject-model.ts';
 import { failingOf } from '../../report/subjects/subject-text.ts';
 import { isMissedService, sumSubjects, type SubjectFacts } from '../../report/subjects/sum-subjects.ts';
 import { tokenDescriptions } from './report-clients.ts';
@@ -63,7 +63,7 @@ export async function withSubjectsOf(
 /** Whether a subject has the name of a service or a node. Addresses, accessor IDs and gateways are in clear in every report. */
 function isOfCatalog({ type, name }: Pick<Subject, 'type' | 'name'>): boolean {
   if (name === undefined) return false;
-  return type === 'service' || (type === 'host' && isIP(name) === 0 && name !== localSocket);
+  return type === 'service' || (type === 'host' && isNodeName(name));
 }
 
 /** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */

@@ -9,7 +9,6 @@ import { DnsCauses } from './dns-causes.ts';
 import { copyOf, exampleOf, nameLengthMax } from './examples.ts';
 import { classOf, isMiss, lateMs, type Detail } from './outcomes.ts';
 import {
-  localSocket,
   type SavedSighting,
   type SavedSubjects,
   type SubjectEvidence,
@@ -18,6 +17,7 @@ import {
   type SubjectType,
 } from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
+import { hostName } from '../../../compat/wire/client-host.ts';
 
 const waitingMax = 20_000;
 
@@ -233,14 +233,14 @@ function outcomeOf({ outcome }: ResponseCount, { isEmpty }: Asker): string {
 }
 
 /** Some clients encode the slashes of a key too. */
-function prefixOf(key: string): string {
+export function prefixOf(key: string): string {
   return firstSegment(key.includes('%') ? unescape(key) : key);
 }
 
-function nameOf(type: SubjectType, sent: string): string {
+export function nameOf(type: SubjectType, sent: string): string {
   if (type === 'gateway') return sent;
   if (type === 'prefix') return sent || '(none)';
-  return type === 'service' ? unescape(sent) : unescape(sent).replace(/^::ffff:/, '') || localSocket;
+  return type === 'service' ? unescape(sent) : hostName(sent);
 }
 
 const keys = new Map<string, Map<string, string>>();

@@ -18,9 +18,6 @@ export const subjectTypes = [
   'prefix',
 ] as const satisfies readonly SubjectType[];
 
-/** The name of the host of clients without an address. */
-export const localSocket = 'local socket';
-
 const sighting = z
   .object({
     first: time.describe('It may be before the window.'),

@@ -54,6 +54,10 @@ const records = [
 /** What to send, where an endpoint needs more than its path. Several requests together cover its permissions. */
 const requests: Readonly<Record<string, readonly { readonly rest?: string; readonly body?: object }[]>> = {
   'GET why/kv/': [{ rest: secrets.key }],
+  'GET why/service/': [{ rest: secrets.service }],
+  'GET why/node/': [{ rest: secrets.node }],
+  'GET history/kv/': [{ rest: secrets.key }, { rest: '?recurse' }],
+  'DELETE history/kv/': [{ rest: `${secrets.key}/other?recurse` }],
   'GET mirror/state': [{ rest: '?source=x' }],
   'GET mirror/held': ['kv', 'node', 'service', 'check'].map((kind) => ({ rest: `?source=x&kind=${kind}` })),
   'POST mirror/apply': [{ body: { Source: 'x', Records: records } }],
@@ -245,7 +249,7 @@ describe('with ACLs of its own', () => {
   beforeAll(async () => {
     const env = { NODE_OPTIONS: '' };
     gateway = await startGateway({
-      config: { acl: { ...acl, tokens: { master: root, default: root } } },
+      config: { acl: { ...acl, tokens: { master: root, default: root } }, grapevine: { history: {} } },
       env,
     });
     client = new FleetClient(gateway.url, { token: root });

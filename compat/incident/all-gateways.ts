@@ -1,0 +1,68 @@
+import * as z from 'zod/mini';
+import { errorText } from '../../src/kernel/error-text.ts';
+import { incidentProtocol } from '../../src/node/protocol.ts';
+import type { GossipFleet } from '../fleet/gossip-fleet.ts';
+import { isLive } from '../fleet/member-status.ts';
+
+const callForm = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('top') }),
+  z.object({ kind: z.literal('purge'), prefix: z.string() }),
+]);
+
+export type IncidentCall = z.infer<typeof callForm>;
+
+export interface Replies<T> {
+  /** By the name of the gateway. */
+  readonly replies: ReadonlyMap<string, T>;
+  /** `eu-2 (it has failed)`. */
+  readonly missed: readonly string[];
+}
+
+const waitMs: Readonly<Record<IncidentCall['kind'], number>> = { top: 3000, purge: 10_000 };
+
+/** Makes a call at every gateway of this datacenter that has not left, this one included. */
+export class AllGateways {
+  readonly #fleet: GossipFleet;
+  readonly #serve: (call: IncidentCall) => Promise<object>;
+
+  constructor(fleet: GossipFleet, serve: (call: IncidentCall) => Promise<object>) {
+    this.#fleet = fleet;
+    this.#serve = serve;
+  }
+
+  readonly answer = async (body: Uint8Array): Promise<Uint8Array> =>
+    pack(await this.#serve(callForm.parse(unpack(body))));
+
+  async ask<T>(call: IncidentCall, form: z.ZodMiniType<T>): Promise<Replies<T>> {
+    const fleet = this.#fleet;
+    const [replies, missed] = [new Map<string, T>(), [] as string[]];
+    const ask = async (member: ReturnType<GossipFleet['self']>): Promise<unknown> => {
+      const { id, protocolMax } = member.facts;
+      if (id === fleet.self('lan').facts.id) return this.#serve(call);
+      if (!isLive(member)) throw new Error('it has failed');
+      if (protocolMax < incidentProtocol) throw new Error('it runs a release before 0.7');
+      const result = await fleet.call(id, 'incident', pack(call), waitMs[call.kind]);
+      if (!result.ok) throw new Error(result.error);
+      return unpack(result.body);
+    };
+    await Promise.all(
+      fleet
+        .members('lan')
+        .filter(({ state }) => state !== 'left')
+        .map((member) =>
+          ask(member)
+            .then((reply) => replies.set(member.facts.name, form.parse(reply)))
+            .catch((error: unknown) => missed.push(`${member.facts.name} (${errorText(error)})`)),
+        ),
+    );
+    return { replies, missed: missed.toSorted() };
+  }
+}
+
+function pack(value: object): Uint8Array {
+  return Buffer.from(JSON.stringify(value));
+}
+
+function unpack(body: Uint8Array): unknown {
+  return JSON.parse(Buffer.from(body).toString());
+}

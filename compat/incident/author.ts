@@ -1,0 +1,30 @@
+import type { Author } from '../../src/crdt/log-entry.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
+import type { AuthoredCommand } from '../../src/state/command.ts';
+import { authorCharsMax } from '../../src/wire/record.ts';
+import type { Caller } from '../acl/access-control.ts';
+import { clientHost, hostName, isNodeName } from '../wire/client-host.ts';
+import { abroadHeader, nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
+import type { ShownAuthor } from './bodies.ts';
+
+const abroad = 'another datacenter';
+
+/** Adds the client of a request to its command. */
+export function withAuthor(write: Write, request: ApiRequest): Write {
+  const { caller, remoteAddress } = request;
+  const isAbroad = request.header(abroadHeader) !== undefined && remoteAddress === '127.0.0.1';
+  const named = clientHost(request.header(nodeHeader), request.header('x-forwarded-for'), remoteAddress);
+  const author: Author = {
+    token: (caller.accessorId || (caller.shares === '' ? '' : 'anonymous')).slice(0, authorCharsMax),
+    host: isAbroad ? abroad : flat(hostName(named).slice(0, authorCharsMax)),
+    address: isAbroad ? abroad : hostName(remoteAddress),
+  };
+  const command: AuthoredCommand = { ...write.command, author };
+  return { ...write, command };
+}
+
+/** A client can claim any host, so the address of its connection stands beside that: `web-1 via 10.0.0.7`. */
+export function shownAuthor({ token, host, address }: Author, { rights }: Caller): ShownAuthor {
+  const name = isNodeName(host) && !rights.allows('node', host, 'read') ? '<hidden>' : host;
+  return { Token: token, Host: host === address ? address : `${name} via ${address}` };
+}

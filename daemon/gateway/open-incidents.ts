@@ -1,0 +1,100 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import * as z from 'zod/mini';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
+import type { Serve } from '../../compat/http/exchange.ts';
+import { serveInProcess } from '../../compat/http/in-process.ts';
+import { AllGateways } from '../../compat/incident/all-gateways.ts';
+import { CheckHistory } from '../../compat/incident/check-history.ts';
+import type { IncidentPort } from '../../compat/incident/incident-port.ts';
+import { KeyRecorder } from '../../compat/incident/key-recorder.ts';
+import { recentCountsForm, type RecentCounts } from '../../compat/incident/top.ts';
+import type { ResponseSink } from '../../compat/wire/response-counts.ts';
+import type { RecentRequests } from '../../migration/report/subjects/recent-requests.ts';
+import type { Log } from '../../src/io/host/logging.ts';
+import type { State } from './open-state.ts';
+
+export interface IncidentParts extends Pick<State, 'journal' | 'space'> {
+  readonly config: AgentConfig;
+  readonly fleet: RunningFleet;
+  readonly log: Log;
+  /** This gateway's own HTTP API. */
+  readonly serve: Serve;
+}
+
+export interface Incidents {
+  readonly port: IncidentPort;
+  /** Where responses are counted for `grapevine top`. Undefined while nobody looks. */
+  readonly responses: () => ResponseSink | undefined;
+  /** Answers a call of another gateway. */
+  readonly answer: AllGateways['answer'];
+}
+
+/** Counting costs the cheapest reads about a tenth of their time, so it ends this long after the last look. */
+const countsForMs = 10 * 60_000;
+const describeMsMax = 2000;
+
+/** The history of keys and of checks, and the counts of recent requests. The caller starts and stops `port.keys`. */
+export function openIncidents({ config, fleet, journal, space, log, serve }: IncidentParts): Incidents {
+  const { clock } = fleet.port;
+  const file =
+    config.stateInMemory || config.dataDir === undefined ? ':memory:' : join(config.dataDir, 'history.db');
+  const keys =
+    config.history &&
+    new KeyRecorder({ ...config.history, file, clock, log, roomBytes: () => space.roomBytes });
+  const isLeftBehind = (): boolean => keys === undefined && existsSync(file);
+  const leftBehind = `the history of keys is off, but earlier values remain on the disk: delete ${file}*`;
+  if (isLeftBehind()) log.warn(leftBehind);
+
+  const checks = new CheckHistory(clock.fleetMs());
+  fleet.loop.onCommit(() => {
+    for (const change of journal.takeStatuses()) checks.add(change);
+    if (keys === undefined) return;
+    const changed = journal.takeKeys();
+    // What a new gateway fetches has not changed.
+    if (fleet.machine.isComplete) keys.add(changed);
+  });
+
+  const purge = async (prefix: string): Promise<object> => {
+    if (isLeftBehind()) throw new Error(leftBehind);
+    await keys?.flush();
+    const changes = await keys?.file.call('purge', prefix, clock.fleetMs());
+    if (changes !== undefined) log.info({ prefix, changes }, 'the history of keys was purged');
+    return {};
+  };
+
+  let recent: RecentRequests | undefined;
+  let endOfCounting: NodeJS.Timeout | undefined;
+  const look = async (): Promise<RecentCounts> => {
+    const counting = await import('../../migration/report/subjects/recent-requests.ts');
+    recent ??= new counting.RecentRequests(clock.monoMs);
+    clearTimeout(endOfCounting);
+    endOfCounting = setTimeout(() => (recent = undefined), countsForMs).unref();
+    return recent.counts();
+  };
+
+  const gateways = new AllGateways(fleet.port, (call) => (call.kind === 'top' ? look() : purge(call.prefix)));
+  return {
+    port: {
+      keys,
+      checks,
+      purge: (prefix) => gateways.ask({ kind: 'purge', prefix }, z.unknown()),
+      recentCounts: () => gateways.ask({ kind: 'top' }, recentCountsForm),
+      describeToken: (accessorId, secret) => describeToken(serve, accessorId, secret).catch(() => undefined),
+    },
+    responses: () => recent,
+    answer: gateways.answer,
+  };
+}
+
+/** The API knows whether Consul or the gateways have the tokens. As a request of the UI, this one is not counted. */
+async function describeToken(serve: Serve, accessorId: string, secret: string): Promise<string> {
+  const { body } = await serveInProcess(serve, {
+    method: 'GET',
+    url: `/v1/acl/token/${accessorId}?stale`,
+    headers: { 'x-consul-token': secret, 'x-grapevine-ui': '1' },
+    signal: AbortSignal.timeout(describeMsMax),
+  });
+  return z.object({ Description: z.string() }).parse(JSON.parse(body.toString())).Description;
+}
