@@ -56,7 +56,7 @@ interface Measurement {
   readonly load: Load;
 }
 
-/** In times as fast as Consul. */
+/** In times as fast as the other side. */
 const goals: Readonly<Record<string, number>> = {
   'leader: GET, 64 connections': 1.6,
   'leader: health of 31 instances': 5,
@@ -68,17 +68,32 @@ const goals: Readonly<Record<string, number>> = {
   'standby: PUT, 64 connections': 1.1,
   'agent: GET, 64 connections': 1.5,
   'agent: PUT, 64 connections': 1.1,
+  'history: PUT, 64 connections': 0.8,
+  'history: PUT, 1 connection': 0.8,
 };
 const wanted = new RegExp(process.env['GRAPEVINE_BENCH_ROWS'] ?? '');
 
-/** Starts both systems, prints the rows that are wanted, and stops them. */
-async function measure(flushDelayMs: number, all: readonly Measurement[]): Promise<void> {
+/**
+ * Starts both systems, prints the rows that are wanted, and stops them. `isOfHistory`: the gateways keep the history of keys, and
+ * gateways without it take Consul's place.
+ */
+async function measure(
+  flushDelayMs: number,
+  all: readonly Measurement[],
+  isOfHistory = false,
+): Promise<void> {
   const measurements = all.filter(({ name }) => wanted.test(name));
   if (measurements.length === 0) return;
   const setting = { statsdPort: statsd.address().port, flushDelayMs };
+  if (isOfHistory) {
+    console.log();
+    printHead(['history on', 'history off']);
+  }
   const started: ReferenceFleet[] = [];
   const start = async (side: Side): Promise<ReferenceFleet> => {
-    const fleet = await deploy(side, setting);
+    const fleet = await (isOfHistory
+      ? deploy('gateway', { ...setting, keepsHistory: side === 'gateway' })
+      : deploy(side, setting));
     started.push(fleet);
     return fleet;
   };
@@ -111,6 +126,12 @@ try {
   );
   const load = loads['PUT, 1 connection'];
   await measure(2, [{ name: 'leader: PUT, 1 connection, flushes of 2 ms', place: 'leader', load }]);
+  const puts = ['PUT, 64 connections', 'PUT, 1 connection'] as const;
+  await measure(
+    0,
+    puts.map((work) => ({ name: `history: ${work}`, place: 'leader', load: loads[work] })),
+    true,
+  );
   console.log();
 } finally {
   rmSync(directory, { recursive: true });

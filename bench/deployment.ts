@@ -12,10 +12,14 @@ export interface Setting {
   readonly statsdPort: number;
   /** Each flush of each agent waits this much longer. */
   readonly flushDelayMs: number;
+  readonly keepsHistory?: boolean;
 }
 
 /** One region of the reference fleet with one host, of gateways or of Consul, filled with the benchmark's data. */
-export async function deploy(side: Side, { statsdPort, flushDelayMs }: Setting): Promise<ReferenceFleet> {
+export async function deploy(
+  side: Side,
+  { statsdPort, flushDelayMs, keepsHistory }: Setting,
+): Promise<ReferenceFleet> {
   const config = {
     log_level: 'warn',
     telemetry: { statsd_address: `127.0.0.1:${statsdPort}` },
@@ -25,7 +29,7 @@ export async function deploy(side: Side, { statsdPort, flushDelayMs }: Setting):
     system: side === 'gateway' ? 'grapevine' : 'consul',
     layout: 'one region',
     hosts: ['eu'],
-    serverConfig: config,
+    serverConfig: { ...config, ...(keepsHistory && { grapevine: { history: { enabled: true } } }) },
     hostConfig: config,
     site: withSlowFlushes(await loopbackSite(), flushDelayMs),
   });

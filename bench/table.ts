@@ -20,8 +20,8 @@ export interface Row {
 
 const widths = [52, 12, 13, 6, 8, 8, 16] as const;
 
-export function printHead(): void {
-  printLine(['', 'gateway', `Consul ${consulVersion()}`, 'ratio', 'goal', 'held', '']);
+export function printHead(sides = ['gateway', `Consul ${consulVersion()}`]): void {
+  printLine(['', ...sides, 'ratio', 'goal', 'held', '']);
   printLine(widths.map(() => '---'));
 }
 

@@ -7,6 +7,8 @@ import { gapText } from './render-status.ts';
 import { ago, count, printable } from '../../compat/text/table.ts';
 import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
 import { causeText, ownerName } from './zone.ts';
+import { textFlag } from '../../compat/client/flags.ts';
+import { checksText } from '../incident/checks-text.ts';
 
 /** `/v1/grapevine/why/kv/:key`. */
 export interface Why {
@@ -34,30 +36,47 @@ export interface Why {
   readonly Behind: readonly OriginRow[];
 }
 
+type WhyFlags = ClientFlags & JsonFlag & { readonly service?: string; readonly node?: string };
+
 export function registerWhy(program: Command): void {
   addClientFlags(
     program
       .command('why')
-      .summary('Show who wrote a key, who owns it, and how fresh it is')
+      .summary('Show who owns a key and how fresh it is, or since when a check fails')
       .description(
-        'Shows for KEY, as one gateway sees it: who wrote it and when, which gateway owns it and why, how fresh this\n' +
-          "gateway's replica is, and what it is known to lack.",
+        'Shows for a key, as one gateway sees it: who wrote it and when, which gateway owns it and why, how fresh this\n' +
+          "gateway's replica is, and what it is known to lack. For a service or a node, it shows the last changes of its checks.",
       )
-      .argument('<key>', 'key of the KV store')
+      .argument('[key]', 'key of the KV store')
+      .addOption(
+        textFlag('service', 'name', 'In place of a key: the checks of this service and of its nodes.'),
+      )
+      .addOption(textFlag('node', 'name', 'In place of a key: the checks of this node.'))
       .addOption(jsonFlag()),
   )
     .addHelpText(
       'after',
       `
-Example:
+Examples:
+  $ grapevine why -service=web
   $ grapevine why eu/config/limits -http-addr=gw-tokyo:8500`,
     )
-    .action(async (key: string, flags: ClientFlags & JsonFlag) => {
-      const path = `/v1/grapevine/why/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
-      process.exitCode = await withGateway(flags, 'Error explaining the key', async (api) => {
-        if (flags.json === true) return api.ownText(path);
-        return renderWhy(await api.own<Why>('GET', path), Date.now());
-      });
+    .action(async (key: string | undefined, flags: WhyFlags, command: Command) => {
+      const named = Object.entries({ kv: key, service: flags.service, node: flags.node }).filter(
+        ([, each]) => each !== undefined,
+      );
+      const [[of, name = ''] = []] = named;
+      if (named.length !== 1) command.error('name one key, -service or -node');
+      const path = `/v1/grapevine/why/${of}/${name.split('/').map(encodeURIComponent).join('/')}`;
+      process.exitCode = await withGateway(
+        flags,
+        `Error explaining the ${of === 'kv' ? 'key' : of}`,
+        async (api) => {
+          if (flags.json === true) return api.ownText(path);
+          if (of !== 'kv') return checksText(name, await api.own('GET', path), Date.now());
+          return renderWhy(await api.own<Why>('GET', path), Date.now());
+        },
+      );
     });
 }
 

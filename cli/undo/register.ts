@@ -1,12 +1,10 @@
 import type { Command } from 'commander';
 import { addConsulCommand } from '../consul/command.ts';
-import { registerKv } from '../consul/kv/register.ts';
 import { boolFlag, textFlag } from '../../compat/client/flags.ts';
 import type { UndoFlags } from './undo.ts';
 
-/** Consul's `kv` commands, and `kv undo`. */
-export function registerKvWithUndo(program: Command): void {
-  addConsulCommand<UndoFlags>(registerKv(program), 'undo', {
+export function addKvUndo(kv: Command): void {
+  addConsulCommand<UndoFlags>(kv, 'undo', {
     summary: 'Put the keys below a prefix back as an archive has them',
     description:
       'Compares the keys below PREFIX with an archive of Grapevine or a snapshot of Consul, shows the difference, asks, and ' +
