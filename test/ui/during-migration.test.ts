@@ -171,7 +171,7 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     test('it creates, edits and deletes a policy, a role and a token', async () => {
       const remove = async (): Promise<void> => {
         await button('Delete').click();
-        await button('Delete permanently?').click();
+        await button('Delete permanently').click();
         await page.getByRole('searchbox').waitFor();
       };
       await open('access/policies');

@@ -111,7 +111,7 @@ describeBrowser('the pages of a gateway', describe, () => {
       await save();
       expect(await valueOf('app/name')).toBe('changed');
       await page.getByRole('button', { name: 'Delete' }).click();
-      await page.getByRole('button', { name: 'Delete permanently?' }).click();
+      await page.getByRole('button', { name: 'Delete permanently' }).click();
       await page.getByText('No keys here').waitFor();
       expect(await valueOf('app/name')).toBe('');
     },

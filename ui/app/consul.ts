@@ -10,6 +10,7 @@ export interface ServiceSummary {
 }
 
 export interface Check {
+  readonly Node: string;
   readonly CheckID: string;
   readonly Name: string;
   readonly Status: string;

@@ -98,8 +98,10 @@ async function follow<T>(
     if (hidden.signal.aborted) continue;
     if (!answer.ok) {
       tell({ problem: answer.problem });
-      // After a failure the next answer comes at once.
-      index = '';
+      // A missing key can be waited for. After any other failure the next answer comes at once.
+      const missingAt = answer.problem.status === 404 ? (answer.headers?.get('X-Consul-Index') ?? '') : '';
+      if (missingAt !== '') failures = 0;
+      index = missingAt;
       failures += 1;
       await pause(backoffMs(failures - 1, { firstMs: 1000, ceilingMs: failedMsMax }), stop);
       continue;
@@ -150,7 +152,7 @@ interface Question {
   /** Waits for an answer with another index than this; empty: answers at once. */
   readonly index?: string;
   readonly method?: string;
-  readonly body?: string;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
   readonly signal?: AbortSignal;
   /** How long the answer may take, beyond the time that the gateway waits for a change. */
   readonly timeoutMs?: number;

@@ -19,6 +19,7 @@ import { servesOtherDatacenters, usePlace, type PageName, type Place } from './p
 import { RightsProvider, useAskedRights, useMay } from './rights.ts';
 import { token } from './token.ts';
 import { isRewritten } from './value.ts';
+import { TopPage } from './pages/top.tsx';
 
 const titles: Readonly<Record<PageName, string>> = {
   overview: 'Overview',
@@ -26,13 +27,14 @@ const titles: Readonly<Record<PageName, string>> = {
   nodes: 'Nodes',
   keys: 'Keys',
   locks: 'Locks',
+  top: 'Clients',
   members: 'Gateways',
   access: 'Access',
   migration: 'Migration',
   reports: 'Report',
 };
 
-const operatorPages: readonly PageName[] = ['overview', 'members', 'migration', 'reports'];
+const operatorPages: readonly PageName[] = ['overview', 'top', 'members', 'migration', 'reports'];
 
 /** Counts logouts, after which a page must keep nothing that the token has read. */
 function useLogouts(): number {
@@ -121,6 +123,8 @@ function Page({ page, name }: Place) {
       return name === '' || name.endsWith('/') ? <KeysPage prefix={name} /> : <KeyPage name={name} />;
     case 'locks':
       return <LocksPage />;
+    case 'top':
+      return <TopPage />;
     case 'members':
       return <MembersPage />;
     case 'access':

@@ -1,5 +1,6 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { escapedPath, isRewritten } from './value.ts';
+import { mayDropUnsaved } from './unsaved.ts';
 
 /** Path under which the pages are served, with a slash at both ends. */
 export const base = document.documentElement.dataset['base'] ?? '/ui/';
@@ -19,6 +20,7 @@ const pageNames = [
   'nodes',
   'keys',
   'locks',
+  'top',
   'members',
   'access',
   'migration',
@@ -91,10 +93,37 @@ export function addressOf({ page, name, datacenter = shownDatacenter() }: Place)
 
 const moved = 'grapevine-moved';
 
+/** The address of the page that is shown. */
+let shownUrl = new URL(location.href);
+
+function mayLeaveFor({ pathname, searchParams }: URL): boolean {
+  const isSamePage =
+    pathname === shownUrl.pathname && searchParams.get('dc') === shownUrl.searchParams.get('dc');
+  return isSamePage || mayDropUnsaved();
+}
+
+// Back and Forward cannot be cancelled, so the address is put back.
+addEventListener('popstate', () => {
+  if (mayLeaveFor(new URL(location.href))) announceMove();
+  else history.pushState(null, '', shownUrl);
+});
+
+function announceMove(): void {
+  shownUrl = new URL(location.href);
+  dispatchEvent(new Event(moved));
+}
+
+/** As `go`, unless the user wants to keep unsaved changes. Returns whether it has gone. */
+export function leaveFor(place: Place): boolean {
+  const mayLeave = mayLeaveFor(new URL(addressOf(place), location.href));
+  if (mayLeave) go(place);
+  return mayLeave;
+}
+
 /** `replace`: the present address leaves the history. */
 export function go(place: Place, { replace = false } = {}): void {
   history[replace ? 'replaceState' : 'pushState'](null, '', addressOf(place));
-  dispatchEvent(new Event(moved));
+  announceMove();
 }
 
 /** State that the address keeps in its query, such as a search. Empty: it is left out. */
@@ -108,6 +137,7 @@ export function useParameter(name: string): readonly [string, (value: string) =>
     if (next === '') address.searchParams.delete(name);
     else address.searchParams.set(name, next);
     history.replaceState(null, '', address);
+    shownUrl = address;
   };
   return [value, set];
 }
@@ -125,11 +155,7 @@ export function usePlace(): Place {
 
 function useMoves(look: () => void): void {
   useLayoutEffect(() => {
-    addEventListener('popstate', look);
     addEventListener(moved, look);
-    return () => {
-      removeEventListener('popstate', look);
-      removeEventListener(moved, look);
-    };
+    return () => removeEventListener(moved, look);
   }, [look]);
 }

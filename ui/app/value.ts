@@ -6,8 +6,13 @@ export type ReadableValue =
 const shownBytes = 256;
 
 /** `value`: base64 as Consul sends it; null for an empty value. */
+export function bytesOf(value: string | null): Uint8Array<ArrayBuffer> {
+  const chars = atob(value ?? '');
+  return new Uint8Array(chars.length).map((_, at) => chars.charCodeAt(at));
+}
+
 export function readable(value: string | null): ReadableValue {
-  const bytes = Uint8Array.from(atob(value ?? ''), (char) => char.charCodeAt(0));
+  const bytes = bytesOf(value);
   try {
     // A byte-order mark is part of the value.
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);

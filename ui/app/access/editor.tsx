@@ -8,6 +8,7 @@ import { useRights } from '../rights.ts';
 import { token, useStateOfToken } from '../token.ts';
 import { edited, idOf, singular, type AclEntry, type AclKind } from './entries.ts';
 import { Fields } from './fields.tsx';
+import { useUnsaved } from '../unsaved.ts';
 
 /** One token, policy or role. Without an id a new one is made. */
 export function Editor({ kind, id }: { readonly kind: AclKind; readonly id: string | undefined }) {
@@ -29,9 +30,11 @@ function Form(props: {
   const { kind, path, entry, isNew } = props;
   const { write } = useRights();
   const [problem, setProblem] = useStateOfToken<Problem>();
-  const send = async (method: 'PUT' | 'DELETE', body?: AclEntry): Promise<void> => {
+  const [hasChanges, setChanges] = useState(false);
+  useUnsaved(hasChanges);
+  const save = async (body: AclEntry): Promise<void> => {
     const secret = token.get();
-    const answer = await ask(path, { secret, method, ...(body && { body: JSON.stringify(body) }) });
+    const answer = await ask(path, { secret, method: 'PUT', body: JSON.stringify(body) });
     if (!answer.ok) return setProblem(answer.problem);
     // A new token is shown, since its secret is what it was made for.
     const showsIt = isNew && kind === 'tokens';
@@ -41,21 +44,30 @@ function Form(props: {
     <form
       class="card item"
       aria-label={singular[kind]}
+      onInput={() => setChanges(true)}
       onSubmit={(event) => {
         event.preventDefault();
-        void send('PUT', edited(entry, new FormData(event.currentTarget)));
+        void save(edited(entry, new FormData(event.currentTarget)));
       }}
     >
       {!isNew && <Facts entry={entry} />}
       <Fields kind={kind} entry={entry} isNew={isNew} />
       {problem !== undefined && <Trouble problem={problem} />}
       {write && (
-        <p class="row">
+        <div class="row">
           <button type="submit" class="main">
             {isNew ? 'Create' : 'Save'}
           </button>
-          {!isNew && <DeleteButton onConfirm={() => void send('DELETE')} />}
-        </p>
+          {!isNew && (
+            <DeleteButton
+              what={`this ${singular[kind]}`}
+              write={{ method: 'DELETE', path }}
+              onDone={() => go({ page: 'access', name: kind })}
+            >
+              <p>Clients that rely on it lose its permissions at once.</p>
+            </DeleteButton>
+          )}
+        </div>
       )}
     </form>
   );

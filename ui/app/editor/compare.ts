@@ -2,8 +2,8 @@ import { Chunk, diff } from '@codemirror/merge';
 import { Text } from '@codemirror/state';
 
 const ending = /\r\n?|\n/g;
-/** Texts that differ in more characters are compared roughly, so that the page stays responsive. */
-const effort = { scanLimit: 5000 };
+/** Texts that differ in more characters, or take more milliseconds, are compared roughly, so that the page stays responsive. */
+const effort = { scanLimit: 5000, timeout: 200 };
 
 /**
  * The editor turns every line ending into `\n`. This gives each ending that was not edited its original bytes back. A new line

@@ -1,9 +1,17 @@
 import { useMemo } from 'preact/hooks';
-import { visible } from '../parts/text.ts';
+import { plural, visible } from '../parts/text.ts';
 import type { Editor } from '../editor/editor.ts';
 
+/** A browser lays out so many lines of a hunk, and so many hunks, without a pause. */
+const shownMax = 200;
+
 const marked = (mark: string, lines: readonly string[]): string =>
-  lines.map((line) => `${mark} ${line.split('\t').map(visible).join('\t')}\n`).join('');
+  [
+    ...lines.slice(0, shownMax),
+    ...(lines.length > shownMax ? [`… and ${plural(lines.length - shownMax, 'more line')}`] : []),
+  ]
+    .map((line) => `${mark} ${line.split('\t').map(visible).join('\t')}\n`)
+    .join('');
 
 /** The lines in which two values differ. */
 export function Difference(props: {
@@ -14,7 +22,7 @@ export function Difference(props: {
   const { editor, before, after } = props;
   const hunks = useMemo(() => editor.hunksOf(before, after), [editor, before, after]);
   if (hunks.length === 0) return <p class="hint">Only line endings differ.</p>;
-  return hunks.map(({ line, above, removed, added, below }) => (
+  const shown = hunks.slice(0, shownMax).map(({ line, above, removed, added, below }) => (
     <div key={line}>
       <p class="hint">Line {line}</p>
       <pre class="difference">
@@ -25,4 +33,12 @@ export function Difference(props: {
       </pre>
     </div>
   ));
+  return (
+    <>
+      {shown}
+      {hunks.length > shownMax && (
+        <p class="notice">The values differ in {plural(hunks.length - shownMax, 'more place')}.</p>
+      )}
+    </>
+  );
 }

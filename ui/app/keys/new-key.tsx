@@ -7,6 +7,7 @@ import { go } from '../place.ts';
 import { useStateOfToken } from '../token.ts';
 import { type Format, formatOf, isRewritten, keyPath } from '../value.ts';
 import { useEditor, ValueField } from './value-field.tsx';
+import { useUnsaved } from '../unsaved.ts';
 
 /** Stores name and value in one write, which leaves an existing key as it is. */
 export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }) {
@@ -17,6 +18,7 @@ export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly 
   const [format, setFormat] = useState<Format>();
   const [problem, setProblem] = useStateOfToken<Problem>();
   useLayoutEffect(() => field.current?.focus(), []);
+  useUnsaved(text !== '');
   const key = prefix + name;
   const isFolder = name.endsWith('/');
   const create = async (): Promise<void> => {

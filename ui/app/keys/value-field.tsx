@@ -21,6 +21,8 @@ export function useEditor(): Live<Editor> {
 
 /** The syntax is checked once typing has paused for this long. */
 const checkAfterMs = 300;
+/** Checking more YAML than this would interrupt typing. */
+const liveYamlCharsMax = 50_000;
 
 export function ValueField(props: {
   readonly editor: Editor;
@@ -43,7 +45,11 @@ export function ValueField(props: {
   }, [editor]);
   useLayoutEffect(() => view.current?.show(text, format, isReadOnly), [text, format, isReadOnly]);
   useEffect(() => {
-    const timer = setTimeout(() => setWarning(editor.syntaxProblem(text, format)), checkAfterMs);
+    const check = (): string | undefined =>
+      format === 'YAML' && text.length > liveYamlCharsMax
+        ? 'YAML of this size is not checked while you type.'
+        : editor.syntaxProblem(text, format);
+    const timer = setTimeout(() => setWarning(check()), checkAfterMs);
     return () => clearTimeout(timer);
   }, [editor, text, format]);
   return (

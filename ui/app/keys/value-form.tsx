@@ -12,6 +12,8 @@ import { ValueField } from './value-field.tsx';
 export interface Draft {
   readonly base: string;
   readonly typed: string;
+  /** The version from the history that was put into the editor. Its line endings and flags are saved with it. */
+  readonly earlier?: { readonly text: string; readonly flags: string };
 }
 
 /** The write that the question shows. It replaces only the version that it was compared with. */
@@ -21,6 +23,7 @@ interface Review {
   readonly version: number;
   readonly flags: string;
   readonly overwrites: boolean;
+  readonly warning: string | undefined;
 }
 
 export function ValueForm(props: {
@@ -46,13 +49,13 @@ export function ValueForm(props: {
   const typed = draft?.typed ?? withPlainEndings(stored);
   const format = chosen ?? formatOf(entry.Key, base || typed);
   const isOvertaken = base !== stored;
-  const warning = review && editor.syntaxProblem(review.after, format);
   const startReview = (): void =>
     setReview({
       before: isDeleted ? '' : stored,
-      after: editor.withLineEndingsOf(base, typed),
+      after: editor.withLineEndingsOf(draft?.earlier?.text ?? base, typed),
       version,
-      flags: entry.Flags,
+      flags: draft?.earlier?.flags ?? entry.Flags,
+      warning: editor.syntaxProblem(typed, format),
       overwrites: isOvertaken && !isDeleted,
     });
   return (
@@ -63,7 +66,9 @@ export function ValueForm(props: {
         format={format}
         isReadOnly={isReadOnly}
         onFormat={setChosen}
-        onChange={(text) => onDraft(text === withPlainEndings(base) ? undefined : { base, typed: text })}
+        onChange={(text) =>
+          onDraft(text === withPlainEndings(base) ? undefined : { ...draft, base, typed: text })
+        }
       />
       {(isDeleted || isOvertaken) && (
         <div class="notice" role="alert">
@@ -71,17 +76,19 @@ export function ValueForm(props: {
           {!isDeleted && <Difference editor={editor} before={base} after={stored} />}
         </div>
       )}
-      {!isReadOnly && (
-        <p class="row">
-          <button type="button" class="main" disabled={draft === undefined} onClick={startReview}>
-            Save…
-          </button>
-          <button type="button" disabled={draft === undefined} onClick={() => onDraft(undefined)}>
-            Discard
-          </button>
-          {props.children}
-        </p>
-      )}
+      <div class="row">
+        {!isReadOnly && (
+          <>
+            <button type="button" class="main" disabled={draft === undefined} onClick={startReview}>
+              Save…
+            </button>
+            <button type="button" disabled={draft === undefined} onClick={() => onDraft(undefined)}>
+              Discard
+            </button>
+          </>
+        )}
+        {props.children}
+      </div>
       {review !== undefined && (
         <WriteDialog
           title={`Save ${visible(entry.Key)}?`}
@@ -106,7 +113,12 @@ export function ValueForm(props: {
               Somebody else has written this key since you began. This is the difference from their value.
             </p>
           )}
-          {warning !== undefined && <p class="notice">{visible(warning)}</p>}
+          {review.warning !== undefined && <p class="notice">{visible(review.warning)}</p>}
+          {review.flags !== entry.Flags && (
+            <p>
+              The flags change from {entry.Flags} to {review.flags}.
+            </p>
+          )}
           <Difference editor={editor} before={review.before} after={review.after} />
         </WriteDialog>
       )}

@@ -4,18 +4,20 @@ import { EndSession } from '../keys/end-session.tsx';
 import { HomeNotice, useHome } from '../keys/home.tsx';
 import { useEditor } from '../keys/value-field.tsx';
 import { type Draft, ValueForm } from '../keys/value-form.tsx';
-import { useAnswer, useLive, type Problem } from '../live.ts';
+import { useAnswer, useLive } from '../live.ts';
 import { DeleteButton } from '../parts/delete-button.tsx';
 import { Link } from '../parts/link.tsx';
-import { Loaded, Trouble } from '../parts/loaded.tsx';
+import { Loaded } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
-import { send } from '../parts/write-dialog.tsx';
 import { go, shownDatacenter } from '../place.ts';
 import { useMay, useRights } from '../rights.ts';
-import { useStateOfToken } from '../token.ts';
 import { escapedPath, folderOf, keyPath, readable } from '../value.ts';
 import { KeyHeading } from './keys.tsx';
+import { Download } from '../keys/download.tsx';
+import { KeyHistory } from '../keys/history.tsx';
+import { PutBack } from '../keys/put-back.tsx';
+import { useUnsaved } from '../unsaved.ts';
 
 export function KeyPage({ name }: { readonly name: string }) {
   const entry = useLive<readonly [KeyEntry]>(keyPath(name));
@@ -23,6 +25,7 @@ export function KeyPage({ name }: { readonly name: string }) {
   const { write } = useRights();
   const mayWrite = useMay('key', 'write', name);
   const [draft, setDraft] = useState<Draft>();
+  useUnsaved(draft !== undefined);
   const isMissing = entry.problem?.status === 404;
   return (
     <>
@@ -45,7 +48,25 @@ export function KeyPage({ name }: { readonly name: string }) {
       )}
       {!mayWrite && home === null && <p class="hint">This token may not change the key.</p>}
       {shownDatacenter() === '' && home === null && (
-        <Origin name={name} version={entry.value?.[0].ModifyIndex} />
+        <>
+          <Origin name={name} version={entry.value?.[0].ModifyIndex} />
+          <KeyHistory
+            name={name}
+            actions={(earlier) => (
+              <>
+                {write && (
+                  <PutBack
+                    name={name}
+                    earlier={earlier}
+                    present={isMissing ? undefined : entry.value?.[0]}
+                    onDraft={setDraft}
+                  />
+                )}
+                <Download name={name} value={earlier.Value} />
+              </>
+            )}
+          />
+        </>
       )}
     </>
   );
@@ -60,18 +81,30 @@ function KeyCard(props: {
 }) {
   const { entry, isDeleted, isReadOnly } = props;
   const editor = useEditor();
-  const [problem, setProblem] = useStateOfToken<Problem>();
   const value = useMemo(() => readable(entry.Value), [entry.Value]);
-  const remove = async (): Promise<void> => {
-    const failure = await send({
-      method: 'DELETE',
-      path: `${keyPath(entry.Key)}?cas=${entry.ModifyIndex}`,
-      ifRefused: 'Somebody else has written this key meanwhile, so it was not deleted.',
-    });
-    setProblem(failure);
-    if (failure === undefined) go({ page: 'keys', name: folderOf(entry.Key) });
-  };
-  const deleteButton = !isReadOnly && !isDeleted && <DeleteButton onConfirm={() => void remove()} />;
+  const buttons = !isDeleted && (
+    <>
+      <Download name={entry.Key} value={entry.Value} />
+      {!isReadOnly && (
+        <DeleteButton
+          what={`the key ${entry.Key}`}
+          write={{
+            method: 'DELETE',
+            path: `${keyPath(entry.Key)}?cas=${entry.ModifyIndex}`,
+            ifRefused: 'Somebody else has written this key meanwhile, so it was not deleted.',
+          }}
+          onDone={() => go({ page: 'keys', name: folderOf(entry.Key) })}
+        >
+          <p>Clients that read or watch the key will no longer find it.</p>
+          {entry.Session !== undefined && (
+            <p class="notice">
+              The key is locked. Another client can take a deleted lock while its holder still works.
+            </p>
+          )}
+        </DeleteButton>
+      )}
+    </>
+  );
   return (
     <article class="card item" aria-label="Value">
       {entry.Session !== undefined && !isDeleted && <Lock key={entry.Session} session={entry.Session} />}
@@ -79,7 +112,7 @@ function KeyCard(props: {
         <Loaded of={editor}>
           {(loaded) => (
             <ValueForm {...props} editor={loaded} text={value.text}>
-              {deleteButton}
+              {buttons}
             </ValueForm>
           )}
         </Loaded>
@@ -87,10 +120,9 @@ function KeyCard(props: {
         <>
           <p>Binary value, {value.length.toLocaleString('en')} bytes</p>
           <pre>{value.start}</pre>
-          <p class="row">{deleteButton}</p>
+          <div class="row">{buttons}</div>
         </>
       )}
-      {problem !== undefined && <Trouble problem={problem} />}
       <p class="hint">
         Flags {entry.Flags}, version {entry.ModifyIndex}
       </p>

@@ -1,25 +1,32 @@
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { DeleteFolder } from '../keys/delete-folder.tsx';
 import { HomeNotice, useHome } from '../keys/home.tsx';
 import { NewKey } from '../keys/new-key.tsx';
-import { useLive, type Live } from '../live.ts';
+import { useAnswer, useLive, type Live } from '../live.ts';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
-import { useParameter } from '../place.ts';
+import { shownDatacenter, useParameter } from '../place.ts';
 import { useMay, useRights } from '../rights.ts';
 import { keyPath } from '../value.ts';
+import { RecentChanges } from '../keys/history.tsx';
 
-/** One level of the tree: the keys and folders directly below a prefix. */
+/** One level of the tree: the keys and folders directly below a prefix. A search covers all levels. */
 export function KeysPage({ prefix }: { readonly prefix: string }) {
   const [search, setSearch] = useParameter('filter');
-  const [action, setAction] = useState<'create' | 'delete'>();
+  const [isCreating, setCreating] = useState(false);
+  const [isDeleting, setDeleting] = useState(false);
   const { write } = useRights();
   const mayDelete = useMay('key', 'write-prefix', prefix);
   const home = useHome(prefix);
-  const close = (): void => setAction(undefined);
   const names = asEmpty(useLive<readonly string[]>(`${keyPath(prefix)}?keys&separator=/`));
+  // All names are read once, when a search begins: following them would read a large tree again after every write.
+  const tree = asEmpty(useAnswer<readonly string[]>(search === '' ? undefined : `${keyPath(prefix)}?keys`));
+  const deeper = useMemo(
+    () => (tree.value ?? []).filter((name) => /\/./s.test(name.slice(prefix.length))),
+    [tree.value, prefix],
+  );
   const wanted = search.toLowerCase();
   const shown = (name: string): string => name.slice(prefix.length);
   return (
@@ -28,29 +35,31 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
       {home && <HomeNotice name={prefix} home={home} />}
       {write && home === null && (
         <p class="row item">
-          <button
-            type="button"
-            class="main"
-            aria-expanded={action === 'create'}
-            onClick={() => setAction('create')}
-          >
+          <button type="button" class="main" aria-expanded={isCreating} onClick={() => setCreating(true)}>
             New key
           </button>
           {prefix !== '' && mayDelete && (names.value?.length ?? 0) > 0 && (
-            <button type="button" class="danger quiet" onClick={() => setAction('delete')}>
+            <button type="button" class="danger quiet" onClick={() => setDeleting(true)}>
               Delete folder
             </button>
           )}
         </p>
       )}
-      {action === 'create' && <NewKey prefix={prefix} onClose={close} />}
-      {action === 'delete' && <DeleteFolder prefix={prefix} onClose={close} />}
-      <Search label="Search here" value={search} onChange={setSearch} />
-      <Loaded of={names}>
+      {isCreating && <NewKey prefix={prefix} onClose={() => setCreating(false)} />}
+      {isDeleting && <DeleteFolder prefix={prefix} onClose={() => setDeleting(false)} />}
+      <Search
+        label="Search here"
+        value={search}
+        onChange={setSearch}
+        hint="A part of a name, in this folder and all below it"
+      />
+      <Loaded of={search !== '' && tree.value === undefined ? tree : names}>
         {(all) => (
           <List
             label="Keys"
-            rows={all.filter((name) => shown(name).toLowerCase().includes(wanted)).toSorted(foldersFirst)}
+            rows={[...all.toSorted(foldersFirst), ...deeper].filter((name) =>
+              shown(name).toLowerCase().includes(wanted),
+            )}
             keyOf={(name) => name}
             empty={all.length === 0 ? 'No keys here' : 'Nothing here matches'}
             columns={[
@@ -68,6 +77,7 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
           />
         )}
       </Loaded>
+      {shownDatacenter() === '' && home === null && search === '' && <RecentChanges prefix={prefix} />}
     </>
   );
 }

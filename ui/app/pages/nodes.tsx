@@ -16,6 +16,7 @@ import { MetaList, Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
 import { shownDatacenter, useParameter } from '../place.ts';
 import { NodeSessions } from './locks.tsx';
+import { CheckHistoryNote, useCheckHistory } from '../parts/check-history.tsx';
 
 export function NodesPage() {
   const [search, setSearch] = useParameter('filter');
@@ -61,6 +62,7 @@ function CheckCounts({ checks }: { readonly checks: readonly Check[] }) {
 
 export function NodePage({ name }: { readonly name: string }) {
   const node = useLive<WholeNode>(`/v1/internal/ui/node/${encodeURIComponent(name)}`);
+  const history = useCheckHistory('node', name);
   return (
     <>
       <h2>
@@ -74,7 +76,8 @@ export function NodePage({ name }: { readonly name: string }) {
                 <code>{visible(Address)}</code> <CheckCounts checks={Checks} />
               </p>
               <MetaList of={Meta} />
-              <CheckList checks={Checks} />
+              <CheckList checks={Checks} history={history} />
+              <CheckHistoryNote of={history} />
             </article>
             <h3>Services</h3>
             <List

@@ -1,4 +1,4 @@
-import type { FleetStatus, Group, Member, Zone } from '../consul.ts';
+import type { FleetStatus, Group, Member, ServiceSummary, Zone } from '../consul.ts';
 import { isDenied, useLive } from '../live.ts';
 import { MigrationSummary } from '../migration/summary.tsx';
 import { Chip } from '../parts/chip.tsx';
@@ -12,6 +12,7 @@ import type { StatusBody } from '../../../migration/status.ts';
 import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { StartPage } from './start.tsx';
+import { FailingServices, useFailingServices } from '../parts/failing-services.tsx';
 
 const statusEveryMs = 1000;
 
@@ -23,6 +24,7 @@ export function OverviewPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status', statusEveryMs);
   const { migrates } = useRights();
   const migration = useLive<StatusBody>(migrates ? '/v1/grapevine/migration/status' : undefined);
+  const failing = useFailingServices();
   const troubles =
     migration.problem === undefined
       ? migration.value && migrationTroubles(migration.value)
@@ -42,10 +44,15 @@ export function OverviewPage() {
         {(fleet) => {
           const regions = [...new Set(fleet.Members.map(({ Region }) => Region))].toSorted();
           const problems = [...fleet.Problems, ...(troubles ?? [])];
-          const isKnown = problems.length > 0 || !migrates || troubles !== undefined;
+          if (failing.problem !== undefined)
+            problems.push(`The health of services cannot be read: ${failing.problem.text}`);
+          const services = failing.value ?? [];
+          const isKnown =
+            problems.length + services.length > 0 ||
+            (failing.value !== undefined && (!migrates || troubles !== undefined));
           return (
             <>
-              {isKnown && <Attention problems={problems} />}
+              {isKnown && <Attention problems={problems} services={services} />}
               <OwnedByConsul />
               <div class="regions">
                 {regions.map((region) => (
@@ -69,12 +76,20 @@ export function OverviewPage() {
   );
 }
 
-function Attention({ problems }: { readonly problems: readonly string[] }) {
+function Attention({
+  problems,
+  services,
+}: {
+  readonly problems: readonly string[];
+  readonly services: readonly ServiceSummary[];
+}) {
+  const isFine = problems.length + services.length === 0;
   return (
-    <div role="status" class={`notice ${problems.length === 0 ? 'good' : 'bad'}`}>
-      <strong>{problems.length === 0 ? 'Nothing needs attention.' : 'Needs attention'}</strong>
-      {problems.length > 0 && (
+    <div role="status" class={`notice ${isFine ? 'good' : 'bad'}`}>
+      <strong>{isFine ? 'Nothing needs attention.' : 'Needs attention'}</strong>
+      {!isFine && (
         <ul class="actions">
+          <FailingServices of={services} />
           {problems.map((problem) => (
             <li key={problem}>
               <Prose text={problem} />

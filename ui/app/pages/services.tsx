@@ -7,7 +7,8 @@ import {
   failingFirst,
   Health,
   HealthFilter,
-  type Status,
+  worstFirst,
+  worstOf,
   StatusChip,
   statusOf,
   useHealthFilter,
@@ -18,6 +19,12 @@ import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
 import { plural, visible } from '../parts/text.ts';
 import { useParameter } from '../place.ts';
+import {
+  type CheckHistory,
+  CheckHistoryNote,
+  deservesALook,
+  useCheckHistory,
+} from '../parts/check-history.tsx';
 
 /** Whether a search is an expression of Consul's filters, such as `Service.Meta.team == web`. */
 const isExpression = (text: string): boolean => /==|!=|\s(in|contains|matches|is)\s/.test(text);
@@ -93,21 +100,11 @@ function Instances({ service, filter }: { readonly service: ServiceSummary; read
   );
 }
 
-function worstOf({ ChecksCritical, ChecksWarning }: ServiceSummary): Status {
-  return ChecksCritical > 0 ? 'critical' : ChecksWarning > 0 ? 'warning' : 'passing';
-}
-
-/** Services with critical checks come first, then those with warnings. */
-function worstFirst(a: ServiceSummary, b: ServiceSummary): number {
-  const grade = (service: ServiceSummary): number =>
-    ['critical', 'warning', 'passing'].indexOf(worstOf(service));
-  return grade(a) - grade(b) || (a.Name < b.Name ? -1 : 1);
-}
-
 export function ServicePage({ name }: { readonly name: string }) {
   const instances = useLive<readonly Instance[]>(`/v1/health/service/${encodeURIComponent(name)}`);
   const [health, setHealth] = useHealthFilter();
   const [search, setSearch] = useParameter('filter');
+  const history = useCheckHistory('service', name);
   const words = search.toLowerCase().split(/\s+/);
   const searched = useMemo(
     () => (instances.value ?? []).map((instance) => ({ instance, text: searchedText(instance) })),
@@ -160,9 +157,13 @@ export function ServicePage({ name }: { readonly name: string }) {
                 },
                 { title: 'Address', cell: (instance) => <code>{visible(addressOf(instance))}</code> },
                 { title: 'Tags', cell: ({ Service }) => <Tags of={Service.Tags} /> },
-                { title: 'Health', cell: (instance) => <InstanceHealth instance={instance} /> },
+                {
+                  title: 'Health',
+                  cell: (instance) => <InstanceHealth instance={instance} history={history} />,
+                },
               ]}
             />
+            <CheckHistoryNote of={history} />
           </>
         )}
       </Loaded>
@@ -185,14 +186,20 @@ function addressOf({ Node, Service }: Instance): string {
   return Service.Port ? `${address}:${Service.Port}` : address;
 }
 
-/** The details are folded while all checks pass. */
-function InstanceHealth({ instance: { Service: service, Checks: checks } }: { readonly instance: Instance }) {
+/** The details are folded while all checks pass, and none has flapped. */
+function InstanceHealth({
+  instance: { Service: service, Checks: checks },
+  history,
+}: {
+  readonly instance: Instance;
+  readonly history: CheckHistory;
+}) {
   return (
-    <details open={statusOf(checks) !== 'passing'}>
+    <details open={checks.some((check) => deservesALook(history, check))}>
       <summary>
         <StatusChip status={statusOf(checks)} /> {plural(checks.length, 'check')}
       </summary>
-      <CheckList checks={checks} />
+      <CheckList checks={checks} history={history} />
       <MetaList of={service.Meta} />
       {service.Weights !== undefined && (
         <p class="hint">

@@ -1,4 +1,4 @@
-import { go, ownDatacenter as own, type Place, servesOtherDatacenters } from '../place.ts';
+import { leaveFor, ownDatacenter as own, type Place, servesOtherDatacenters } from '../place.ts';
 import { useRights } from '../rights.ts';
 import { visible } from './text.ts';
 
@@ -8,14 +8,17 @@ export function DatacenterSwitch({ place }: { readonly place: Place }) {
   const shown = place.datacenter || own;
   const all = [...new Set([own, shown, ...datacenters])].toSorted();
   if (all.length === 1) return <span class="chip">{visible(own)}</span>;
-  const choose = (name: string): void =>
-    go({
+  const choose = (select: HTMLSelectElement): void => {
+    const name = select.value;
+    const hasLeft = leaveFor({
       page: name === own || servesOtherDatacenters(place.page) ? place.page : 'services',
       name: '',
       datacenter: name === own ? '' : name,
     });
+    if (!hasLeft) select.value = shown;
+  };
   return (
-    <select aria-label="Datacenter" value={shown} onChange={(event) => choose(event.currentTarget.value)}>
+    <select aria-label="Datacenter" value={shown} onChange={(event) => choose(event.currentTarget)}>
       {all.map((name) => (
         <option key={name} value={name}>
           {visible(name)}

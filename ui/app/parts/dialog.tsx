@@ -29,7 +29,7 @@ export function Dialog(props: {
   });
   return (
     <dialog ref={element} aria-labelledby="dialog-title" aria-busy={busy} onClose={onClose}>
-      <form onSubmit={(event) => event.preventDefault()}>
+      <form onSubmit={(event) => event.preventDefault()} onClickCapture={ignoreSecondClick}>
         <h2 id="dialog-title" ref={heading} tabIndex={-1}>
           {title}
         </h2>
@@ -45,4 +45,9 @@ export function Dialog(props: {
       </form>
     </dialog>
   );
+}
+
+/** The second half of a double click can land on a button that has just appeared, before anybody has read the question. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail > 1 && event.target instanceof HTMLButtonElement) event.stopPropagation();
 }

@@ -1,7 +1,10 @@
-import type { Check } from '../consul.ts';
+import type { Check, ServiceSummary } from '../consul.ts';
 import { useParameter } from '../place.ts';
 import { Chip, type Tone } from './chip.tsx';
 import { visible } from './text.ts';
+import { type CheckHistory, deservesALook, historyOf } from './check-history.tsx';
+import { Since, Time } from './time.tsx';
+import type { ShownCheck } from '../../../compat/incident/bodies.ts';
 
 export interface StatusCounts {
   readonly passing: number;
@@ -28,6 +31,17 @@ export function failingFirst<T>(
   checksOf: (each: T) => readonly Check[] | null,
 ): readonly T[] {
   return statuses.flatMap((status) => all.filter((each) => statusOf(checksOf(each)) === status));
+}
+
+export function worstOf({ ChecksCritical, ChecksWarning }: ServiceSummary): Status {
+  return ChecksCritical > 0 ? 'critical' : ChecksWarning > 0 ? 'warning' : 'passing';
+}
+
+/** Services with critical checks come first, then those with warnings. */
+export function worstFirst(a: ServiceSummary, b: ServiceSummary): number {
+  const grade = (service: ServiceSummary): number =>
+    ['critical', 'warning', 'passing'].indexOf(worstOf(service));
+  return grade(a) - grade(b) || (a.Name < b.Name ? -1 : 1);
 }
 
 const toneOf = (status: string): Tone =>
@@ -84,23 +98,51 @@ function subjectOf({ ServiceID, ServiceName }: Check): string {
   return visible(`of the service ${ServiceName}${ServiceID === ServiceName ? '' : ` (${ServiceID})`}`);
 }
 
-/** Checks with what they said last. Those that pass are folded. */
-export function CheckList({ checks }: { readonly checks: readonly Check[] }) {
+/** Checks with what they said last, and their last changes. Those that pass steadily are folded. */
+export function CheckList({
+  checks,
+  history,
+}: {
+  readonly checks: readonly Check[];
+  readonly history: CheckHistory;
+}) {
   if (checks.length === 0) return <p class="hint">No checks</p>;
   return (
     <ul class="checks">
       {failingFirst(checks, (check) => [check]).map((check) => (
         <li key={check.CheckID}>
-          <details open={check.Status !== 'passing'}>
+          <details open={deservesALook(history, check)}>
             <summary>
               <StatusChip status={check.Status} /> {visible(check.Name || check.CheckID)}{' '}
               <span class="hint">{subjectOf(check)}</span>
             </summary>
             {check.Notes !== '' && <p class="hint">{visible(check.Notes)}</p>}
             <pre>{check.Output === '' ? 'no output' : check.Output.split('\n').map(visible).join('\n')}</pre>
+            <StatusChanges of={historyOf(history, check)} />
           </details>
         </li>
       ))}
     </ul>
+  );
+}
+
+function StatusChanges({ of }: { readonly of: ShownCheck | undefined }) {
+  if (of === undefined) return null;
+  return (
+    <>
+      <p class="hint">
+        It has been {visible(of.Status)} <Since of={of.Since} />.
+      </p>
+      {of.Changes.length > 0 && (
+        <ul class="actions" aria-label="Last changes">
+          {of.Changes.map((change, at) => (
+            <li key={at}>
+              <Time of={change.Time} /> <strong>{visible(change.Status ?? 'deregistered')}</strong>{' '}
+              {visible(change.Output.replaceAll(/\s+/g, ' '))}
+            </li>
+          ))}
+        </ul>
+      )}
+    </>
   );
 }

@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact';
-import { addressOf, go, type Place } from '../place.ts';
+import { addressOf, leaveFor, type Place } from '../place.ts';
 
 /** Leads to a place of these pages, without loading them anew. */
 export function Link(props: {
@@ -12,7 +12,7 @@ export function Link(props: {
     // With a key held the browser opens a tab or a window.
     if (event.button !== 0 || event.metaKey || event.ctrlKey || event.shiftKey || event.altKey) return;
     event.preventDefault();
-    go(to);
+    leaveFor(to);
   };
   return (
     <a

@@ -10,3 +10,12 @@ export function Prose({ text }: { readonly text: string }) {
     </>
   );
 }
+
+/** What the gateway says is missing from a response. */
+export function Notes({ of }: { readonly of: readonly string[] }) {
+  return of.map((note) => (
+    <p key={note} class="hint">
+      <Prose text={note} />
+    </p>
+  ));
+}

@@ -2,6 +2,7 @@ import { useState } from 'preact/hooks';
 import { token } from '../token.ts';
 import { Dialog } from './dialog.tsx';
 import { Remember } from './token-prompt.tsx';
+import { mayDropUnsaved } from '../unsaved.ts';
 
 /** Takes the ACL token that requests carry, and logs out. */
 export function TokenButton() {
@@ -14,7 +15,7 @@ export function TokenButton() {
           {secret === '' ? 'Token' : 'Token ✓'}
         </button>
         {secret !== '' && (
-          <button type="button" class="small" onClick={() => token.logOut()}>
+          <button type="button" class="small" onClick={() => mayDropUnsaved() && token.logOut()}>
             Log out
           </button>
         )}

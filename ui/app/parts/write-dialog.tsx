@@ -8,7 +8,7 @@ import { Trouble } from './loaded.tsx';
 export interface Write {
   readonly method: 'PUT' | 'DELETE';
   readonly path: string;
-  readonly body?: string;
+  readonly body?: string | Uint8Array<ArrayBuffer>;
   /** What it means when the gateway responds with `false`. */
   readonly ifRefused?: string;
   /** For a write that has no `cas`: a last look at what it destroys. A problem stops the write. */
