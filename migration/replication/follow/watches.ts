@@ -13,7 +13,7 @@ const [waitMsMax, answerMsMax] = [560_000, 600_000];
 /** A watch that times out sends its whole response. Waits are long enough to keep timeouts at about these rates. */
 const [timeoutBytesPerSecond, timeoutsPerSecond] = [30_000, 20];
 /** Thousands of watches that start at once must not queue for the request budget ahead of everything else. */
-const startsAtOnce = 4;
+const startsAtOnce = 12;
 
 /** Decides which parts have a blocking query, and how long such queries wait. */
 export class Watches {
@@ -59,15 +59,25 @@ export class Watches {
     }
   }
 
+  /**
+   * Resolves when the watches that now wait to start have had their turn. A part ages until its watch has started, so the initial
+   * copy must not read parts faster than that.
+   */
+  async started(signal: AbortSignal): Promise<void> {
+    (await this.starts.take(signal))?.();
+  }
+
   /** Watches go by role, and then to the parts that changed last. A running watch is never interrupted: Consul would keep it. */
-  assign(all: Iterable<Watcher>): void {
-    const able = [...all].filter(({ part }) => part.waitIndex > 0);
+  assign(watchers: Iterable<Watcher>): void {
+    const all = [...watchers];
+    const able = all.filter(({ part }) => part.waitIndex > 0);
     const rank = ({ part }: Watcher): number => roles.indexOf(part.role);
     const { max } = this;
     if (able.length > max) able.sort((a, b) => rank(a) - rank(b) || b.changedMs - a.changedMs);
     this.#polled = new Set(able.splice(max));
     const bytes = able.reduce((sum, { part }) => sum + part.probeBytes, 0);
-    const seconds = Math.max(bytes / timeoutBytesPerSecond, able.length / timeoutsPerSecond);
+    // Parts that are not read yet count too, or the first watches would all time out during the initial copy.
+    const seconds = Math.max(bytes / timeoutBytesPerSecond, Math.min(max, all.length) / timeoutsPerSecond);
     this.waitMs = Math.max(this.#deps.limits.waitMs, Math.min(this.#ceilingMs, 1000 * seconds));
   }
 
