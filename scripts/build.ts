@@ -19,6 +19,8 @@ const bundle = await rolldown({
     'lib/history-main': 'src/io/history/history-main.ts',
   },
   platform: 'node',
+  // That package does not say so itself, and would bring its generated clients and what they import.
+  treeshake: { moduleSideEffects: [{ test: /@kubernetes[\\/]client-node[\\/]dist/, sideEffects: false }] },
   plugins: [
     {
       name: 'where koffi looks for its compiled code',

@@ -1,8 +1,5 @@
-import type { EC2Client } from '@aws-sdk/client-ec2';
 import type { CloudArguments } from './arguments.ts';
-
-/** Credentials, region and signing are those that the SDK found for EC2: ECS is three calls of plain JSON. */
-type Account = Pick<EC2Client['config'], 'region' | 'signer'>;
+import type { AwsApi } from './aws-api.ts';
 
 interface Task {
   readonly desiredStatus?: string;
@@ -23,11 +20,7 @@ interface Answer {
 const tasksPerCall = 100;
 
 /** The private addresses of the running tasks with this tag, in `ecs_cluster` or in all clusters. */
-export async function ecsAddresses(args: CloudArguments, account: Account): Promise<readonly string[]> {
-  const region = await account.region();
-  const url = new URL(
-    args['endpoint'] || `https://ecs.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`,
-  );
+export async function ecsAddresses(args: CloudArguments, post: AwsApi): Promise<readonly string[]> {
   const list = async (
     action: string,
     field: 'clusterArns' | 'taskArns',
@@ -36,7 +29,7 @@ export async function ecsAddresses(args: CloudArguments, account: Account): Prom
     const arns: string[] = [];
     let nextToken: string | undefined;
     do {
-      const page = await call(account, url, action, { ...input, nextToken });
+      const page = await call(post, action, { ...input, nextToken });
       arns.push(...(page[field] ?? []));
       nextToken = page.nextToken || undefined;
     } while (nextToken !== undefined);
@@ -53,7 +46,7 @@ export async function ecsAddresses(args: CloudArguments, account: Account): Prom
     });
     for (let at = 0; at < arns.length; at += tasksPerCall) {
       const input = { cluster, include: ['TAGS'], tasks: arns.slice(at, at + tasksPerCall) };
-      tasks.push(...((await call(account, url, 'DescribeTasks', input)).tasks ?? []));
+      tasks.push(...((await call(post, 'DescribeTasks', input)).tasks ?? []));
     }
   }
   return tasks
@@ -68,22 +61,10 @@ export async function ecsAddresses(args: CloudArguments, account: Account): Prom
     );
 }
 
-async function call(account: Account, url: URL, action: string, input: object): Promise<Answer> {
-  const body = JSON.stringify(input);
-  const request = {
-    method: 'POST',
-    protocol: url.protocol,
-    hostname: url.hostname,
-    path: url.pathname,
-    headers: {
-      host: url.host,
-      'content-type': 'application/x-amz-json-1.1',
-      'x-amz-target': `AmazonEC2ContainerServiceV20141113.${action}`,
-    },
-    body,
+async function call(post: AwsApi, action: string, input: object): Promise<Answer> {
+  const headers = {
+    'content-type': 'application/x-amz-json-1.1',
+    'x-amz-target': `AmazonEC2ContainerServiceV20141113.${action}`,
   };
-  const { headers } = await (await account.signer()).sign(request, { signingService: 'ecs' });
-  const response = await fetch(url, { method: 'POST', headers, body });
-  if (!response.ok) throw new Error(`${action}: ${response.status} ${(await response.text()).slice(0, 500)}`);
-  return (await response.json()) as Answer;
+  return JSON.parse(await post(action, headers, JSON.stringify(input))) as Answer;
 }

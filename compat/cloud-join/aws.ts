@@ -1,73 +1,63 @@
-import { DescribeInstancesCommand, EC2Client, type Instance } from '@aws-sdk/client-ec2';
-import { MetadataService } from '@aws-sdk/ec2-metadata-service';
+import { parseXML } from '@aws-sdk/xml-builder';
 import type { CloudArguments } from './arguments.ts';
+import { openAwsApi, type AwsApi } from './aws-api.ts';
 import { ecsAddresses } from './aws-ecs.ts';
 
-/** The running instances of EC2, or tasks of ECS, with this tag. Region and credentials are those of this machine unless given. */
+/** Where an instance has each type of address, in the XML of DescribeInstances. */
+const addressPaths = new Map([
+  ['private_v4', 'privateIpAddress'],
+  ['public_v4', 'ipAddress'],
+  ['public_v6', 'networkInterfaceSet/item/ipv6AddressesSet/item/ipv6Address'],
+]);
+
+/** The running instances of EC2, or tasks of ECS, with this tag. */
 export async function awsAddresses(args: CloudArguments): Promise<readonly string[]> {
-  const { endpoint } = args;
-  const {
-    access_key_id: accessKeyId,
-    secret_access_key: secretAccessKey,
-    session_token: sessionToken,
-  } = args;
-  const client = new EC2Client({
-    region: args['region'] || (await ownRegion()),
-    ...(endpoint ? { endpoint } : {}),
-    ...(accessKeyId && secretAccessKey
-      ? { credentials: { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) } }
-      : {}),
+  return args['service'] === 'ecs'
+    ? ecsAddresses(args, await openAwsApi('ecs', args))
+    : ec2Addresses(args, await openAwsApi('ec2', args));
+}
+
+async function ec2Addresses(args: CloudArguments, post: AwsApi): Promise<readonly string[]> {
+  const type = args['addr_type'] || 'private_v4';
+  const path = addressPaths.get(type);
+  if (path === undefined)
+    throw new Error(`addr_type cannot be ${JSON.stringify(type)}: private_v4, public_v4 or public_v6`);
+  const query = new URLSearchParams({
+    Action: 'DescribeInstances',
+    Version: '2016-11-15',
+    'Filter.1.Name': `tag:${args['tag_key'] ?? ''}`,
+    'Filter.1.Value.1': args['tag_value'] ?? '',
+    'Filter.2.Name': 'instance-state-name',
+    'Filter.2.Value.1': 'running',
   });
-  try {
-    return await (args['service'] === 'ecs' ? ecsAddresses(args, client.config) : ec2Addresses(args, client));
-  } finally {
-    client.destroy();
-  }
-}
-
-async function ec2Addresses(args: CloudArguments, client: EC2Client): Promise<readonly string[]> {
-  const { tag_key: key = '', tag_value: value = '' } = args;
-  const kind = args['addr_type'] || 'private_v4';
   const addresses: string[] = [];
-  let NextToken: string | undefined;
-  do {
-    const page = await client.send(
-      new DescribeInstancesCommand({
-        Filters: [
-          { Name: `tag:${key}`, Values: [value] },
-          { Name: 'instance-state-name', Values: ['running'] },
-        ],
-        ...(NextToken === undefined ? {} : { NextToken }),
-      }),
+  for (;;) {
+    const body = query.toString().replaceAll('+', '%20');
+    const xml = await post(
+      'DescribeInstances',
+      { 'content-type': 'application/x-www-form-urlencoded' },
+      body,
     );
-    for (const { Instances = [] } of page.Reservations ?? []) {
-      addresses.push(...Instances.flatMap((instance) => addressOf(instance, kind) ?? []));
-    }
-    ({ NextToken } = page);
-  } while (NextToken);
-  return addresses;
-}
-
-/** A task of ECS may have no access to the metadata of an instance. Its region is part of its ARN. */
-async function ownRegion(): Promise<string> {
-  const ofTask = process.env['ECS_CONTAINER_METADATA_URI_V4'];
-  if (!ofTask) return new MetadataService().request('/latest/meta-data/placement/region', {});
-  const { TaskARN = '' } = (await (await fetch(`${ofTask}/task`)).json()) as { readonly TaskARN?: string };
-  const region = TaskARN.split(':')[3];
-  if (!region)
-    throw new Error(`the ARN of this task names no region: ${JSON.stringify(TaskARN)}; set region=`);
-  return region;
-}
-
-function addressOf(instance: Instance, kind: string): string | undefined {
-  switch (kind) {
-    case 'private_v4':
-      return instance.PrivateIpAddress;
-    case 'public_v4':
-      return instance.PublicIpAddress;
-    case 'public_v6':
-      return instance.NetworkInterfaces?.flatMap(({ Ipv6Addresses = [] }) => Ipv6Addresses)[0]?.Ipv6Address;
-    default:
-      throw new Error(`addr_type cannot be ${JSON.stringify(kind)}: private_v4, public_v4 or public_v6`);
+    const [page] = elementsAt(parseXML(xml), 'DescribeInstancesResponse');
+    addresses.push(
+      ...elementsAt(page, 'reservationSet/item/instancesSet/item').flatMap(
+        (each) => textAt(each, path) ?? [],
+      ),
+    );
+    const next = textAt(page, 'nextToken');
+    if (next === undefined) return addresses;
+    query.set('NextToken', next);
   }
+}
+
+/** The parser gives one child as an object, and several of one name as an array. */
+function elementsAt(root: unknown, path: string): readonly unknown[] {
+  let found = [root];
+  for (const name of path.split('/'))
+    found = found.flatMap((each) => (each as Record<string, unknown> | undefined)?.[name] ?? []);
+  return found;
+}
+
+function textAt(root: unknown, path: string): string | undefined {
+  return elementsAt(root, path).find((each): each is string => typeof each === 'string' && each !== '');
 }

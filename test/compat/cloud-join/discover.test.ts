@@ -42,6 +42,14 @@ test('the clouds and a program name the addresses to join, as their arguments sa
       aws: [
         ['10.0.0.1', '10.0.0.2'],
         ['192.0.2.1', '192.0.2.2'],
+        ['2001:db8::1:1', '2001:db8::2:1'],
+      ],
+      endpoints: [
+        'https://ec2.cn-north-1.amazonaws.com.cn',
+        'https://ec2-fips.us-east-1.amazonaws.com',
+        'https://ec2.us-gov-west-1.amazonaws.com',
+        'https://ec2.eu-west-1.api.aws',
+        'https://ec2.example',
       ],
       region: 'eu-north-1',
       ecs: [['10.5.0.1', '10.5.0.4', '10.5.0.5'], ['10.5.0.4']],

@@ -8,6 +8,7 @@ import { awsAddresses } from '../../../compat/cloud-join/aws.ts';
 import { azureAddresses } from '../../../compat/cloud-join/azure.ts';
 import { discover } from '../../../compat/cloud-join/discover.ts';
 import { gceAddresses } from '../../../compat/cloud-join/gce.ts';
+import { endpointOf } from '../../../compat/cloud-join/aws-api.ts';
 
 // Asks mocks of all clouds, and prints what it found. It runs where no other network can be reached, because the packages of the
 // clouds look for credentials at addresses of their own.
@@ -43,26 +44,50 @@ async function aws(): Promise<unknown> {
     if (wanted.get('Filter.1.Name') !== 'tag:role' || wanted.get('Filter.1.Value.1') !== 'consul server')
       return '<x/>';
     const host = isNext ? 2 : 1;
-    return `<DescribeInstancesResponse xmlns="http://ec2.amazonaws.com/doc/2016-11-15/"><reservationSet><item><instancesSet><item>
+    const v6 = [1, 2].map((n) => `<item><ipv6Address>2001:db8::${host}:${n}</ipv6Address></item>`).join('');
+    return `<?xml version="1.0" encoding="UTF-8"?>
+<DescribeInstancesResponse xmlns="http://ec2.amazonaws.com/doc/2016-11-15/"><reservationSet><item><instancesSet><item>
       <privateIpAddress>10.0.0.${host}</privateIpAddress><ipAddress>192.0.2.${host}</ipAddress>
+      <networkInterfaceSet><item><ipv6AddressesSet/></item><item><ipv6AddressesSet>${v6}</ipv6AddressesSet></item></networkInterfaceSet>
       </item></instancesSet></item></reservationSet>${isNext ? '' : '<nextToken>more</nextToken>'}</DescribeInstancesResponse>`;
   });
   const keys = 'access_key_id=a secret_access_key=b region=eu-west-1';
   const entry = `provider=aws tag_key=role tag_value="consul server" ${keys} endpoint=${endpoint}`;
-  return [await discover(entry), await discover(`${entry} addr_type=public_v4`)];
+  return [
+    await discover(entry),
+    await discover(`${entry} addr_type=public_v4`),
+    await discover(`${entry} addr_type=public_v6`),
+  ];
 }
 
-/** The region of a machine that has none configured. */
+async function awsEndpoints(): Promise<unknown> {
+  const found = [];
+  for (const [region, env] of [
+    ['cn-north-1', {}],
+    ['us-east-1', { AWS_USE_FIPS_ENDPOINT: 'true' }],
+    ['us-gov-west-1', { AWS_USE_FIPS_ENDPOINT: 'true' }],
+    ['eu-west-1', { AWS_USE_DUALSTACK_ENDPOINT: 'true' }],
+    ['eu-west-1', { AWS_ENDPOINT_URL_EC2: 'https://ec2.example' }],
+  ] as const) {
+    Object.assign(process.env, env);
+    found.push(await endpointOf('ec2', region));
+    for (const name of Object.keys(env)) delete process.env[name];
+  }
+  return found;
+}
+
+/** The region of a machine that has none configured, with credentials from the environment. */
 async function awsRegion(): Promise<unknown> {
   process.env['AWS_EC2_METADATA_SERVICE_ENDPOINT'] = await serve((path) =>
     path.endsWith('/token') ? 'token' : 'eu-north-1',
   );
   let region = '';
   const endpoint = await serve((_, { authorization }) => {
-    region = /\/([\w-]+)\/ec2\//.exec(authorization ?? '')?.[1] ?? '';
+    region = /=from-env\/\d+\/([\w-]+)\/ec2\//.exec(authorization ?? '')?.[1] ?? '';
     return '<DescribeInstancesResponse/>';
   });
-  await awsAddresses({ tag_key: 'a', tag_value: 'b', access_key_id: 'a', secret_access_key: 'b', endpoint });
+  Object.assign(process.env, { AWS_ACCESS_KEY_ID: 'from-env', AWS_SECRET_ACCESS_KEY: 'b' });
+  await awsAddresses({ tag_key: 'a', tag_value: 'b', endpoint });
   return region;
 }
 
@@ -186,15 +211,16 @@ async function k8s(): Promise<unknown> {
     ...more,
   });
   const server = await serve(
-    (path) => ({
+    (path, { authorization }) => ({
       kind: 'PodList',
-      items: path.includes('labelSelector=app%3Dconsul')
-        ? [
-            pod(1),
-            pod(2, { metadata: { annotations: { 'consul.hashicorp.com/auto-join-port': 'serf' } } }),
-            pod(3, { status: { phase: 'Pending', podIP: '10.3.0.3' } }),
-          ]
-        : [],
+      items:
+        authorization === 'Bearer t' && path === '/api/v1/namespaces/default/pods?labelSelector=app%3Dconsul'
+          ? [
+              pod(1),
+              pod(2, { metadata: { annotations: { 'consul.hashicorp.com/auto-join-port': 'serf' } } }),
+              pod(3, { status: { phase: 'Pending', podIP: '10.3.0.3' } }),
+            ]
+          : [],
     }),
     true,
   );
@@ -204,7 +230,7 @@ async function k8s(): Promise<unknown> {
     file,
     JSON.stringify({
       clusters: [{ name: 'c', cluster: { server, 'certificate-authority': join(dir, 'ca.pem') } }],
-      users: [{ name: 'u', user: {} }],
+      users: [{ name: 'u', user: { token: 't' } }],
       contexts: [{ name: 'x', context: names }],
       'current-context': 'x',
     }),
@@ -218,6 +244,7 @@ console.log(
   JSON.stringify({
     exec,
     aws: await aws(),
+    endpoints: await awsEndpoints(),
     region: await awsRegion(),
     ecs: await ecs(),
     gce: await gce(),
