@@ -4,14 +4,17 @@ import { join } from 'node:path';
 import { consulBinary, withoutGrpc } from '../../test/support/real-consul.ts';
 import { type Fleet, type Setup, logsOf, startServer, untilAll } from './fleet.ts';
 import { ports, type Region, regions } from './network.ts';
+import { must } from '../../src/kernel/assert.ts';
 
 /**
- * A Consul server in each region, with the timing that Consul has by default. They form one datacenter, or with `isFederated`
- * a datacenter each. Such a datacenter has one server, so its writes wait for no second disk.
+ * One datacenter with a server in each region, and the timing that Consul has by default. With `isFederated` each region has a
+ * datacenter of three servers, and its clients ask the leader, as those of the gateways do.
  */
 export async function startConsulFleet(setup: Setup, isFederated: boolean): Promise<Fleet> {
   const { network, clients, resources } = setup;
-  const own = isFederated ? ports.regional : { ...ports.consul, serfWan: -1 };
+  const portsOfServers = isFederated ? ports.regional : [{ ...ports.consul, serfWan: -1 }];
+  const first = must(portsOfServers[0]);
+  const asked = { A: first, B: first, C: first };
   const prefix = isFederated ? 'federated' : 'consul';
   const names = { A: `${prefix}-a`, B: `${prefix}-b`, C: `${prefix}-c` };
   const binary = consulBinary();
@@ -22,26 +25,30 @@ export async function startConsulFleet(setup: Setup, isFederated: boolean): Prom
       disable_update_check: true,
       encrypt: randomBytes(32).toString('base64'),
       limits: { http_max_conns_per_client: 15_000 },
-      ports: {
-        http: own.http,
-        server: own.server,
-        serf_lan: own.serfLan,
-        serf_wan: own.serfWan,
-        dns: -1,
-        ...withoutGrpc(),
-      },
+      ports: { dns: -1, ...withoutGrpc() },
+      ...(isFederated && { performance: { raft_multiplier: 1 } }),
     }),
     // It holds a key.
     { mode: 0o600 },
   );
-  const server = (region: Region) => ({ host: network.bindAddress(region), port: own.http });
-  const start = (region: Region) =>
-    startServer(setup, region, names[region], binary, (dataDir) => [
+  const server = (region: Region) => ({ host: network.bindAddress(region), port: asked[region].http });
+  const startOne = (region: Region, own: typeof first, name: string) =>
+    startServer(setup, region, name, binary, (dataDir) => [
       'agent',
       '-server',
-      ...(isFederated ? ['-bootstrap', `-datacenter=${region.toLowerCase()}`] : ['-bootstrap-expect=3']),
+      '-bootstrap-expect=3',
+      ...(isFederated
+        ? [
+            `-datacenter=${region.toLowerCase()}`,
+            `-retry-join=${network.advertiseAddress(region)}:${first.serfLan}`,
+          ]
+        : []),
+      `-http-port=${own.http}`,
+      `-server-port=${own.server}`,
+      `-serf-lan-port=${own.serfLan}`,
+      `-serf-wan-port=${own.serfWan}`,
       `-config-file=${configFile}`,
-      `-node=${names[region]}`,
+      `-node=${name}`,
       `-data-dir=${dataDir}`,
       `-bind=${network.bindAddress(region)}`,
       `-advertise=${network.advertiseAddress(region)}`,
@@ -52,9 +59,12 @@ export async function startConsulFleet(setup: Setup, isFederated: boolean): Prom
         .map((address) =>
           isFederated ? `-retry-join-wan=${address}:${own.serfWan}` : `-retry-join=${address}:${own.serfLan}`,
         ),
+      '-retry-interval=1s',
       '-retry-interval-wan=1s',
       '-log-level=warn',
     ]);
+  const start = (region: Region) =>
+    must(portsOfServers.map((own, n) => startOne(region, own, `${names[region]}${n + 1}`))[0]);
   const servers = { A: start('A'), B: start('B'), C: start('C') };
   const ask = async (region: Region, path: string): Promise<string> => {
     const { status, body } = await clients[region].order('ask', { server: server(region), path });
@@ -66,9 +76,11 @@ export async function startConsulFleet(setup: Setup, isFederated: boolean): Prom
     const queryFor = (region: Region): string => `dc=${region.toLowerCase()}`;
     await untilAll(servers, 'federated with the others', 60_000, async (region) => {
       await Promise.all(regions.map((other) => ask(region, `/v1/catalog/nodes?${queryFor(other)}`)));
+      const leader = JSON.parse(await ask(region, '/v1/status/leader')) as string;
+      asked[region] = must(portsOfServers.find((own) => leader.endsWith(`:${own.server}`)));
       return true;
     });
-    const describe = (): Promise<string> => Promise.resolve('a datacenter of one server in each region');
+    const describe = (): Promise<string> => Promise.resolve('a datacenter of three servers in each region');
     return { ...parts, name: 'Federated Consul', queryFor, describe };
   }
   await untilAll(servers, 'one of three with a leader', 60_000, async (region) => {

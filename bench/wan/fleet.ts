@@ -8,8 +8,8 @@ import type { Server } from './region-orders.ts';
 
 /** The servers of one system in all three regions. */
 export interface Fleet {
-  /** `Consul` is one datacenter over all regions. `Federated Consul` has a datacenter in each region. */
-  readonly name: 'Grapevine' | 'Consul' | 'Federated Consul';
+  /** `Consul` and `etcd` are one cluster over all regions. `Federated Consul` has a datacenter in each region. */
+  readonly name: 'Grapevine' | 'Consul' | 'Federated Consul' | 'etcd';
   server(region: Region): Server;
   /** The query with which clients in other regions reach the keys of `region`, such as `dc=b`. */
   queryFor?(region: Region): string;
@@ -19,7 +19,7 @@ export interface Fleet {
   logs(): string;
 }
 
-/** What both fleets run in. */
+/** What all fleets run in. */
 export interface Setup {
   readonly resources: RunResources;
   readonly network: WanNetwork;
@@ -29,6 +29,12 @@ export interface Setup {
 /** The prefix of the keys that a region writes. In a fleet of gateways, the gateway of the region owns them. */
 export function prefixOf(region: Region): string {
   return `${region.toLowerCase()}/`;
+}
+
+/** How a client in this region reads a key of another one. */
+export function pathOfOthersKey(fleet: Fleet, region: Region): string {
+  const other = regions.find((name) => name !== region) ?? region;
+  return `/v1/kv/${prefixOf(other)}known?${fleet.queryFor?.(other) ?? ''}`;
 }
 
 /** A server that was started, and may not be ready yet. */

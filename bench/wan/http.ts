@@ -4,7 +4,7 @@ import type { Server } from './region-orders.ts';
 // Requests by node:http. `fetch` costs several times as much, and some of these requests take less than a millisecond.
 
 export interface HttpRequest {
-  readonly method?: 'GET' | 'PUT' | 'DELETE';
+  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE';
   readonly path: string;
   readonly body?: string;
   readonly signal?: AbortSignal;
@@ -24,7 +24,24 @@ export function nowMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-export function request(server: Server, { method, path, body, signal }: HttpRequest): Promise<HttpResponse> {
+/** For etcd, the request of its HTTP API that reads or writes the same key. `?stale` becomes a serializable read. */
+export function inApiOf({ isEtcd }: Server, asked: HttpRequest): HttpRequest {
+  const [, name, query = ''] = (isEtcd && /^\/v1\/kv\/([^?]*)(.*)/.exec(asked.path)) ?? [];
+  if (name === undefined) return asked;
+  const [verb, fields] =
+    asked.method === 'PUT'
+      ? ['put', { value: btoa(asked.body ?? '') }]
+      : ['range', { serializable: query.includes('stale') }];
+  return {
+    ...asked,
+    method: 'POST',
+    path: `/v3/kv/${verb}`,
+    body: JSON.stringify({ key: btoa(name), ...fields }),
+  };
+}
+
+export function request(server: Server, asked: HttpRequest): Promise<HttpResponse> {
+  const { method, path, body, signal } = inApiOf(server, asked);
   return new Promise((resolve, reject) => {
     const sent = httpRequest(
       {
@@ -47,6 +64,6 @@ export function request(server: Server, { method, path, body, signal }: HttpRequ
       },
     );
     sent.once('error', reject);
-    sent.end(method === 'PUT' ? (body ?? '') : undefined);
+    sent.end(method === 'PUT' || method === 'POST' ? (body ?? '') : undefined);
   });
 }

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Fleet, type Setup, prefixOf } from './fleet.ts';
+import { type Fleet, type Setup, pathOfOthersKey, prefixOf } from './fleet.ts';
 import { nowMs } from './http.ts';
 import { type Region, regions } from './network.ts';
 import type { Outcomes, RepeatedRequest } from './region-orders.ts';
@@ -38,14 +38,13 @@ export const kinds = {
 } as const;
 
 function requestsIn(fleet: Fleet, region: Region): readonly RepeatedRequest[] {
-  const other = regions.find((name) => name !== region) ?? region;
   const own = prefixOf(region);
   return [
     { name: kinds.readsOwn, method: 'GET', path: `/v1/kv/${own}known` },
     {
       name: kinds.readsOthers,
       method: 'GET',
-      path: `/v1/kv/${prefixOf(other)}known?${fleet.queryFor?.(other) ?? ''}`,
+      path: pathOfOthersKey(fleet, region),
     },
     { name: kinds.readsStale, method: 'GET', path: `/v1/kv/${own}known?stale` },
     { name: kinds.writesOwn, method: 'PUT', path: `/v1/kv/${own}cut-{n}`, body: 'value-{n}' },

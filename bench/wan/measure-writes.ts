@@ -1,33 +1,41 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Percentiles, percentilesOf } from '../percentiles.ts';
-import { type Fleet, type Setup, prefixOf } from './fleet.ts';
+import { type Fleet, type Setup, pathOfOthersKey, prefixOf } from './fleet.ts';
 import { directions, type Region, regions } from './network.ts';
 import type { Seen } from './region-orders.ts';
 
 /** How long the servers are warmed up, since a process that has just started is slow. */
-const warmMs = 6000;
+const warmMs = { PUT: 20_000, GET: 3000 };
 
-/** Measures PUTs to a region's own keys, one after the other, in all regions at the same time. */
-export async function measureOwnPuts(
+/**
+ * Measures PUTs to a region's own keys, or GETs of the key that `prepareCut` has written in another region. All regions are warmed
+ * up together. Then one region is measured at a time, because they share the cores.
+ */
+export async function measureEachRegion(
   { clients }: Setup,
   fleet: Fleet,
+  method: 'GET' | 'PUT',
   count: number,
 ): Promise<Readonly<Record<Region, Percentiles>>> {
-  const took = await Promise.all(
-    regions.map(async (region) => {
-      const prefix = `${prefixOf(region)}put/`;
-      const answer = await clients[region].order('put', {
+  const time = async (
+    region: Region,
+    pace: { count: number; warmMs: number },
+  ): Promise<readonly number[]> => {
+    const path = method === 'PUT' ? `/v1/kv/${prefixOf(region)}put/{n}` : pathOfOthersKey(fleet, region);
+    return (
+      await clients[region].order('time', {
         server: fleet.server(region),
-        prefix,
-        query: '',
-        count,
+        method,
+        path,
         pauseMs: 10,
-        warmMs,
-      });
-      return [region, percentilesOf(answer.tookMs)] as const;
-    }),
-  );
-  return Object.fromEntries(took) as Record<Region, Percentiles>;
+        ...pace,
+      })
+    ).tookMs;
+  };
+  await Promise.all(regions.map((region) => time(region, { count: 0, warmMs: warmMs[method] })));
+  const measure = async (region: Region): Promise<Percentiles> =>
+    percentilesOf(await time(region, { count, warmMs: 0 }));
+  return { A: await measure('A'), B: await measure('B'), C: await measure('C') };
 }
 
 /** Measures PUTs to another region's keys, by `from to`: the region of the client, and that of the keys. */
@@ -38,11 +46,10 @@ export async function measureForeignPuts(
 ): Promise<ReadonlyMap<string, Percentiles>> {
   const took = await Promise.all(
     directions.map(async ([from, to]) => {
-      const prefix = `${prefixOf(to)}through-${from}/`;
-      const answer = await clients[from].order('put', {
+      const answer = await clients[from].order('time', {
         server: fleet.server(from),
-        prefix,
-        query: fleet.queryFor?.(to) ?? '',
+        method: 'PUT',
+        path: `/v1/kv/${prefixOf(to)}through-${from}/{n}?${fleet.queryFor?.(to) ?? ''}`,
         count,
         pauseMs: 10,
         warmMs: 0,

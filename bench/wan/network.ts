@@ -20,8 +20,14 @@ export const directions: readonly (readonly [Region, Region])[] = regions.flatMa
 export const ports = {
   echo: 17_007,
   consul: { http: 18_500, server: 18_300, serfLan: 18_301 },
-  /** Of Consul with a datacenter in each region. */
-  regional: { http: 18_520, server: 18_320, serfLan: 18_321, serfWan: 18_322 },
+  /** Of the three servers of Consul's datacenter in each region. */
+  regional: [20, 30, 40].map((n) => ({
+    http: 18_500 + n,
+    server: 18_300 + n,
+    serfLan: 18_301 + n,
+    serfWan: 18_302 + n,
+  })),
+  etcd: { client: 12_379, peer: 12_380 },
   grapevine: { http: 28_500, server: 28_300, serfLan: 28_301 },
   /** Of the two other servers of a region's group. */
   standbys: [
@@ -40,8 +46,8 @@ export const portsBetweenRegions: readonly number[] = [
   ports.echo,
   ports.consul.server,
   ports.consul.serfLan,
-  ports.regional.server,
-  ports.regional.serfWan,
+  ...ports.regional.flatMap(({ server, serfLan, serfWan }) => [server, serfLan, serfWan]),
+  ports.etcd.peer,
   ports.grapevine.server,
   ports.grapevine.serfLan,
   ...ports.standbys.map(({ serfLan }) => serfLan),

@@ -3,7 +3,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { nowMs, request } from './http.ts';
+import { inApiOf, nowMs, request } from './http.ts';
 import { type Answer, WireClient } from './wire-client.ts';
 import type { Order, Outcomes, OrderName, Orders, Server, ClientMessage } from './region-orders.ts';
 
@@ -16,18 +16,19 @@ const watches = new Map<string, AbortController>();
 let echo: Socket | undefined;
 
 const handlers: Handlers = {
-  async put({ server, prefix, query, count, pauseMs, warmMs }) {
+  async time({ server, method, path, count, pauseMs, warmMs }) {
     const client = await WireClient.open(server);
-    const write = async (key: string, value: string): Promise<void> => {
-      const answer = await client.put(`/v1/kv/${key}${query && `?${query}`}`, value);
-      if (!isTrue(answer)) throw failed(key, answer);
+    const send = async (n: string): Promise<void> => {
+      const body = method === 'PUT' ? `value-${nowMs()}` : '';
+      const answer = await client.send(inApiOf(server, { method, path: path.replace('{n}', n), body }));
+      if (!isGood(answer)) throw failed(`${method} ${path}`, answer);
     };
     const warmAtMs = nowMs() + warmMs;
-    while (nowMs() < warmAtMs) await write(`${prefix}warm`, `value-${nowMs()}`);
+    while (nowMs() < warmAtMs) await send('warm');
     const tookMs: number[] = [];
     for (let n = 0; n < count; n++) {
       const startedMs = nowMs();
-      await write(`${prefix}${n}`, `value-${startedMs}`);
+      await send(String(n));
       tookMs.push(nowMs() - startedMs);
       await sleep(pauseMs);
     }
@@ -123,7 +124,9 @@ const handlers: Handlers = {
   },
   async ask({ server, path, body, method }) {
     const asked =
-      body === undefined ? { path, ...(method && { method }) } : { method: 'PUT' as const, path, body };
+      body === undefined
+        ? { path, ...(method && { method }) }
+        : { method: method ?? ('PUT' as const), path, body };
     const response = await request(server, asked);
     return { status: response.status, body: response.body };
   },
@@ -199,7 +202,7 @@ async function attempt(
       body: what.body,
       signal: AbortSignal.timeout(what.limitMs),
     });
-    if (status === 200 && body.trim() !== 'false') tally?.succeeded(nowMs() - startedMs);
+    if (isGood({ status, body })) tally?.succeeded(nowMs() - startedMs);
     else tally?.failed(`${status} ${body.trim()}`);
   } catch (error) {
     const late = error instanceof Error && error.name !== 'Error';
@@ -209,11 +212,11 @@ async function attempt(
 
 async function put(server: Server, key: string, value: string): Promise<void> {
   const answer = await request(server, { method: 'PUT', path: `/v1/kv/${key}`, body: value });
-  if (!isTrue(answer)) throw failed(key, answer);
+  if (!isGood(answer)) throw failed(`PUT ${key}`, answer);
 }
 
-function isTrue({ status, body }: Answer): boolean {
-  return status === 200 && body.trim() === 'true';
+function isGood({ status, body }: Answer): boolean {
+  return status === 200 && body.trim() !== 'false';
 }
 
 /** Each cause once, with how often it occurred. */
@@ -223,8 +226,8 @@ function causesOf(failures: readonly string[]): string {
   return [...counts].map(([cause, count]) => `${count} times ${cause}`).join('; ');
 }
 
-function failed(key: string, { status, body }: Answer): Error {
-  return new Error(`PUT ${key}: ${status} ${body.trim()}`);
+function failed(what: string, { status, body }: Answer): Error {
+  return new Error(`${what}: ${status} ${body.trim()}`);
 }
 
 async function look(

@@ -5,6 +5,8 @@
 export interface Server {
   readonly host: string;
   readonly port: number;
+  /** Its reads and writes of single keys are translated: see `inApiOf`. */
+  readonly isEtcd?: true;
 }
 
 /** A request that is sent again and again. `{n}` in its path and body stands for a number that counts up. */
@@ -31,9 +33,16 @@ export interface Outcomes {
 }
 
 export interface Orders {
-  /** PUTs to `prefix` and a number, one after the other. Those of the first `warmMs` are not in the answer. */
-  put: {
-    ask: { server: Server; prefix: string; query: string; count: number; pauseMs: number; warmMs: number };
+  /** Requests one after the other, in whose path `{n}` counts up. Those of the first `warmMs` are not in the answer. */
+  time: {
+    ask: {
+      server: Server;
+      method: 'GET' | 'PUT';
+      path: string;
+      count: number;
+      pauseMs: number;
+      warmMs: number;
+    };
     answer: { readonly tookMs: readonly number[] };
   };
   write: { ask: { server: Server; key: string; value: string }; answer: Written };
@@ -67,7 +76,7 @@ export interface Orders {
   digest: { ask: { server: Server; prefix: string }; answer: string };
   /** One request: by default a PUT if it has a body, else a GET. */
   ask: {
-    ask: { server: Server; path: string; body?: string; method?: 'DELETE' };
+    ask: { server: Server; path: string; body?: string; method?: 'DELETE' | 'POST' };
     answer: { readonly status: number; readonly body: string };
   };
   /** Answers datagrams on `address` from now on, for `ping` of other regions. */

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { closeSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { findConsulBinary } from '../../test/support/real-consul.ts';
@@ -16,7 +17,12 @@ import {
   measureHealing,
   prepareCut,
 } from './measure-partition.ts';
-import { measureForeignPuts, measureOwnPuts, measureVisibility, type Visibility } from './measure-writes.ts';
+import {
+  measureEachRegion,
+  measureForeignPuts,
+  measureVisibility,
+  type Visibility,
+} from './measure-writes.ts';
 import { openNamespaces } from './namespaces.ts';
 import { delayMs, directions, ports, type Region, regions, type WanNetwork } from './network.ts';
 import { openRelays } from './relays.ts';
@@ -30,9 +36,11 @@ import {
   shortened,
 } from './table.ts';
 import { measureFederation } from './federation.ts';
+import { startEtcdFleet } from './etcd-fleet.ts';
 
-// `npm run bench -- wan`: three groups of gateways, one Consul datacenter, and three federated ones, in three regions, with the delays of a wide area network
-// between them, do the same work in one run. Regions are network namespaces for root, and else relays on loopback.
+// `npm run bench -- wan`: three groups of gateways, one Consul datacenter, three federated ones, and one cluster of etcd do the
+// same work in one run, in three regions with the delays of a wide area network between them.
+// Regions are network namespaces for root, and else relays on loopback.
 //
 //   GRAPEVINE_BENCH_SAMPLES   how many writes are measured for each figure (200)
 //   GRAPEVINE_BENCH_SECONDS   how long a region is cut off (60)
@@ -50,15 +58,14 @@ const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
 const part = process.env['GRAPEVINE_BENCH_PART'] ?? '';
 const asRoot = process.getuid?.() === 0 && process.env['GRAPEVINE_BENCH_NETWORK'] !== 'relays';
 
-const systems = ['Grapevine', 'Consul', 'Federated Consul'] as const;
+const systems = ['Grapevine', 'Consul', 'Federated Consul', 'etcd'] as const;
 
 /** What was measured of one fleet. */
 interface Measured {
   ownPuts?: Readonly<Record<Region, Percentiles>>;
   visibility?: ReadonlyMap<string, Visibility>;
   foreignPuts?: ReadonlyMap<string, Percentiles>;
-  /** The load of `cut`, before any region is cut off. */
-  reads?: CutOff;
+  reads?: Readonly<Record<Region, Percentiles>>;
   cut?: CutOff;
   healed?: Healed;
 }
@@ -117,17 +124,24 @@ async function measureRegions(setup: Setup): Promise<void> {
 async function measure(setup: Setup, fleets: readonly Fleet[]): Promise<void> {
   for (const fleet of fleets) console.log(`${fleet.name}: ${await fleet.describe()}.`);
   console.log('Times are p50 / p99.');
-  const measured: Record<Fleet['name'], Measured> = { Grapevine: {}, Consul: {}, 'Federated Consul': {} };
+  const measured: Record<Fleet['name'], Measured> = {
+    Grapevine: {},
+    Consul: {},
+    'Federated Consul': {},
+    etcd: {},
+  };
   const columns = systems.map((system) => measured[system]);
 
   printHead('PUT', systems);
-  for (const fleet of fleets) measured[fleet.name].ownPuts = await measureOwnPuts(setup, fleet, samples);
+  for (const fleet of fleets)
+    measured[fleet.name].ownPuts = await measureEachRegion(setup, fleet, 'PUT', samples);
   for (const region of regions) {
     const figures = columns.map(({ ownPuts }) => ownPuts?.[region]);
-    printTimes(`in ${region}, to keys that it owns`, figures, { p50Max: 10 });
+    const federatedMs = measured['Federated Consul'].ownPuts?.[region].p50 ?? 5;
+    printTimes(`in ${region}, to keys that it owns`, figures, { p50Max: Math.round(20 * federatedMs) / 10 });
   }
-  // In one datacenter of Consul no region owns keys: all PUTs of a region are alike.
-  for (const fleet of fleets.filter(({ name }) => name !== 'Consul'))
+  // In a cluster over all regions no region owns keys: all PUTs of a region are alike.
+  for (const fleet of fleets.filter(({ name }) => name !== 'Consul' && name !== 'etcd'))
     measured[fleet.name].foreignPuts = await measureForeignPuts(setup, fleet, Math.ceil(samples / 2));
   for (const [from, to] of directions) {
     const name = `in ${from}, to keys that ${to} owns (${2 * delayMs(from, to)} ms there and back)`;
@@ -139,17 +153,16 @@ async function measure(setup: Setup, fleets: readonly Fleet[]): Promise<void> {
 
   printHead("GET of another region's key", systems);
   for (const fleet of fleets) await prepareCut(setup, fleet);
-  for (const fleet of fleets) measured[fleet.name].reads = await measureCut(setup, fleet, 10_000);
-  for (const region of regions) {
-    const figures = columns.map(({ reads }) => reads?.fared[region][kinds.readsOthers]?.tookMs);
+  for (const fleet of fleets)
+    measured[fleet.name].reads = await measureEachRegion(setup, fleet, 'GET', Math.ceil(samples / 2));
+  for (const region of regions)
     printAside(
       `in ${region}`,
-      figures.map((tookMs) => tookMs && percentilesOf(tookMs)),
+      columns.map(({ reads }) => reads?.[region]),
     );
-  }
 
   printHead('A change, from its PUT to the blocking query there', systems);
-  for (const fleet of fleets)
+  for (const fleet of fleets.filter(({ name }) => name !== 'etcd'))
     measured[fleet.name].visibility = await measureVisibility(setup, fleet, samples);
   for (const [from, to] of directions) {
     const oneWayMs = delayMs(from, to);
@@ -206,9 +219,17 @@ async function startFleets(setup: Setup): Promise<readonly Fleet[]> {
   const binary = findConsulBinary();
   if ('missing' in binary && only !== 'gateway') console.log(`Without a Consul beside it: ${binary.missing}`);
   const withConsul = only !== 'gateway' && 'path' in binary;
+  const withEtcd = only === '' && spawnSync('etcd', ['--version']).status === 0;
+  if (only === '')
+    console.log(
+      withEtcd
+        ? "etcd's watches and its healing are not measured."
+        : 'etcd is left out, because it is not installed: apt-get install etcd-server',
+    );
   return Promise.all([
     ...(only === 'consul' ? [] : [startGatewayFleet(setup)]),
     ...(withConsul ? [startConsulFleet(setup, false), startConsulFleet(setup, true)] : []),
+    ...(withEtcd ? [startEtcdFleet(setup)] : []),
   ]);
 }
 
@@ -226,7 +247,7 @@ async function measureCutOff(
   );
   const taken = new Map<Fleet, Healed['taken']>();
   // Federated datacenters exchange no keys, so they have nothing to heal.
-  const replicating = fleets.filter(({ name }) => name !== 'Federated Consul');
+  const replicating = fleets.filter(({ name }) => name === 'Grapevine' || name === 'Consul');
   for (const fleet of replicating) taken.set(fleet, await changeBothSides(setup, fleet, cutOff, changes));
   await setup.network.heal(cutOff);
   await Promise.all(

@@ -1,6 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
 import type { Server } from './region-orders.ts';
+import type { HttpRequest } from './http.ts';
 
 export interface Answer {
   readonly status: number;
@@ -33,15 +34,18 @@ export class WireClient {
     return new WireClient(`${host}:${port}`, socket);
   }
 
-  /** @param value ASCII */
-  put(path: string, value: string): Promise<Answer> {
-    return this.#ask(
-      `PUT ${path} HTTP/1.1\r\nHost: ${this.#host}\r\nContent-Length: ${value.length}\r\n\r\n${value}`,
-    );
+  put(path: string, body: string): Promise<Answer> {
+    return this.send({ method: 'PUT', path, body });
   }
 
   get(path: string): Promise<Answer> {
-    return this.#ask(`GET ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n\r\n`);
+    return this.send({ path });
+  }
+
+  /** The body must be ASCII. */
+  send({ method = 'GET', path, body = '' }: HttpRequest): Promise<Answer> {
+    const length = method === 'GET' ? '' : `Content-Length: ${body.length}\r\n`;
+    return this.#ask(`${method} ${path} HTTP/1.1\r\nHost: ${this.#host}\r\n${length}\r\n${body}`);
   }
 
   close(): void {
