@@ -85,7 +85,7 @@ function Recorded(props: {
     ? 'Earlier values are shown to a token that may write the key.'
     : problem?.text;
   return (
-    <section aria-label={props.title}>
+    <section class="history" aria-label={props.title}>
       <h3>{props.title}</h3>
       {excuse !== undefined && <Notes of={[excuse]} />}
       {value !== undefined && problem?.status !== 403 && (
