@@ -36,14 +36,15 @@ export interface Listed {
 /**
  * When the file is full, changes of a lower rank go first, and the oldest within a rank:
  *
- * - `frequent`: the key has many changes already, and the replaced value was short-lived;
- * - `ordinary`: the change has replaced nothing, or a short-lived value;
+ * - `frequent`: the key has had many or large changes in the last ten minutes;
+ * - `transient`: a key was created, or a short-lived one deleted, as in a queue;
+ * - `ordinary`: a short-lived value was overwritten;
  * - `rare`: the replaced value had lasted for an hour.
  *
  * So a looping writer evicts its own changes, and not even the first ones, which have the last good value.
  */
-const Rank = { frequent: 0, ordinary: 1, rare: 2 } as const;
-const [shortLivedMs, manyChanges, largeShare] = [3_600_000, 10, 1 / 16];
+const Rank = { frequent: 0, transient: 1, ordinary: 2, rare: 3 } as const;
+const [shortLivedMs, recentMs, manyChanges, largeShare] = [3_600_000, 600_000, 10, 1 / 16];
 
 /** The history uses at most half of the disk's room beyond this margin, so it is empty before writes are refused. */
 export const diskMarginBytes = 16 * 1024 * 1024;
@@ -57,7 +58,7 @@ const tables = `
     id INTEGER PRIMARY KEY AUTOINCREMENT, key TEXT NOT NULL, stamp INTEGER NOT NULL, before_stamp INTEGER NOT NULL,
     stored_ms INTEGER NOT NULL, rank INTEGER NOT NULL, bytes INTEGER NOT NULL, checksum INTEGER NOT NULL, change BLOB NOT NULL
   ) STRICT;
-  CREATE INDEX IF NOT EXISTS changes_by_key ON changes (key, id, rank, bytes);
+  CREATE INDEX IF NOT EXISTS changes_by_key ON changes (key, id, rank, bytes, stored_ms);
   CREATE INDEX IF NOT EXISTS changes_by_rank ON changes (rank);
   CREATE TABLE IF NOT EXISTS gaps (reason TEXT NOT NULL, prefix TEXT NOT NULL, fromMs INTEGER NOT NULL, toMs INTEGER NOT NULL) STRICT;
   CREATE TABLE IF NOT EXISTS span (sinceMs INTEGER NOT NULL, untilMs INTEGER NOT NULL) STRICT;`;
@@ -155,7 +156,7 @@ export class HistoryFile {
   ofKey(key: string, limit: number): readonly Listed[] {
     const newest = 'SELECT id FROM changes WHERE key = ? AND rank >= ? ORDER BY id DESC LIMIT ?';
     const from = (rank: number): number[] => this.#sql(newest).pluck().all(key, rank, limit) as number[];
-    const ids = [...new Set([...from(Rank.frequent), ...from(Rank.ordinary)])];
+    const ids = [...new Set([...from(Rank.frequent), ...from(Rank.transient)])];
     const between = this.#sql('SELECT count(*) FROM changes WHERE key = ? AND id > ? AND id < ?').pluck();
     return ids.map((id, at) => ({ id, skipped: between.get(key, ids[at + 1] ?? 0, id) as number }));
   }
@@ -192,21 +193,22 @@ export class HistoryFile {
       stamp,
       beforeStamp,
       nowMs,
-      this.#rankOf(change),
+      this.#rankOf(change, bytes.length, nowMs),
       bytes.length,
       crc32(bytes),
       bytes,
     );
   }
 
-  #rankOf({ key, beforeLastedMs }: KeyChange): number {
+  #rankOf({ key, before, after, beforeLastedMs }: KeyChange, bytes: number, nowMs: number): number {
     if (beforeLastedMs >= shortLivedMs) return Rank.rare;
-    const sql = `SELECT count(*) = ${manyChanges} OR (count(*) > 1 AND total(bytes) > ?) FROM (SELECT bytes FROM changes WHERE key = ? LIMIT ${manyChanges})`;
-    const hasMany =
-      this.#sql(sql)
-        .pluck()
-        .get(largeShare * this.#options.bytesMax, key) === 1;
-    return hasMany ? Rank.frequent : Rank.ordinary;
+    const last = `SELECT bytes, stored_ms FROM changes WHERE key = ? ORDER BY id DESC LIMIT ${manyChanges}`;
+    const isBusy = this.#sql(
+      `SELECT count(*) = ${manyChanges} OR total(bytes) > ? FROM (${last}) WHERE stored_ms > ?`,
+    );
+    if (isBusy.pluck().get(largeShare * this.#options.bytesMax - bytes, key, nowMs - recentMs) === 1)
+      return Rank.frequent;
+    return before === null || after === null ? Rank.transient : Rank.ordinary;
   }
 
   #shrinkTo(bytesMax: number, reason: Gap['reason']): void {

@@ -57,13 +57,13 @@ afterEach(() => {
   rmSync(directory, { recursive: true });
 });
 
-test.each([500, 100_000])(
+test.each([500, 100_000, 400_000])(
   "a looping writer of %d bytes evicts neither another key's change nor its own last good value",
   (bytes) => {
     add([change('rare', 'first'), change('rare', 'second'), change('hot', 'good')]);
     for (let round = 0; round < 40; round++)
       add(
-        many(100_000 / bytes, () => change('hot', `round ${round}`.padEnd(bytes))),
+        many(Math.ceil(100_000 / bytes), () => change('hot', `round ${round}`.padEnd(bytes))),
         startedMs + round * 60_000,
       );
     expect(earlierValues('rare')).toEqual(['second', 'first']);
@@ -76,6 +76,15 @@ test.each([500, 100_000])(
     expect(onDisk().length).toBeLessThan(1.05 * bytesMax);
   },
 );
+
+test.each([
+  ['a loop', () => change('hot', 'x'.repeat(20_000))],
+  ['a queue', (n: number) => ({ ...change(`queue/${n}`, 'x'.repeat(20_000)), after: null })],
+])('%s does not evict a quick correction of a key with a long history', (_, write) => {
+  add(many(10, () => change('config', 'long ago')));
+  add([change('config', 'older'), change('config', 'good'), ...many(70, write)], startedMs + hourMs);
+  expect(earlierValues('config').slice(0, 2)).toEqual(['good', 'older']);
+});
 
 test('short-lived keys with ever new names do not evict a value that had lasted', () => {
   add([change('config', 'lasted', 2 * hourMs)]);
