@@ -25,6 +25,10 @@ export async function kvHistory({ flags, operands, api }: Call<HistoryFlags>): P
   if (restore !== undefined) return restoreVersion(api(), key, Number(restore));
   if (purge) {
     const json = await api().own<PurgeBody>('DELETE', `${historyPath(key)}?recurse`);
+    for (const name of json.Left)
+      console.error(
+        `Warning: ${printable(name)} has left the fleet, and was not purged. Delete history.db* in its data directory.`,
+      );
     return {
       text: `The history below ${JSON.stringify(key)} is purged at ${json.Servers.join(', ')}.`,
       json,

@@ -3,7 +3,6 @@ import { ByteBudget } from '../../src/kernel/byte-budget.ts';
 import { responseBytesMax } from '../fleet/datacenter-forwarding.ts';
 import type { Serve } from './exchange.ts';
 import { serveInProcess, type InProcessResponse } from './in-process.ts';
-import { abroadHeader } from '../wire/http.ts';
 
 const id = z.string().max(64);
 const callForm = z.union([
@@ -96,7 +95,6 @@ export class ForwardedRequests {
     if (call.id !== undefined) this.#open.set(call.id, cancelled);
     const request = {
       ...call,
-      headers: { ...call.headers, [abroadHeader]: '1' },
       body: Buffer.from(call.body, 'base64'),
       signal: cancelled.signal,
       limit: { bytesMax, text },

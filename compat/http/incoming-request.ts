@@ -60,6 +60,10 @@ export class IncomingRequest implements ApiRequest {
     return this.#req.socket.remoteAddress ?? '';
   }
 
+  get isInProcess(): boolean {
+    return this.#req.socket.remotePort === 0;
+  }
+
   header(name: string): string | undefined {
     const value = this.#req.headers[name];
     return Array.isArray(value) ? value.join(',') : value;

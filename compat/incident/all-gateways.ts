@@ -16,6 +16,8 @@ export interface Replies<T> {
   readonly replies: ReadonlyMap<string, T>;
   /** `eu-2 (it has failed)`. */
   readonly missed: readonly string[];
+  /** These have left the fleet, and were not asked. */
+  readonly left: readonly string[];
 }
 
 const waitMs: Readonly<Record<IncidentCall['kind'], number>> = { top: 3000, purge: 10_000 };
@@ -55,7 +57,8 @@ export class AllGateways {
             .catch((error: unknown) => missed.push(`${member.facts.name} (${errorText(error)})`)),
         ),
     );
-    return { replies, missed: missed.toSorted() };
+    const left = fleet.members('lan').flatMap(({ state, facts }) => (state === 'left' ? facts.name : []));
+    return { replies, missed: missed.toSorted(), left };
   }
 }
 

@@ -4,15 +4,26 @@ import type { AuthoredCommand } from '../../src/state/command.ts';
 import { authorCharsMax } from '../../src/wire/record.ts';
 import type { Caller } from '../acl/access-control.ts';
 import { clientHost, hostName, isNodeName } from '../wire/client-host.ts';
-import { abroadHeader, nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
+import { nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
 import type { ShownAuthor } from './bodies.ts';
+import { shownKey } from '../text/format.ts';
 
 const abroad = 'another datacenter';
 
+/** A registration can end a session, and with it a lock. That does not make its client the author of the key. */
+const authored = new Set<AuthoredCommand['kind']>([
+  'kv-put',
+  'kv-delete',
+  'kv-delete-tree',
+  'txn',
+  'session-destroy',
+]);
+
 /** Adds the client of a request to its command. */
 export function withAuthor(write: Write, request: ApiRequest): Write {
+  if (!authored.has(write.command.kind)) return write;
   const { caller, remoteAddress } = request;
-  const isAbroad = request.header(abroadHeader) !== undefined && remoteAddress === '127.0.0.1';
+  const isAbroad = request.isInProcess === true;
   const named = clientHost(request.header(nodeHeader), request.header('x-forwarded-for'), remoteAddress);
   const author: Author = {
     token: (caller.accessorId || (caller.shares === '' ? '' : 'anonymous')).slice(0, authorCharsMax),
@@ -25,6 +36,6 @@ export function withAuthor(write: Write, request: ApiRequest): Write {
 
 /** A client can claim any host, so the address of its connection stands beside that: `web-1 via 10.0.0.7`. */
 export function shownAuthor({ token, host, address }: Author, { rights }: Caller): ShownAuthor {
-  const name = isNodeName(host) && !rights.allows('node', host, 'read') ? '<hidden>' : host;
+  const name = isNodeName(host) && !rights.allows('node', host, 'read') ? '<hidden>' : shownKey(host);
   return { Token: token, Host: host === address ? address : `${name} via ${address}` };
 }

@@ -48,6 +48,8 @@ export interface KeyHistoryBody {
 /** `DELETE /v1/grapevine/history/kv/:prefix`. */
 export interface PurgeBody {
   readonly Servers: readonly string[];
+  /** Gateways that have left the fleet. Their disks may still have the history. */
+  readonly Left: readonly string[];
 }
 
 /** Since when a check or a service has had its status. */
@@ -76,7 +78,7 @@ export interface ShownCheck {
 /** `GET /v1/grapevine/why/service/:name` and `/v1/grapevine/why/node/:name`. */
 export interface CheckHistoryBody {
   readonly Server: string;
-  /** The server has seen all changes since then that reached it. */
+  /** Since then the server has run, and has not lost contact with the others. */
   readonly LookingSince: string;
   /** Of the check that has been failing longest. Null: all pass. */
   readonly FailingSince: StatusSince | null;

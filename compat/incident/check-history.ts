@@ -6,20 +6,33 @@ import type { Visible } from '../acl/rights.ts';
 import { plural } from '../text/format.ts';
 import type { CheckHistoryBody, ShownCheck, StatusSince } from './bodies.ts';
 
+/** A server that is further behind an owner says that it may have missed changes. */
+export const behindMs = 10_000;
+
 const changesPerCheck = 10;
 const bytesMax = 16 * 1024 * 1024;
 const checksShown = 200;
 
+interface Seen extends StatusChange {
+  /** False: the check arrived with this status, or after a gap. Earlier writes may have had the status too. */
+  readonly isExact: boolean;
+}
+
 /** The last changes of each check's status that this gateway has seen. They are in memory, and nothing is replicated. */
 export class CheckHistory {
   /** The check that changed longest ago comes first, and is forgotten first. Its newest change comes first. */
-  readonly #changes = new Map<string, readonly StatusChange[]>();
+  readonly #changes = new Map<string, readonly Seen[]>();
   #bytes = 0;
-  /** A check that is not in the map has not changed since then. */
+  /** No change since then was missed or forgotten. */
   #lookingSinceMs: number;
 
   constructor(startedMs: number) {
     this.#lookingSinceMs = startedMs;
+  }
+
+  /** To be called while this gateway may be missing writes. When it catches up, it gets only the last version of each check. */
+  mayMissUntil(nowMs: number): void {
+    this.#lookingSinceMs = Math.max(this.#lookingSinceMs, nowMs);
   }
 
   add(change: StatusChange): void {
@@ -28,7 +41,8 @@ export class CheckHistory {
     // Most checks come and go without ever failing.
     if (earlier.length === 0 && [change.from, change.to].every((each) => each === null || each === 'passing'))
       return;
-    const changes = [change, ...earlier].slice(0, changesPerCheck);
+    const isExact = change.from !== null && change.atMs > this.#lookingSinceMs;
+    const changes = [{ ...change, isExact }, ...earlier].slice(0, changesPerCheck);
     this.#changes.delete(name);
     this.#changes.set(name, changes);
     this.#bytes += bytesOf(changes) - bytesOf(earlier);
@@ -80,13 +94,16 @@ export class CheckHistory {
     };
   }
 
-  #since(row: Row, change: StatusChange | undefined): StatusSince {
-    const isUnchanged = !this.#changes.has(nameOf(row));
-    const ms =
-      change?.atMs ?? Math.min(timeOf(undefined, row), isUnchanged ? this.#lookingSinceMs : Infinity);
-    // A check that arrives with its status, or a change from before the start, may have had earlier writes with that status.
-    const isSeen = change !== undefined && change.from !== null && ms >= this.#lookingSinceMs;
-    return { Time: new Date(ms).toISOString(), OrEarlier: !isSeen };
+  #since(row: Row, change: Seen | undefined): StatusSince {
+    const writtenMs = timeOf(undefined, row);
+    const isOfOtherService = change === undefined && this.#changes.has(nameOf(row));
+    // The check may have flapped in a gap after the last change that was seen, unless nothing has written it since.
+    const knownMs = isOfOtherService ? writtenMs : Math.min(writtenMs, this.#lookingSinceMs);
+    const isLast = change !== undefined && change.atMs >= knownMs;
+    return {
+      Time: new Date(isLast ? change.atMs : knownMs).toISOString(),
+      OrEarlier: !(isLast && change.isExact),
+    };
   }
 
   #forgetSome(): void {
@@ -94,7 +111,7 @@ export class CheckHistory {
       if (this.#bytes <= 0.9 * bytesMax) return;
       this.#changes.delete(name);
       this.#bytes -= bytesOf(changes);
-      this.#lookingSinceMs = Math.max(this.#lookingSinceMs, changes[0]?.atMs ?? 0);
+      this.mayMissUntil(changes[0]?.atMs ?? 0);
     }
   }
 }

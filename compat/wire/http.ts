@@ -24,6 +24,8 @@ export interface ApiRequest {
   /** For routes with `Route.streamsBody`: the body, if there is one. It can be read once, and `body` is then empty. */
   readonly stream?: AsyncIterable<Uint8Array> | undefined;
   readonly remoteAddress: string;
+  /** It has no connection, so its address says nothing: another datacenter has forwarded it, or this gateway has made it. */
+  readonly isInProcess?: boolean;
   /** From ?token=, X-Consul-Token or Authorization: Bearer, in this order; empty when none. */
   readonly token: string;
   /** Who asks, and what that one may do. */
@@ -49,6 +51,7 @@ export function withQuery(request: ApiRequest, name: string, value: string | und
     remoteAddress,
     token,
     caller,
+    isInProcess: request.isInProcess === true,
     header: (each) => request.header(each),
   };
 }
@@ -178,9 +181,6 @@ export type RouteResult = Reply | Read | Write | DeferredReply | Stream | Downlo
 
 /** Names the agent that a client has asked, in requests that this agent forwards. */
 export const nodeHeader = 'x-grapevine-node';
-
-/** Marks a request that another datacenter has forwarded. It has no connection, so its address says nothing. */
-export const abroadHeader = 'x-grapevine-abroad';
 
 export const jsonType = 'application/json';
 /** The content type of Consul's errors. Their text does not end in a newline. */

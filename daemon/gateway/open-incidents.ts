@@ -6,7 +6,7 @@ import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 import type { Serve } from '../../compat/http/exchange.ts';
 import { serveInProcess } from '../../compat/http/in-process.ts';
 import { AllGateways } from '../../compat/incident/all-gateways.ts';
-import { CheckHistory } from '../../compat/incident/check-history.ts';
+import { behindMs, CheckHistory } from '../../compat/incident/check-history.ts';
 import type { IncidentPort } from '../../compat/incident/incident-port.ts';
 import { KeyRecorder } from '../../compat/incident/key-recorder.ts';
 import { recentCountsForm, type RecentCounts } from '../../compat/incident/top.ts';
@@ -14,6 +14,7 @@ import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import type { RecentRequests } from '../../migration/report/subjects/recent-requests.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import type { State } from './open-state.ts';
+import { Task } from '../../src/kernel/task.ts';
 
 export interface IncidentParts extends Pick<State, 'journal' | 'space'> {
   readonly config: AgentConfig;
@@ -29,13 +30,16 @@ export interface Incidents {
   readonly responses: () => ResponseSink | undefined;
   /** Answers a call of another gateway. */
   readonly answer: AllGateways['answer'];
+  start(): void;
+  stop(): Promise<unknown>;
 }
 
 /** Counting costs the cheapest reads about a tenth of their time, so it ends this long after the last look. */
 const countsForMs = 10 * 60_000;
+const contactEveryMs = 1000;
 const describeMsMax = 2000;
 
-/** The history of keys and of checks, and the counts of recent requests. The caller starts and stops `port.keys`. */
+/** The history of keys and of checks, and the counts of recent requests. */
 export function openIncidents({ config, fleet, journal, space, log, serve }: IncidentParts): Incidents {
   const { clock } = fleet.port;
   const file =
@@ -48,6 +52,16 @@ export function openIncidents({ config, fleet, journal, space, log, serve }: Inc
   if (isLeftBehind()) log.warn(leftBehind);
 
   const checks = new CheckHistory(clock.fleetMs());
+  let contactMs = clock.monoMs();
+  const contact = new Task(clock, {
+    retryMs: contactEveryMs,
+    round: () => {
+      // The age is that of the last round, so a process that was frozen since then notices that too.
+      if (clock.monoMs() - contactMs > behindMs) checks.mayMissUntil(clock.fleetMs());
+      contactMs = clock.monoMs() - fleet.port.freshness({ kind: 'catalog' }).lastContactMs;
+      return Promise.resolve(contactEveryMs);
+    },
+  });
   fleet.loop.onCommit(() => {
     for (const change of journal.takeStatuses()) checks.add(change);
     if (keys === undefined) return;
@@ -85,6 +99,8 @@ export function openIncidents({ config, fleet, journal, space, log, serve }: Inc
     },
     responses: () => recent,
     answer: gateways.answer,
+    start: () => [contact, keys].forEach((each) => each?.start()),
+    stop: () => Promise.all([contact.stop(), keys?.stop()]),
   };
 }
 

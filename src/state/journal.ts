@@ -50,7 +50,11 @@ export class Journal {
   #statuses: StatusChange[] = [];
   #keyBytes = 0;
   /** Of recent versions, by stamp and key. Log entries are read from the registers, which have no attribution. */
-  #attributions = { newer: new Map<string, Attribution>(), older: new Map<string, Attribution>(), bytes: 0 };
+  #attributions = {
+    newer: new Map<string, Attribution | undefined>(),
+    older: new Map<string, Attribution | undefined>(),
+    bytes: 0,
+  };
 
   /** `recordsKey`: undefined while the history of keys is off. */
   constructor(recordsKey?: (key: string) => boolean) {
@@ -67,7 +71,8 @@ export class Journal {
   attributed(record: ReplicatedRecord): ReplicatedRecord {
     if (this.#recordsKey === undefined || record.kind !== Kind.kv) return record;
     const { newer, older } = this.#attributions;
-    const attribution = newer.get(versionName(record)) ?? older.get(versionName(record));
+    const name = versionName(record);
+    const attribution = (newer.has(name) ? newer : older).get(name);
     return attribution === undefined ? record : { ...record, attribution };
   }
 
@@ -91,7 +96,7 @@ export class Journal {
     const { key, stamp, value } = after;
     const [earlier, beforeStamp] = [before?.value ?? null, before?.stamp ?? 0];
     // Of a key that one transaction writes twice, other gateways get only the last value.
-    if (attribution !== undefined && beforeStamp !== stamp) this.#remember(after, attribution);
+    if (beforeStamp !== stamp) this.#remember(after, attribution);
     // A rollback or a takeover stores equal values again, and Consul confirms that keys are absent.
     const isEqual = earlier && value ? bytesEqual(earlier, value) : earlier === value && stamp < readingMin;
     if (isEqual) return;
@@ -111,7 +116,8 @@ export class Journal {
     });
   }
 
-  #remember(row: Row, attribution: Attribution): void {
+  /** That a version has none is remembered too: a transaction that failed may have used its stamp before. */
+  #remember(row: Row, attribution: Attribution | undefined): void {
     if (this.#attributions.bytes > attributionBytesMax)
       this.#attributions = { newer: new Map(), older: this.#attributions.newer, bytes: 0 };
     this.#attributions.newer.set(versionName(row), attribution);

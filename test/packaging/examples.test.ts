@@ -10,6 +10,8 @@ import { routeTable } from '../../compat/routes/table.ts';
 import { defaultThresholds } from '../../migration/report/thresholds.ts';
 import { projectRoot } from '../support/agent-process.ts';
 import { describeNeeding } from '../support/tools.ts';
+import { fragmentSchema } from '../../compat/config/config-schema.ts';
+import { keysOf } from '../../compat/config/schema-keys.ts';
 
 const root = projectRoot();
 const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
@@ -76,7 +78,8 @@ test('every path of the HTTP API that the documents name is an endpoint', () => 
 
 // As `grapevine_quarantined` or `grapevine.origin.age_ms`; with one dot alone it may as well be a file or a key.
 test('every metric that the documents name is counted', () => {
-  const known = new Set(metricNames().map((name) => name.replaceAll('.', '_')));
+  const keys = keysOf(fragmentSchema).map(({ name }) => name);
+  const known = new Set([...metricNames(), ...keys].map((name) => name.replaceAll('.', '_')));
   const named = problems(/\bgrapevine(?:_|\.[a-z_]+\.)[a-z_.]*[a-z]/g, ([name = '']) =>
     known.has(name.replaceAll('.', '_')) ? undefined : name,
   );

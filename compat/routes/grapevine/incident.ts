@@ -13,11 +13,10 @@ import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import type { RouteContext } from '../context.ts';
 import type { Handler, Route } from '../route.ts';
+import { behindMs } from '../../incident/check-history.ts';
 
 const [limitDefault, limitMax] = [20, 1000];
 const describedMax = 50;
-/** A server that is further behind an owner says so. */
-const behindMs = 10_000;
 
 function withIncidents(
   work: (request: ApiRequest, port: IncidentPort, context: RouteContext) => Promise<Reply>,
@@ -80,8 +79,8 @@ const purgeRoute = withIncidents(async (request, port, context) => {
   if (refusal !== undefined) return refusal;
   if (!caller.rights.allowsKeyTree(prefix)) return denied(caller, 'key', 'write', prefix);
   if (!query.has('recurse')) return failure(400, 'A purge covers all keys with this prefix: add ?recurse');
-  const { replies, missed } = await port.purge(prefix);
-  const body: PurgeBody = { Servers: [...replies.keys()].toSorted() };
+  const { replies, missed, left } = await port.purge(prefix);
+  const body: PurgeBody = { Servers: [...replies.keys()].toSorted(), Left: left };
   if (missed.length === 0) return json(body, query.has('pretty'));
   const done = body.Servers.join(', ') || 'no server';
   return failure(

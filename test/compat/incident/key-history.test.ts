@@ -1,8 +1,10 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { KeyHistoryBody, KeyVersion } from '../../../compat/incident/bodies.ts';
+import { behindMs } from '../../../compat/incident/check-history.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 
@@ -175,6 +177,28 @@ describe('a single gateway', () => {
     await gateway.putKey('key', 'two');
     const { stdout } = await gateway.cli('kv', 'history', 'key');
     expect(stdout).toMatch(/changed by an unknown author\n.*\n {2}-one\n {2}\+two\n {2}Gap: /);
+  });
+
+  test('gives no exact time for a failure that began while it was frozen', async () => {
+    const [owner, gateway] = [must(fleet.gateways[0]), fleet.gateway('keeper')];
+    const report = (Status: string) =>
+      owner.json('/v1/catalog/register', {
+        Node: 'db',
+        Address: '192.0.2.1',
+        Check: { Name: 'disk', Status },
+      });
+    const untilSeen = (status: string) =>
+      gateway.untilAnswer('/v1/health/node/db?stale', (answer) => answer.text.includes(status));
+    await report('passing');
+    await untilSeen('passing');
+    gateway.pause();
+    await delay(behindMs);
+    await report('critical');
+    gateway.resume();
+    await untilSeen('critical');
+    expect(await gateway.json('/v1/grapevine/why/node/db')).toMatchObject({
+      FailingSince: { OrEarlier: true },
+    });
   });
 
   test.each([
