@@ -10,7 +10,7 @@ import { ask } from './ask.ts';
 import { entriesPerNode, fillCatalog, registerNode } from './catalog.ts';
 import { startJoining, untilHasAll } from './joining.ts';
 import { forgetPeak, residentMib } from './memory.ts';
-import { measureBackfill, tailOf, untilCopied } from './migration/backfill.ts';
+import { measureBackfill, replicationOf, untilCopied } from './migration/backfill.ts';
 import { fill, keyAt, prefix } from './migration/keys.ts';
 import {
   pause,
@@ -196,7 +196,7 @@ async function movingCatalog(keys: number): Promise<void> {
   // The source has a node of its own, with a check.
   const untilHas = (count: number): Promise<void> =>
     until(`${count} nodes are copied`, 300, async () => {
-      const { backfilled, items } = await tailOf(client, 'catalog', '');
+      const { backfilled, items } = await replicationOf(client, 'catalog', '');
       return backfilled && Math.floor(items / entriesPerNode) === count;
     });
   await migrating.walk('beside/', ['mirror', 'dual', 'shadow', 'local-reads']);

@@ -144,7 +144,7 @@ export function openMigrator(
     phases,
     hasSource,
     older: (of, prefix, step) => requests.interceptor.older(of, prefix, step),
-    catalogTold: () => exported?.toldThrough ?? 0,
+    catalogReplicatedThrough: () => exported?.toldThrough ?? 0,
     lacksConsul: (): boolean => server?.isDown === true,
   });
   const copier = new CopierChoice(gateway, (nodeId) => peers.hasSource(nodeId) && !peers.isBypassed(nodeId));
@@ -184,7 +184,7 @@ export function openMigrator(
   const isOpen = (key: string): boolean => requests.intents.isOpen(key);
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   if (requests.dual !== undefined) requests.dual.onRefreshed = (record) => bypass.refreshed(record);
-  const tail =
+  const replication =
     reading && openConsulReplication(reading, { isOpen, applying: (records) => bypass.applying(records) });
   // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
   const reverse = openKeyReverseReplication(context, (rule) => untilApplied(gateway, rule));
@@ -204,7 +204,8 @@ export function openMigrator(
   );
   const shadow: Shadow = openShadow(context, {
     ...host,
-    isLagging: ({ of, prefix }) => (tail?.progress(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
+    isLagging: ({ of, prefix }) =>
+      (replication?.progress(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
   });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {
@@ -212,8 +213,8 @@ export function openMigrator(
     ...(sessions && { sessions }),
     dual: requests,
     // In a trial every write reaches the gateway by replication, and none bypasses it.
-    ...(isTrial(context) ? tail && { trial: openTrialSteps(context, tail) } : { bypass }),
-    ...(tail && { tail }),
+    ...(isTrial(context) ? replication && { trial: openTrialSteps(context, replication) } : { bypass }),
+    ...(replication && { tail: replication }),
     reverse,
     shadow,
     ...(exported && { catalog: exported }),
@@ -226,13 +227,13 @@ export function openMigrator(
   const rehearsals = new LastRehearsal(gateway);
   const cleanup = openRehearsalCleanup(context, rehearsals);
   const consulClients = openConsulClients(context, writing);
-  const pause = new CopyingPause(gateway, tail);
+  const pause = new CopyingPause(gateway, replication);
   const report = openFleetReport(context, {
     shadow,
     peers,
     requests,
     bypass,
-    tail,
+    replication,
     reverse,
     rehearsals,
     zones,
@@ -261,7 +262,7 @@ export function openMigrator(
   const coordinatorParts: StepCoordinatorParts = {
     peers,
     requests,
-    tail,
+    replication,
     reverse,
     rehearsals,
     exported,
@@ -282,7 +283,7 @@ export function openMigrator(
     report,
     named: { ...named, reporting: report },
     checkTakeOver: (own) => checkTakeOver(own, origin, askVerdicts),
-    acceptSource: () => tail?.acceptOtherCluster() ?? false,
+    acceptSource: () => replication?.acceptOtherCluster() ?? false,
     sweep: (of, prefix, onDone) => shadow.verify(of, prefix, onDone),
   });
   const stops: (() => void)[] = [];
@@ -321,7 +322,7 @@ export function openMigrator(
         serveStepCalls(context, {
           pauses,
           interceptor: requests.interceptor,
-          tail,
+          replication,
           reverse,
           exported,
           sessions,

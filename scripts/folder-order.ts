@@ -20,7 +20,7 @@ const exceptions: Readonly<Record<string, RegExp>> = {
   // The one table of all calls validates them with schemas that stand beside their data.
   'migration/calls/table.ts': /^migration\/(acl|report)\//,
   // A key and its lock reach Consul in one transaction.
-  'migration/reverse/keys/rule-copy-back.ts': /^migration\/locks\/source-locks/,
+  'migration/reverse/keys/rule-reverse-replication.ts': /^migration\/locks\/source-locks/,
 };
 
 /** The files of this project from which a file imports values. */

@@ -5,7 +5,7 @@ import { prefix } from './keys.ts';
 import type { MigratingGateway } from './migrating-gateway.ts';
 import { pause } from './migrating-gateway.ts';
 
-interface TailStatus {
+interface ReplicationStatus {
   readonly backfilled: boolean;
   readonly items: number;
 }
@@ -20,7 +20,7 @@ export async function measureBackfill(migrating: MigratingGateway, keys: number)
 export async function untilCopied({ client }: MigratingGateway, keys: number): Promise<number> {
   const startedMs = performance.now();
   for (;;) {
-    const { backfilled, items } = await tailOf(client, 'kv', prefix);
+    const { backfilled, items } = await replicationOf(client, 'kv', prefix);
     if (backfilled && items >= keys) break;
     if (performance.now() - startedMs > Math.max(120_000, keys))
       throw new Error(`not copied in time: ${items} of ${keys}`);
@@ -35,17 +35,17 @@ interface Status {
       readonly rules: readonly {
         readonly kind: string;
         readonly prefix: string;
-        readonly tail: TailStatus | null;
+        readonly tail: ReplicationStatus | null;
       }[];
     } | null;
   }[];
 }
 
-export async function tailOf(
+export async function replicationOf(
   client: MigratingGateway['client'],
   kind: 'kv' | 'catalog',
   under: string,
-): Promise<TailStatus> {
+): Promise<ReplicationStatus> {
   const status = await client.json<Status>('/v1/grapevine/migration/status');
   const rule = status.gateways[0]?.status?.rules.find((each) => each.kind === kind && each.prefix === under);
   return rule?.tail ?? { backfilled: false, items: 0 };

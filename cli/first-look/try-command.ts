@@ -3,7 +3,7 @@ import type { MigrationQuestion } from '../../compat/routes/grapevine/migration-
 import { makeContact } from '../../migration/assess/contact.ts';
 import { fetchedCommand, type FetchedFlags } from '../../migration/report/command.ts';
 import type { Report } from '../../migration/report/model.ts';
-import { enterpriseProblem } from '../../migration/consul/cluster/source-fit.ts';
+import { enterpriseProblem } from '../../migration/consul/cluster/source-traits.ts';
 import { plural } from '../../compat/text/format.ts';
 import { startTrial, type Trial } from '../../daemon/gateway/trial.ts';
 import type { ExitCode, Host } from '../migrate/host.ts';

@@ -1,18 +1,18 @@
 import { allowsAll, type Authorizer, type DefaultPolicy } from './authorizer.ts';
 import type { PolicyWarning } from './rules.ts';
 
-/** Whoever sent a request, as far as rights are concerned. */
+/** The identity and permissions of the sender of a request. */
 export interface Caller {
   readonly rights: Authorizer;
-  /** Names the token in messages without giving its secret away. '': the request had none, and has the anonymous one. */
+  /** The token's public id, which is safe to show in messages. It is '' for the anonymous token. */
   readonly accessorId: string;
-  /** Callers for whom this is equal get the same answers, so they may share them. '': nothing is hidden from anybody. */
+  /** A cache key: callers with the same value may share responses. It is '' only for `unrestricted`. */
   readonly shares: string;
-  /** When the token expires, in milliseconds since the epoch. Left out: never. */
+  /** When the token expires, in milliseconds since the epoch. Absent if it never does. */
   readonly expiresMs?: number;
-  /** What it is answered whatever it asks for: its token does not exist, or nobody knows now what it may do. */
+  /** The error for every request: 403 if the token does not exist, 500 if its permissions cannot be determined. */
   readonly refusal?: { readonly status: 403 | 500; readonly message: string };
-  /** It has the agent's recovery token, which some routes take whatever the source says (`Route.takesRecoveryToken`). */
+  /** The request has the agent's recovery token, which routes with `takesRecoveryToken` accept even if Consul does not. */
   readonly mayRecover?: boolean;
 }
 
@@ -21,9 +21,9 @@ export type Resolution =
   /** There is no such token, or it has expired: 403 with this message, also from endpoints that only filter. */
   | { readonly kind: 'refused'; readonly message: string }
   /**
-   * What the token may do cannot be known now: 500 with this message. Not 403: Terraform takes "ACL not found" for the end
-   * of what it manages. `standsAlone`: the trouble is not about this token, and the message says all. `isLasting`: a policy of
-   * the token cannot be used, so asking again does not help.
+   * The permissions cannot be determined: 500 with this message. After a 403 "ACL not found", Terraform would consider its
+   * resources deleted. `standsAlone`: the failure is not specific to this token, so the message is not wrapped. `isLasting`:
+   * a policy of the token is unusable, so a retry does not help.
    */
   | {
       readonly kind: 'unavailable';
@@ -32,15 +32,15 @@ export type Resolution =
       readonly isLasting?: true;
     };
 
-/** Tells what the token of a request allows. */
+/** Resolves tokens to permissions. */
 export interface AccessControl {
-  /** `secret` is '' for a request without a token. The answer is at hand for a token that was seen lately. */
+  /** `secret` is '' for a request without a token. A recently used token resolves synchronously. */
   resolve(secret: string): Resolution | Promise<Resolution>;
-  /** What decides where no rule does; every answer names it. */
+  /** Applies where no rule matches. Every response names it in a header. */
   readonly defaultPolicy: DefaultPolicy;
-  /** Counts for a request without a token; '': none does. */
+  /** The token that is used for requests without one, or '' if none is configured. */
   readonly defaultToken: string;
-  /** About the policies that this gateway holds: all of a fleet's own, and those of Consul that clients have used. */
+  /** Warnings about the fleet's own policies, and about those of Consul that clients have used at this gateway. */
   policyWarnings?(): readonly PolicyWarning[];
 }
 
@@ -52,9 +52,14 @@ export function callerWith(rights: Authorizer, accessorId: string, expiresMs?: n
 /** The caller of every request where ACLs are off. */
 export const unrestricted: Caller = { rights: allowsAll, accessorId: '', shares: '' };
 
+/** Whether ACLs are not enforced for this caller. False for every resolved token, even a management token. */
+export function isUnrestricted(caller: Caller): boolean {
+  return caller.shares === unrestricted.shares;
+}
+
 const anybody: Resolution = { kind: 'caller', caller: unrestricted };
 
-/** Where ACLs are off any token is passed over. */
+/** With ACLs off, tokens are ignored and every request is allowed. */
 export const noAccessControl: AccessControl = {
   defaultPolicy: 'allow',
   defaultToken: '',

@@ -12,26 +12,26 @@ import {
 
 export type Access = 'read' | 'list' | 'write';
 
-/** What a token may do. All that enforces rights asks this, whoever gave the token and wherever its policies are kept. */
+/** A token's permissions. Every permission check uses this, for Consul's tokens and for the fleet's own. */
 export interface Authorizer {
-  /** Authorizers with the same text allow the same: answers may be shared among them. */
+  /** A hash of the rules. Authorizers with equal fingerprints allow the same, so they may share responses. */
   readonly fingerprint: string;
-  /** A right on one key, node, service, session (by its node), event, query, agent or identity. */
+  /** Checks access to one key, node, service, session (by its node), event, query, agent or identity. */
   allows(resource: NamedResource, name: string, access: Access): boolean;
-  /** Whether no name is excluded. A response that may name any service, for example, requires this. */
+  /** Checks access to every possible name. A response that may name any service, for example, requires this. */
   allowsEvery(resource: NamedResource, access: Access): boolean;
   allowsPlain(resource: PlainResource, access: 'read' | 'write'): boolean;
   /** `service` names the destination. `*` stands for every service: read needs one rule that allows it, write all. */
   allowsIntentions(service: string, access: 'read' | 'write'): boolean;
-  /** Whether everything below a prefix of keys may be written or deleted, whatever is there. */
+  /** Whether every possible key below the prefix may be written, as a recursive delete requires. */
   allowsKeyTree(prefix: string): boolean;
-  /** Whether the keys below a prefix may be listed at all. The list then has those that may be read. */
+  /** Whether the prefix may be listed. The list is still filtered to the keys that may be read. */
   allowsKeyList(prefix: string): boolean;
 }
 
 export type DefaultPolicy = 'allow' | 'deny';
 
-/** Where nothing is enforced. */
+/** The authorizer that is used when ACLs are off. */
 export const allowsAll: Authorizer = {
   fingerprint: '',
   allows: () => true,
@@ -43,9 +43,9 @@ export const allowsAll: Authorizer = {
 };
 
 /**
- * The rights that several policies give together. Of rules for the same name `deny` wins, then the higher level. One rule
- * decides a name: the exact one, else that of the longest prefix, else the default policy. `keyListPolicy`: lists of keys take
- * the right `list` on their prefix.
+ * Combines policies. Among rules for the same name `deny` wins, and otherwise the highest level. Access to a name is decided
+ * by its exact rule, else by the rule with the longest matching prefix, else by the default policy. With `keyListPolicy`,
+ * listing keys requires `list` on the prefix.
  */
 export function authorizerOf(
   policies: readonly Rules[],
@@ -79,7 +79,7 @@ export interface RightsDescription {
   readonly keyListPolicy: boolean;
 }
 
-/** Null for `allowsAll`. */
+/** Serializes an authorizer. Returns null for `allowsAll`. */
 export function describeRights(rights: Authorizer): RightsDescription | null {
   if (rights === allowsAll) return null;
   assert(rights instanceof PolicyAuthorizer, 'all other permissions come from policies');
@@ -101,7 +101,7 @@ export function describedAuthorizer({
   return new PolicyAuthorizer(new Map(trees), new Map(plain), defaultPolicy, keyListPolicy);
 }
 
-/** One rule for each name and each prefix of a resource. */
+/** Merges the rules that have the same resource and the same name or prefix. */
 function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
   const merged = new Map<string, NamedRule>();
   for (const rule of all) {
@@ -116,7 +116,7 @@ function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
 
 function prevailing(a: NamedRule, b: NamedRule): NamedRule {
   const [stronger, weaker] = strongest(a.level, b.level) === a.level ? [a, b] : [b, a];
-  // Of two rules that yield Consul takes the one that it meets first, so only the weaker one is safe.
+  // If both rules have `yields`, Consul's result depends on their order, so only the weaker one is safe.
   return stronger.yields === true ? weaker : stronger;
 }
 
@@ -164,9 +164,9 @@ class PolicyAuthorizer implements Authorizer {
   allowsPlain(resource: PlainResource, access: 'read' | 'write'): boolean {
     const level = this.#plain.get(resource);
     if (level !== undefined) return covers(level, access);
-    // A policy from before these two existed says what they may do by `operator`.
+    // Without a rule of their own these two follow `operator`, which covered them in older policies.
     if (resource === 'mesh' || resource === 'peering') return this.allowsPlain('operator', access);
-    // Without a rule nobody sees or changes tokens, whatever the default policy is.
+    // Access to ACLs requires an explicit rule, even if the default policy is `allow`.
     return resource !== 'acl' && covers(this.#default, access);
   }
 
@@ -196,9 +196,9 @@ type Listed = readonly (readonly [name: string, level: Level])[];
 class RuleTree {
   readonly #exact = new Map<string, Listed[number]>();
   readonly #prefixes = new Map<string, Listed[number]>();
-  /** Of the prefixes, each once, longest first. */
+  /** The distinct lengths of the prefixes, longest first. */
   #lengths: readonly number[] = [];
-  /** While all rules are ASCII, a name matches as it is. */
+  /** If all rules are ASCII, names need no conversion to bytes. */
   #isAscii = true;
 
   add(name: string, isPrefix: boolean, level: Level): void {
@@ -209,7 +209,7 @@ class RuleTree {
     this.#lengths = [...this.#lengths, bytes.length].toSorted((a, b) => b - a);
   }
 
-  /** Undefined: no rule is for this name. */
+  /** Returns undefined if no rule matches the name. */
   levelFor(name: string): Level | undefined {
     return this.#exact.get(this.#bytes(name))?.[1] ?? this.levelOfPrefix(name);
   }
@@ -224,7 +224,7 @@ class RuleTree {
     return undefined;
   }
 
-  /** Of the rule for the empty prefix. */
+  /** The level of the rule for the empty prefix, which matches every name. */
   levelForAll(): Level | undefined {
     return this.#prefixes.get('')?.[1];
   }
@@ -253,7 +253,7 @@ export function covers(level: Level, access: Access): boolean {
   return levels.indexOf(level) >= levels.indexOf(access);
 }
 
-/** Of two rules for one name: `deny` before all, else the one that grants more. */
+/** Combines two levels for one name: `deny` wins, and otherwise the level that grants more. */
 function strongest(a: Level | undefined, b: Level | undefined): Level | undefined {
   if (a === undefined || b === undefined) return a ?? b;
   if (a === 'deny' || b === 'deny') return 'deny';

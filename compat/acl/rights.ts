@@ -5,7 +5,7 @@ import type { NamedResource, PlainResource } from './rules.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import type { AgentRouteContext } from '../routes/context.ts';
 
-/** The caller of a request, given what its token came to. */
+/** Returns the caller for a token. One that could not be resolved gets no permissions, and an error to respond with. */
 export function callerOf(resolution: Resolution): Caller {
   if (resolution.kind === 'caller') return resolution.caller;
   const { kind, message } = resolution;
@@ -19,7 +19,7 @@ export function callerOf(resolution: Resolution): Caller {
   return { ...callerWith(authorizerOf([], 'deny'), ''), refusal };
 }
 
-/** A request that has waited, with the rights that its token has by now; the same object where nothing has changed. */
+/** Resolves a waiting request's token again, so that a revocation also applies to blocking queries. */
 export function renewed(request: ApiRequest): ApiRequest | Promise<ApiRequest> {
   const now = request.callerNow?.() ?? request.caller;
   return now instanceof Promise
@@ -27,7 +27,7 @@ export function renewed(request: ApiRequest): ApiRequest | Promise<ApiRequest> {
     : withCaller(request, now);
 }
 
-/** The request as if this caller had sent it. */
+/** Returns the request with this caller, or the same object if permissions and error are unchanged. */
 export function withCaller(request: ApiRequest, caller: Caller): ApiRequest {
   const isSame = caller.shares === request.caller.shares && caller.refusal === request.caller.refusal;
   if (caller === request.caller || isSame) return request;
@@ -46,15 +46,15 @@ export function withCaller(request: ApiRequest, caller: Caller): ApiRequest {
   };
 }
 
-/** What a caller is answered whatever it asks for; undefined: its token is as good as its rights. */
+/** Returns the error for a token that could not be resolved, or undefined for a valid token. */
 export function refusalOf({ refusal }: Caller): Reply | undefined {
   return refusal && failure(refusal.status, refusal.message);
 }
 
-/** Looks whether a caller may use an endpoint at all; the reply is the refusal. */
+/** Checks a permission before an endpoint runs. Returns the error response, or undefined to allow the request. */
 export type Guard<Context = AgentRouteContext> = (request: ApiRequest, context: Context) => Reply | undefined;
 
-/** The refusal of a caller who lacks a right on something that has a name; undefined: it has the right. */
+/** Returns a 403 unless the caller has this access to the named resource, such as `write` on the key `app/a`. */
 export function lacks(
   caller: Caller,
   resource: NamedResource,
@@ -67,13 +67,13 @@ export function lacks(
 /** A node or service that a write changes, replaces or refers to. */
 export type Written = readonly [resource: 'node' | 'service', name: string];
 
-/** The refusal for the first of these that the caller may not write. */
+/** Returns a 403 for the first node or service that the caller may not write, or undefined if it may write all. */
 export function lacksWrite(caller: Caller, all: readonly Written[]): Reply | undefined {
   const first = all.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
   return first && denied(caller, first[0], 'write', first[1]);
 }
 
-/** A service and, for a proxy, its destination: the proxy is listed as an instance of that. */
+/** The services that a registration writes: its own, and a proxy's destination, under which the proxy is also listed. */
 export function servicesOf({ service, extra }: Pick<ServiceValue, 'service' | 'extra'>): readonly Written[] {
   const { Kind, Proxy } = JSON.parse(extra || '{}') as {
     Kind?: string;
@@ -87,7 +87,7 @@ export function denied(caller: Caller, resource: string, access: string, name?: 
   return failure(403, deniedText(caller, resource, access, name));
 }
 
-/** In the newest Consul's words. Clients look for the first two. */
+/** The message of a 403, as current Consul words it. Clients match on "Permission denied". */
 export function deniedText({ accessorId }: Caller, resource: string, access: string, name?: string): string {
   const right = `lacks permission '${resource}:${access}'${name === undefined ? '' : ` on ${JSON.stringify(name)}`}`;
   if (accessorId !== '') return `Permission denied: token with AccessorID '${accessorId}' ${right}`;
@@ -97,7 +97,7 @@ export function deniedText({ accessorId }: Caller, resource: string, access: str
   );
 }
 
-/** `resource`: read for GET, write for all else. */
+/** Requires `read` on the resource for GET, and `write` for every other method. */
 export function needs(resource: PlainResource): Guard {
   return ({ caller, method }) => {
     const access = method === 'GET' ? 'read' : 'write';
@@ -105,18 +105,18 @@ export function needs(resource: PlainResource): Guard {
   };
 }
 
-/** `operator`: read for GET, write for all else. */
+/** Requires `operator:read` for GET, and `operator:write` for every other method. */
 export const needsOperator: Guard = needs('operator');
 
-/** A snapshot holds every token's secret: saving one takes as much as restoring it. */
+/** Requires `acl:write` for every method. Even saving a snapshot needs it, since a snapshot has every token's secret. */
 export const needsAclWrite: Guard = ({ caller }) =>
   caller.rights.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
 
-/** `agent` on this gateway's node: read for GET, write for all else. */
+/** Requires `agent:read` on this gateway's node for GET, and `agent:write` for every other method. */
 export const needsAgent: Guard = ({ caller, method }, { gateway }) =>
   lacks(caller, 'agent', method === 'GET' ? 'read' : 'write', gateway.nodeName);
 
-/** What rights hide of one list. */
+/** Decides which entries of one list the caller may read, and records whether any was hidden. */
 export class Visible {
   readonly #caller: Caller;
   #hides = false;
@@ -131,29 +131,29 @@ export class Visible {
     return allowed;
   }
 
-  /** An instance of a service is shown to those who may see the service and its node. */
+  /** A service instance requires `read` on both the service and its node. */
   seesInstance(service: string, node: string): boolean {
     return this.sees('service', service) && this.sees('node', node);
   }
 
-  /** A check is its service's, or its node's where `service` is ''; both need the right to see the node. */
+  /** A check requires `read` on its node and on its service. `service` is '' for a node check. */
   seesCheck(service: string, node: string): boolean {
     return this.sees('node', node) && (service === '' || this.sees('service', service));
   }
 
-  /** Tells a caller with a token that the list is not whole; the anonymous one is not told, as in the newest Consul. */
+  /** The header that marks a filtered list. As in current Consul, anonymous callers do not get it. */
   get headers(): { readonly headers?: Readonly<Record<string, string>> } {
     if (!this.#hides || this.#caller.accessorId === '') return {};
     return { headers: { 'X-Consul-Results-Filtered-By-ACLs': 'true' } };
   }
 }
 
-/** Whether no node or service is hidden. The id of an instance or check does not tell its service, so only such a caller sees it. */
+/** Whether the caller may read every node and service. Bare ids of instances and checks require this: their service is unknown. */
 export function readsCatalog({ rights }: Caller): boolean {
   return rights.allowsEvery('node', 'read') && rights.allowsEvery('service', 'read');
 }
 
-/** Whether no key, node or service is hidden. */
+/** Whether the caller may read every key, node and service. */
 export function readsEverything(caller: Caller): boolean {
   return caller.rights.allowsEvery('key', 'read') && readsCatalog(caller);
 }

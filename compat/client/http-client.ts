@@ -127,7 +127,7 @@ function clientOf(target: Target): GatewayClient {
           method,
           path: target.pathPrefix + path,
           ...(signal === undefined ? {} : { signal }),
-          // Of a DELETE Node says no length by itself, and its body would be taken for another request.
+          // Node omits Content-Length for DELETE, so the body would be taken for another request.
           headers: {
             'User-Agent': productName(),
             ...target.headers,

@@ -10,7 +10,7 @@ import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { CheckedInstance } from '../prepared-query/instances.ts';
 import type { RegionDistance } from '../fleet/region-distances.ts';
-import type { Caller } from '../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../acl/access-control.ts';
 import { ipText, parseIp, type IpBytes } from './addresses.ts';
 import type { TopicMemo } from '../watch/topic-memo.ts';
 
@@ -71,8 +71,9 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
 }
 
 /** Of a catalog what a caller may read: an instance takes the right on its service and on its node. */
-export function visibleCatalog(catalog: DnsCatalog, { rights, shares }: Caller): DnsCatalog {
-  if (shares === '') return catalog;
+export function visibleCatalog(catalog: DnsCatalog, caller: Caller): DnsCatalog {
+  if (isUnrestricted(caller)) return catalog;
+  const { rights } = caller;
   const sees = (resource: 'node' | 'service', name: string): boolean => rights.allows(resource, name, 'read');
   return {
     instances: (service, onlyPassing) =>

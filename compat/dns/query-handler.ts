@@ -1,6 +1,6 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { Caller } from '../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../acl/access-control.ts';
 import type { RegionDistance } from '../fleet/region-distances.ts';
 import type { Freshness } from '../fleet/fleet-port.ts';
 import type { DnsConfig } from '../config/agent-config.ts';
@@ -171,7 +171,7 @@ export class QueryHandler {
 
   /** Whether this gateway's copy has a name, and the caller may not read it. */
   #isHidden({ question }: Query, caller: Caller): boolean {
-    if (caller.shares === '') return false;
+    if (isUnrestricted(caller)) return false;
     const { datacenter, translateWanAddrs, random, view } = this.#options;
     const resolves = (catalog: DnsCatalog): boolean => {
       const found = resolve(question, {

@@ -15,14 +15,14 @@ import { anyAge, type Demand, type Fresh, type FreshnessCheck, type NotFresh } f
 import type { ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { Confirmation, Freshness, Unconfirmed } from './fleet-port.ts';
-import type { LeadersWord } from './leader-catch-up.ts';
+import type { CatchUpResult } from './leader-catch-up.ts';
 
 export interface FreshnessPort {
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Resolves when this replica has all that the owners had. Left out: there is nobody to ask. */
   readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
   /** See `LeaderCatchUp.of`. Left out: there are no groups. */
-  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<LeadersWord> | undefined;
+  readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<CatchUpResult> | undefined;
 }
 
 export function freshnessCheck(port: FreshnessPort): FreshnessCheck {

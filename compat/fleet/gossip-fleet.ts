@@ -15,7 +15,7 @@ import { notOwnedText } from '../wire/refusal-reply.ts';
 import { isCommonIndex } from './common-index.ts';
 import { dropConflicts, replayConflicts, type ConflictContext } from './conflict-replay.ts';
 import type { UserEvent } from '../events/user-event.ts';
-import { LeaderCatchUp, stalledText, type LeadersWord } from './leader-catch-up.ts';
+import { LeaderCatchUp, stalledText, type CatchUpResult } from './leader-catch-up.ts';
 import type { PeerServices } from './peer-services.ts';
 import { packEvent } from './peer-services.ts';
 import { runKeyringOperation, type KeyringPeers } from './keyring-operations.ts';
@@ -298,7 +298,7 @@ export class GossipFleet implements FleetPort {
   }
 
   /** See `LeaderCatchUp.of`. */
-  catchUp(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
+  catchUp(scopes: readonly ReadScope[]): Promise<CatchUpResult> | undefined {
     return this.#leaderCatchUp.of(scopes);
   }
 

@@ -14,7 +14,7 @@ interface Questions {
 }
 
 /** True: leaders have vouched for all of a read. False: it is served from this server's copy, which may be old. Else it is refused. */
-export type LeadersWord = boolean | Unconfirmed;
+export type CatchUpResult = boolean | Unconfirmed;
 
 export const stalledText = 'the disk of this gateway has stalled';
 
@@ -51,7 +51,7 @@ export class LeaderCatchUp {
   }
 
   /** Undefined: there is nothing to wait for. */
-  of(scopes: readonly ReadScope[]): Promise<LeadersWord> | undefined {
+  of(scopes: readonly ReadScope[]): Promise<CatchUpResult> | undefined {
     const { groups, replica } = this.#machine;
     const spareOf = groups.spareOf().filter((id) => groups.hasMajority(id));
     const followed = spareOf.length > 0 ? spareOf : groups.followed(this.#monoMs());
@@ -75,7 +75,7 @@ export class LeaderCatchUp {
     );
   }
 
-  async #insist(groupId: string, zone: string): Promise<LeadersWord> {
+  async #insist(groupId: string, zone: string): Promise<CatchUpResult> {
     const machine = this.#machine;
     const dueMs = this.#monoMs() + machine.holdMs;
     while (!(await this.#ask(groupId))) {

@@ -12,6 +12,7 @@ import type { Exchange } from './exchange.ts';
 import { failedConditionOf, isDeniedTxn, isEmptyCatalog, isFalse, queryResultOf } from './found-in-body.ts';
 import { readHeadOf } from './found-in-head.ts';
 import { clientHost } from '../wire/client-host.ts';
+import { isUnrestricted } from '../acl/access-control.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */
 const kinds = new Map<string, readonly [read: RequestKind, write?: RequestKind]>([
@@ -61,7 +62,7 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
     const { asked } = res;
     const tookMs = performance.now() - sinceMs;
     asker.caller = asked?.caller;
-    asker.token = asked?.token === '' && asked.caller.shares === '' ? undefined : asked?.token;
+    asker.token = asked?.token === '' && isUnrestricted(asked.caller) ? undefined : asked?.token;
     const index = waits && !shortWait.test(url) ? /[?&]index=([^&]+)/.exec(url)?.[1] : undefined;
     if (index !== undefined) asker.blocked = { index, tookMs };
     const response = {

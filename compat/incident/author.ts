@@ -2,7 +2,7 @@ import type { Author } from '../../src/crdt/log-entry.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import type { AuthoredCommand } from '../../src/state/command.ts';
 import { authorCharsMax } from '../../src/wire/record.ts';
-import type { Caller } from '../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../acl/access-control.ts';
 import { clientHost, hostName, isNodeName } from '../wire/client-host.ts';
 import { nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
 import type { ShownAuthor } from './bodies.ts';
@@ -26,7 +26,7 @@ export function withAuthor(write: Write, request: ApiRequest): Write {
   const isAbroad = request.isInProcess === true;
   const named = clientHost(request.header(nodeHeader), request.header('x-forwarded-for'), remoteAddress);
   const author: Author = {
-    token: (caller.accessorId || (caller.shares === '' ? '' : 'anonymous')).slice(0, authorCharsMax),
+    token: (caller.accessorId || (isUnrestricted(caller) ? '' : 'anonymous')).slice(0, authorCharsMax),
     host: isAbroad ? abroad : flat(hostName(named).slice(0, authorCharsMax)),
     address: isAbroad ? abroad : hostName(remoteAddress),
   };

@@ -22,6 +22,7 @@ import { CopyReads } from './copy-reads.ts';
 import { CopyStates } from './copy-states.ts';
 import { HomeRights } from './home-rights.ts';
 import type { Propose } from '../../src/state/command.ts';
+import { isUnrestricted } from '../acl/access-control.ts';
 
 export interface SharingParts {
   readonly fleet: RunningFleet;
@@ -97,7 +98,7 @@ export function openSharing(parts: SharingParts): Sharing {
   const acls = (): string => {
     if (acl().port.isOn) return followOfAcls(view)?.cluster ?? fleet.clusterId;
     const anonymous = acl().access.resolve('');
-    return 'caller' in anonymous && anonymous.caller.shares === '' ? 'off' : 'consul';
+    return 'caller' in anonymous && isUnrestricted(anonymous.caller) ? 'off' : 'consul';
   };
   const home = new Home({
     ...ports,

@@ -47,7 +47,7 @@ async function askSource(config: AgentConfig): Promise<string | undefined> {
   const [{ Connection }, { readDatacenter }, { systemClock }, { trustMachineAuthorities }] =
     await Promise.all([
       import('../../migration/consul/http/connection.ts'),
-      import('../../migration/consul/cluster/source-fit.ts'),
+      import('../../migration/consul/cluster/source-traits.ts'),
       import('../../src/io/host/clock.ts'),
       import('../../src/io/host/machine-authorities.ts'),
     ]);

@@ -1,4 +1,4 @@
-import type { Caller } from '../../compat/acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../../compat/acl/access-control.ts';
 import type {
   MigrationAnswer,
   MigrationOrder,
@@ -24,7 +24,7 @@ export function shownTo(
   what: MigrationQuestion | MigrationOrder,
   answer: MigrationAnswer,
 ): MigrationAnswer {
-  if (caller.shares === '' || answer.status >= 400) return answer;
+  if (isUnrestricted(caller) || answer.status >= 400) return answer;
   const show = forms[what];
   return show === undefined ? answer : { ...answer, body: show(answer.body as never, caller) };
 }

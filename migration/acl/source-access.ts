@@ -24,7 +24,7 @@ import type { SourceAcl } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { isOver } from '../ports/is-over.ts';
 import type { Phases } from '../ports/parts.ts';
-import { storedDatacenter } from '../consul/cluster/source-fit.ts';
+import { storedDatacenter } from '../consul/cluster/source-traits.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import { OnlyAgentAnswered } from './read-acl.ts';
 import { inTime } from '../../src/kernel/clock.ts';

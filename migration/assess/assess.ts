@@ -14,7 +14,7 @@ import { judgeMesh, readLeftBehind } from '../gates/left-behind.ts';
 import { isNewerThanTested, newestTested } from '../consul/rules/tested-versions.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import type { SourceContext } from '../ports/parts.ts';
-import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
+import { enterpriseProblem } from '../consul/cluster/source-traits.ts';
 import { ConnectionError, type Requester } from '../consul/http/connection.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';

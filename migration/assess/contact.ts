@@ -1,6 +1,6 @@
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
-import { readDatacenter } from '../consul/cluster/source-fit.ts';
+import { readDatacenter } from '../consul/cluster/source-traits.ts';
 import { ConnectionError, type Requester } from '../consul/http/connection.ts';
 import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { bodyText, ConsulRequests } from '../consul/read/consul-requests.ts';

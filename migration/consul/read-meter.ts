@@ -1,4 +1,4 @@
-/** Long enough to include an audit of a large Consul. */
+/** Long enough to include a scan of a large Consul. */
 const windowSeconds = 60;
 
 export interface ReadRate {

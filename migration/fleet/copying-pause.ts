@@ -1,5 +1,5 @@
 import type { GatewayPort } from '../ports/gateway-port.ts';
-import type { TailControl } from '../ports/parts.ts';
+import type { ReplicationControl } from '../ports/parts.ts';
 import { NewestValue } from './newest-value.ts';
 import type { ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
@@ -7,12 +7,12 @@ import { calls } from '../calls/table.ts';
 /** Whether replication from Consul is paused. Every gateway stores this, since any of them may be the next copier. */
 export class CopyingPause {
   readonly #gateway: GatewayPort;
-  readonly #tail: Pick<TailControl, 'pause' | 'resume'> | undefined;
+  readonly #replication: Pick<ReplicationControl, 'pause' | 'resume'> | undefined;
   readonly #newest: NewestValue<NonNullable<ReplyOf<typeof calls.replicationPause>>>;
 
-  constructor(gateway: GatewayPort, tail: Pick<TailControl, 'pause' | 'resume'> | undefined) {
+  constructor(gateway: GatewayPort, replication: Pick<ReplicationControl, 'pause' | 'resume'> | undefined) {
     this.#gateway = gateway;
-    this.#tail = tail;
+    this.#replication = replication;
     this.#newest = new NewestValue(gateway, {
       key: 'pause',
       call: calls.replicationPause,
@@ -40,7 +40,7 @@ export class CopyingPause {
   #apply(reason: string | null): void {
     if (reason === null) this.#gateway.log.info({}, 'replication from Consul is resumed');
     else this.#gateway.log.info({ reason }, 'replication from Consul is paused');
-    if (reason === null) this.#tail?.resume();
-    else this.#tail?.pause(reason);
+    if (reason === null) this.#replication?.resume();
+    else this.#replication?.pause(reason);
   }
 }

@@ -3,7 +3,7 @@ import { getAcl } from '../../src/state/acl/values.ts';
 import type { Command } from '../../src/state/command.ts';
 import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import { isFinished } from '../ports/is-over.ts';
-import { storedDatacenter } from '../consul/cluster/source-fit.ts';
+import { storedDatacenter } from '../consul/cluster/source-traits.ts';
 import { ruleAt } from './replica-phases.ts';
 import { readSourceAcl } from '../acl/read-acl.ts';
 import type { PartsStatus } from '../status.ts';

@@ -21,7 +21,7 @@ export interface PeersOptions {
   readonly hasSource: boolean;
   /** Requests under way that were routed before a rule was at this step. */
   readonly older: (of: MigrationKind, prefix: string, step: number) => number;
-  readonly catalogTold: () => number;
+  readonly catalogReplicatedThrough: () => number;
   readonly lacksConsul?: () => boolean;
 }
 
@@ -50,7 +50,7 @@ export class Peers {
   }
 
   #own(): PeerFacts {
-    const { gateway, phases, hasSource, older, catalogTold, lacksConsul } = this.#options;
+    const { gateway, phases, hasSource, older, catalogReplicatedThrough, lacksConsul } = this.#options;
     return {
       nodeId: gateway.nodeId,
       hasSource,
@@ -59,7 +59,7 @@ export class Peers {
       keepsLocks: true,
       keepsNodes: true,
       ...(lacksConsul?.() === true && { lacksConsul: true }),
-      catalogTold: catalogTold(),
+      catalogTold: catalogReplicatedThrough(),
       rules: phases.rules.map(({ of, prefix, step }) => ({
         of,
         prefix,

@@ -1,6 +1,6 @@
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import type { Phase, PhaseRule } from '../../src/state/migration/phases.ts';
-import type { MigrationPart, PartContext, TailControl } from '../ports/parts.ts';
+import type { MigrationPart, PartContext, ReplicationControl } from '../ports/parts.ts';
 import { Task } from '../../src/kernel/task.ts';
 
 // A trial (`grapevine try`) is one gateway whose source is read-only. It replicates Consul and compares reads as in `shadow`,
@@ -9,10 +9,13 @@ import { Task } from '../../src/kernel/task.ts';
 const lookEveryMs = 100;
 
 /** Takes every rule to `shadow` as soon as its initial copy is complete. No gate applies, since no client can notice a step. */
-export function openTrialSteps({ gateway, phases }: PartContext, tail: TailControl): MigrationPart {
+export function openTrialSteps(
+  { gateway, phases }: PartContext,
+  replication: ReplicationControl,
+): MigrationPart {
   const nextPhase = ({ of, prefix, phase }: PhaseRule): Phase | undefined => {
     if (phase === 'passthrough') return 'mirror';
-    if (phase === 'mirror') return tail.progress(of, prefix)?.backfilled === true ? 'dual' : undefined;
+    if (phase === 'mirror') return replication.progress(of, prefix)?.backfilled === true ? 'dual' : undefined;
     return phase === 'dual' ? 'shadow' : undefined;
   };
   const step = async (rule: PhaseRule): Promise<void> => {

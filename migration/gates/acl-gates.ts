@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { enterpriseProblem } from '../consul/cluster/source-fit.ts';
+import { enterpriseProblem } from '../consul/cluster/source-traits.ts';
 import type { Requester } from '../consul/http/connection.ts';
 import { answerBytesMax, answerTo, type Reading, type Target } from '../once/acl-lists.ts';
 import { askPause, RedGate, type Switch } from '../once/acl-switch.ts';

@@ -4,8 +4,8 @@ import type { Gate, GateFinding } from '../gate.ts';
 import type { VerdictsFact } from '../acl/fleet-verdicts.ts';
 import type { UnmovedHolders } from '../locks/unmoved-holders.ts';
 import type { SettingsStatus } from '../status.ts';
-import type { SourceFit } from './source-gates.ts';
-import type { TailProgress } from '../ports/parts.ts';
+import type { SourceTraits } from './source-gates.ts';
+import type { ReplicationProgress } from '../ports/parts.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { LeftBehind } from './left-behind.ts';
 import type { Federation } from './federation.ts';
@@ -29,7 +29,7 @@ export interface GateFacts {
   /** Consul's ACLs; undefined: nobody could find out about them. */
   readonly access: AccessFact | undefined;
   /** Whether the gateways can stand in for this Consul. Read only for a forward step. */
-  readonly fit?: SourceFit | undefined;
+  readonly sourceTraits?: SourceTraits | undefined;
   /** The gateways' verdicts beside Consul's. Read only for a forward step into `local-reads` or `cutover`. */
   readonly verdicts?: VerdictsFact | undefined;
   /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
@@ -37,7 +37,7 @@ export interface GateFacts {
   /** Rights that reverse replication after a cutover needs and the migration token lacks; undefined: Consul does not tell. */
   readonly missingRights: readonly string[] | undefined;
   /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
-  readonly tail: TailProgress | undefined;
+  readonly progress: ReplicationProgress | undefined;
   /** Why replication is paused; undefined: it is not. */
   readonly paused: string | undefined;
   readonly lagMsMax: number;

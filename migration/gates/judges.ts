@@ -71,34 +71,35 @@ export function accessGate({ access, gateways, of, prefix }: GateFacts): GateFin
   return green("the gateways enforce Consul's ACLs");
 }
 
-export function mirrorGate({ tail, prefix }: GateFacts): GateFinding {
-  if (tail === undefined) return unknown('no gateway replicates it yet');
-  if (tail.problem !== undefined) return { ...red(tail.problem), cause: tail.cause ?? unknownCause };
-  if (tail.backfilled && tail.items === 0 && prefix !== '') {
+export function mirrorGate({ progress, prefix }: GateFacts): GateFinding {
+  if (progress === undefined) return unknown('no gateway replicates it yet');
+  if (progress.problem !== undefined)
+    return { ...red(progress.problem), cause: progress.cause ?? unknownCause };
+  if (progress.backfilled && progress.items === 0 && prefix !== '') {
     return {
       ...green(`0 keys below ${JSON.stringify(prefix)} at Consul: check the spelling of the prefix`),
       warns: true,
     };
   }
-  const entries = plural(tail.items, 'entry', 'entries');
-  return tail.backfilled
+  const entries = plural(progress.items, 'entry', 'entries');
+  return progress.backfilled
     ? green(`the initial copy is complete, with ${entries}`)
     : red(
-        `the initial copy has ${entries} so far${tail.parts ? `, in ${tail.parts.read} of ${tail.parts.all} parts` : ''}`,
+        `the initial copy has ${entries} so far${progress.parts ? `, in ${progress.parts.read} of ${progress.parts.all} parts` : ''}`,
       );
 }
 
-export function lagGate({ tail, lagMsMax }: GateFacts): GateFinding {
-  if (tail === undefined || tail.lagMs === Infinity)
+export function lagGate({ progress, lagMsMax }: GateFacts): GateFinding {
+  if (progress === undefined || progress.lagMs === Infinity)
     return unknown('the lag of replication is not known yet');
-  const text = `replication is ${Math.round(tail.lagMs)} ms behind Consul, and ${duration(lagMsMax)} is allowed`;
-  return tail.lagMs <= lagMsMax ? green(text) : red([text, ...tail.throttledBy].join('; '));
+  const text = `replication is ${Math.round(progress.lagMs)} ms behind Consul, and ${duration(lagMsMax)} is allowed`;
+  return progress.lagMs <= lagMsMax ? green(text) : red([text, ...progress.throttledBy].join('; '));
 }
 
-export function breakerGate({ tail }: GateFacts): GateFinding {
-  return tail?.breaker === undefined
+export function breakerGate({ progress }: GateFacts): GateFinding {
+  return progress?.breaker === undefined
     ? green('no mass deletion waits for your answer')
-    : { ...red(tail.breaker), cause: { kind: 'deletions' } };
+    : { ...red(progress.breaker), cause: { kind: 'deletions' } };
 }
 
 export function pausedGate({ paused }: GateFacts): GateFinding {

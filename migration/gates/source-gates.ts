@@ -1,5 +1,5 @@
 import type { SourceContext } from '../ports/parts.ts';
-import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/cluster/source-fit.ts';
+import { enterpriseProblem, readDatacenter, storedDatacenter } from '../consul/cluster/source-traits.ts';
 import { hidesSilently } from '../replication/rules/catalog-decision.ts';
 import { aclOfSource } from '../acl/acl-origin.ts';
 import { unnamed } from '../acl/ask-servers.ts';
@@ -11,7 +11,7 @@ import type { MigrationKind } from '../../src/state/migration/phases.ts';
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
 // migration whose Consul has died must still reach `final`.
 
-export interface SourceFit {
+export interface SourceTraits {
   readonly ownDatacenter: string;
   /** Undefined: Consul does not respond, and the fleet has not stored it. */
   readonly datacenter: string | undefined;
@@ -19,7 +19,7 @@ export interface SourceFit {
   readonly enterprise: string | undefined;
 }
 
-export async function readSourceFit({ gateway, phases, consul }: SourceContext): Promise<SourceFit> {
+export async function readSourceTraits({ gateway, phases, consul }: SourceContext): Promise<SourceTraits> {
   const [datacenter, enterprise] = await Promise.all(
     [readDatacenter, enterpriseProblem].map((read) => read(consul).catch(() => undefined)),
   );
@@ -30,10 +30,10 @@ export async function readSourceFit({ gateway, phases, consul }: SourceContext):
   };
 }
 
-export function judgeDatacenter(fit: SourceFit | undefined): GateFinding {
-  if (fit?.datacenter === undefined)
+export function judgeDatacenter(sourceTraits: SourceTraits | undefined): GateFinding {
+  if (sourceTraits?.datacenter === undefined)
     return { state: 'green', detail: "Consul does not tell its datacenter's name" };
-  const { datacenter, ownDatacenter } = fit;
+  const { datacenter, ownDatacenter } = sourceTraits;
   if (datacenter === ownDatacenter)
     return { state: 'green', detail: `Consul and the gateways are both in ${datacenter}` };
   return {
@@ -44,10 +44,10 @@ export function judgeDatacenter(fit: SourceFit | undefined): GateFinding {
   };
 }
 
-export function judgeEdition(fit: SourceFit | undefined): GateFinding {
-  return fit?.enterprise === undefined
+export function judgeEdition(sourceTraits: SourceTraits | undefined): GateFinding {
+  return sourceTraits?.enterprise === undefined
     ? { state: 'green', detail: 'no namespaces or partitions were found' }
-    : { state: 'red', detail: fit.enterprise };
+    : { state: 'red', detail: sourceTraits.enterprise };
 }
 
 /**

@@ -20,9 +20,11 @@ import { judgeSwappedServers } from './swapped-servers.ts';
 // Every gate. Steps, the import of ACLs, the plan, the report's answer, the UI and docs/gates.md come from these rows.
 
 type PlanJudge = (
-  facts: Pick<GateFacts, 'to' | 'fit' | 'federation' | 'leftBehind' | 'dnsTokenless'>,
+  facts: Pick<GateFacts, 'to' | 'sourceTraits' | 'federation' | 'leftBehind' | 'dnsTokenless'>,
 ) => GateFinding;
-type ImportFacts = Pick<GateFacts, 'fit' | 'verdicts' | 'locked'> & { readonly replication: GateFinding };
+type ImportFacts = Pick<GateFacts, 'sourceTraits' | 'verdicts' | 'locked'> & {
+  readonly replication: GateFinding;
+};
 
 export interface Row extends GateRow {
   /** For a change of phase. Undefined: the gate has no say in this one. */
@@ -69,8 +71,8 @@ export const gateTable: readonly Row[] = [
     question: 'consul',
     steps: [...upToCutover('mirror'), 'final', 'import'],
     passedBy: 'nothing',
-    ...alsoInPlan(({ fit }) => judgeDatacenter(fit)),
-    atImport: ({ fit }) => judgeDatacenter(fit),
+    ...alsoInPlan(({ sourceTraits }) => judgeDatacenter(sourceTraits)),
+    atImport: ({ sourceTraits }) => judgeDatacenter(sourceTraits),
     requires: "The gateways' datacenter has the name of Consul's.",
     remedy:
       "Roll back to `passthrough`, and start the gateways with Consul's name and empty data directories.",
@@ -80,7 +82,7 @@ export const gateTable: readonly Row[] = [
     question: 'consul',
     steps: [...upToCutover('mirror'), 'import'],
     passedBy: 'nothing',
-    ...alsoInPlan(({ fit }) => judgeEdition(fit)),
+    ...alsoInPlan(({ sourceTraits }) => judgeEdition(sourceTraits)),
     inCommand: ({ enterprise }) => enterprise,
     requires: 'Consul uses no namespaces or admin partitions.',
     remedy: 'Move their data to the default namespace and partition. The gateways have no others.',
@@ -136,7 +138,8 @@ export const gateTable: readonly Row[] = [
     steps: ['local-reads', 'cutover', 'final'],
     only: 'kv',
     passedBy: 'skip',
-    judge: ({ from, tail, reverse }) => judgeUncopiedKeys((from === 'cutover' ? reverse : tail)?.uncopied),
+    judge: ({ from, progress, reverse }) =>
+      judgeUncopiedKeys((from === 'cutover' ? reverse : progress)?.uncopied),
     outlivesSkip: true,
     requires: 'No key is too large for the gateways, or has a name that they cannot store.',
     remedy: 'Rename, shrink or delete the keys that the gate names.',

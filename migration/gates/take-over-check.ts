@@ -2,7 +2,7 @@ import { immortalLocks } from '../locks/lost-locks.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { judgeAclReplication } from './federation.ts';
 import { judgeRows, type Gate } from './gates.ts';
-import { readSourceFit } from './source-gates.ts';
+import { readSourceTraits } from './source-gates.ts';
 import type { AclOrigin } from '../acl/acl-origin.ts';
 import type { AskVerdicts } from '../acl/fleet-verdicts.ts';
 
@@ -18,14 +18,14 @@ export async function checkTakeOver(
   origin: AclOrigin,
   askVerdicts: AskVerdicts,
 ): Promise<TakeOverCheck> {
-  const [fit, verdicts, replication] = await Promise.all([
-    readSourceFit(context),
+  const [sourceTraits, verdicts, replication] = await Promise.all([
+    readSourceTraits(context),
     askVerdicts(0),
     judgeAclReplication(context),
   ]);
   const locked = immortalLocks(context);
   return {
-    gates: judgeRows(({ atImport }) => atImport?.({ fit, verdicts, replication, locked })),
+    gates: judgeRows(({ atImport }) => atImport?.({ sourceTraits, verdicts, replication, locked })),
     // This is asked after the comparison, during which any token may have revealed the setting.
     keyListPolicy: verdicts.kind === 'compared' && (await origin.tokens.keyListPolicy('')),
   };

@@ -23,6 +23,7 @@ import { otherOwner } from '../reverse/rules/kept-node.ts';
 import { gatewayNode, lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { SourceSessions } from './source-sessions.ts';
+import { isUnrestricted } from '../../compat/acl/access-control.ts';
 
 /** Consul's refusals of a session whose node or checks it does not have, or has with an outdated status. */
 const unregistered = /Missing (node|check)|is in critical state/;
@@ -232,7 +233,7 @@ function isMemberCheck(id: string): boolean {
 
 /** False also where the gateway cannot tell the caller's permissions. The migration token is then never lent. */
 function hasAcls({ caller }: ApiRequest): boolean {
-  return caller.shares !== '' && caller.refusal === undefined;
+  return !isUnrestricted(caller) && caller.refusal === undefined;
 }
 
 function allows(request: ApiRequest, nodeName: string, access: 'read' | 'write'): boolean {

@@ -40,7 +40,7 @@ const free: LockState = { session: '', lockIndex: 0 };
 const empty: Content = { value: new Uint8Array(), flags: 0n };
 
 /**
- * The locks of one rule at Consul, from a cutover until a rollback. It says what is to be written, and `RuleCopyBack` writes it
+ * The locks of one rule at Consul, from a cutover until a rollback. It says what is to be written, and `RuleReverseReplication` writes it
  * like any change of a key, so a transaction whose response is lost is resolved in the same way.
  *
  *                     gateways    Consul

@@ -102,7 +102,7 @@ const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
 /** What operators ask and order, over HTTP and through other gateways. */
 export function openOperatorPort(context: PartContext, parts: OperatorPortParts): MigrationPort {
   const { gateway, copier } = context;
-  const { phases, coordinator, tail, reverse, report, requests } = parts;
+  const { phases, coordinator, replication, reverse, report, requests } = parts;
   const overview = new GateOverview(context, parts, () => report.gathered());
   const state = { hosts: openHostCounts(context), gates: () => overview.read() };
   const fleetStatus = openFleetStatus(context, parts, state.hosts);
@@ -185,7 +185,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     ),
     breaker: checked(breakerOrder, ({ prefix, allow }, asked) =>
       doAt(copier.nodeName, 'breaker', asked, async () =>
-        tail?.answerBreaker(prefix, allow) === false
+        replication?.answerBreaker(prefix, allow) === false
           ? { status: 404, body: 'no deletes wait for an answer under this prefix' }
           : done(),
       ),

@@ -24,7 +24,7 @@ import { plural } from '../../compat/text/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { missingRights } from '../reverse/rights.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
-import { readSourceFit } from '../gates/source-gates.ts';
+import { readSourceTraits } from '../gates/source-gates.ts';
 import type { SettingsStatus } from '../status.ts';
 import { datacenterText, readFederation } from '../gates/federation.ts';
 import { isDnsTokenless, readLeftBehind, readUnswapped } from '../gates/left-behind.ts';
@@ -213,10 +213,13 @@ export async function planMigration(
   const checksBytes = await tried('checks', readChecks, 0);
   const federation = await readFederation(context);
   const settings = await readConsulSettings(context.consul);
-  const [fit, leftBehind] = [await readSourceFit(context), await readLeftBehind(context, gateway.view)];
+  const [sourceTraits, leftBehind] = [
+    await readSourceTraits(context),
+    await readLeftBehind(context, gateway.view),
+  ];
   const dnsTokenless = isDnsTokenless(context) ? [gateway.nodeName] : [];
   const gates = judgeRows(({ inPlan }) =>
-    inPlan?.({ to: 'cutover', fit, federation, leftBehind, dnsTokenless }),
+    inPlan?.({ to: 'cutover', sourceTraits, federation, leftBehind, dnsTokenless }),
   ).filter(({ state, warns }) => state !== 'green' || warns);
   const unfit = gates.filter(({ passedBy }) => passedBy === 'nothing');
   const share = sample.keys === 0 ? 0 : keys / sample.keys;

@@ -135,9 +135,9 @@ export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean 
 }
 
 /** What steps and operators need from the replication from Consul. Only the copier has any progress to report. */
-export interface TailControl {
+export interface ReplicationControl {
   /** How far replication of a rule is; undefined: it has not begun. */
-  progress(of: MigrationKind, prefix: string): TailProgress | undefined;
+  progress(of: MigrationKind, prefix: string): ReplicationProgress | undefined;
   pause(reason: string): void;
   resume(): void;
   /** Why an operator paused replication; undefined: it is not paused. */
@@ -165,7 +165,7 @@ export interface Compared {
   readonly isWhole: boolean;
 }
 
-export interface TailProgress {
+export interface ReplicationProgress {
   /** Everything was copied at least once. */
   readonly backfilled: boolean;
   readonly items: number;

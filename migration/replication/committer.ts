@@ -1,11 +1,11 @@
 import { Kind } from '../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import { decodeKv } from '../../src/state/values.ts';
-import type { TailDeps } from './deps.ts';
+import type { ReplicationDeps } from './deps.ts';
 import { untilOthersCaughtUp } from './replication-backlog.ts';
 
 /** What was done under a rule since its replication began. */
-export interface TailCounts {
+export interface ReplicationCounts {
   /** Entries that were new to this replica, or had another content. */
   readonly copied: number;
   readonly deleted: number;
@@ -13,7 +13,7 @@ export interface TailCounts {
   readonly copiedBytes: number;
 }
 
-export const noCounts: TailCounts = { copied: 0, deleted: 0, copiedBytes: 0 };
+export const noCounts: ReplicationCounts = { copied: 0, deleted: 0, copiedBytes: 0 };
 
 interface Job {
   /** The records that are not committed yet. */
@@ -25,21 +25,21 @@ interface Job {
 export interface CommitterOptions {
   /** The timeline in which all records were read. */
   readonly timeline: number;
-  readonly counts: TailCounts;
+  readonly counts: ReplicationCounts;
   /** The cursors to commit with a batch, so that the counts are exact after a crash. */
-  readonly cursors: (counts: TailCounts) => Readonly<Record<string, string>>;
+  readonly cursors: (counts: ReplicationCounts) => Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
 }
 
 /** Stores what the parts of a rule have found, in order, and the records of several parts in one batch. */
 export class Committer {
-  counts: TailCounts;
-  readonly #deps: TailDeps;
+  counts: ReplicationCounts;
+  readonly #deps: ReplicationDeps;
   readonly #options: CommitterOptions;
   #queue: Job[] = [];
   #running: Promise<void> | undefined;
 
-  constructor(deps: TailDeps, options: CommitterOptions) {
+  constructor(deps: ReplicationDeps, options: CommitterOptions) {
     this.counts = options.counts;
     this.#deps = deps;
     this.#options = options;
@@ -116,7 +116,7 @@ export class Committer {
   }
 
   /** Two parts may find the same change, so what counts is the difference from the replica. */
-  #countsAfter(records: readonly MirrorRecord[]): TailCounts {
+  #countsAfter(records: readonly MirrorRecord[]): ReplicationCounts {
     let { copied, deleted, copiedBytes } = this.counts;
     const distinct = new Map(records.map((record) => [`${record.kind} ${record.key}`, record]));
     for (const { kind, key, value } of distinct.values()) {

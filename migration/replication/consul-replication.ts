@@ -1,4 +1,4 @@
-// Replication from Consul to the gateways. The code that follows one rule is called its *tail*.
+// Replication from Consul to the gateways. Its status and metrics keep the released name `tail`.
 //
 // Promise: before a cutover, the gateways converge on what Consul has, including writes that bypassed the gateways.
 //
@@ -16,76 +16,79 @@ import { bytes, count, duration } from '../../compat/text/format.ts';
 import { RateMeter } from '../terminal/rate-meter.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
-import type { TailReader } from './reader/tail-reader.ts';
+import type { ReplicationReader } from './reader/replication-reader.ts';
 import type {
   Compared,
   CompareOptions,
   MigrationPart,
-  TailControl,
-  TailProgress,
+  ReplicationControl,
+  ReplicationProgress,
   ConsulContext,
 } from '../ports/parts.ts';
 import { isOver } from '../ports/is-over.ts';
 import { KeyReplication } from './keys/key-replication.ts';
-import { defaultTailLimits, type TailLimits } from './limits.ts';
-import { TailRun } from './tail-run.ts';
+import { defaultReplicationLimits, type ReplicationLimits } from './limits.ts';
+import { ReplicationRun } from './replication-run.ts';
 import { Throttles } from './throttles.ts';
-import { HttpTailReader } from './reader/http-tail-reader.ts';
-import type { RuleTail } from './rule-tail.ts';
+import { HttpReplicationReader } from './reader/http-replication-reader.ts';
+import type { RuleReplication } from './rule-replication.ts';
 import { pollingAdvice } from './forecast.ts';
 import type { Role } from './follow/part.ts';
 import type { PartsStatus } from '../status.ts';
 import { firstProblem } from '../ports/problem.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
-export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, TailControl {
+export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, ReplicationControl {
   /** Keys whose lock a session of Consul holds. Only the copier knows them. */
   heldLocks(): ReadonlySet<string>;
   /** Takes the other cluster that responds at Consul's address as the Consul to migrate. False: there is none. */
   acceptOtherCluster(): boolean;
 }
 
-export interface TailOptions {
-  readonly limits?: Partial<TailLimits>;
+export interface ReplicationOptions {
+  readonly limits?: Partial<ReplicationLimits>;
   /** Whether a dual write of the key is under way here, or waits for a repair. */
   readonly isOpen?: (key: string) => boolean;
   /** Called before records of keys are stored. */
   readonly applying?: (records: readonly MirrorRecord[]) => void;
   /** In place of the reader over HTTP. */
-  readonly reader?: TailReader;
+  readonly reader?: ReplicationReader;
 }
 
-export function openConsulReplication(context: ConsulContext, options: TailOptions = {}): ConsulReplication {
+export function openConsulReplication(
+  context: ConsulContext,
+  options: ReplicationOptions = {},
+): ConsulReplication {
   return new LiveConsulReplication(context, options);
 }
 
 class LiveConsulReplication implements ConsulReplication {
   readonly #context: ConsulContext;
-  readonly #options: TailOptions;
-  readonly #limits: TailLimits;
+  readonly #options: ReplicationOptions;
+  readonly #limits: ReplicationLimits;
   readonly #throttles: Throttles;
   readonly #noteLag: (ms: number) => void;
   readonly #rates = new Map<string, RateMeter>();
-  #run: TailRun | undefined;
+  #run: ReplicationRun | undefined;
   #changing: Promise<void> = Promise.resolve();
   #ended: (() => void)[] = [];
   #isStopped = false;
   #paused: { readonly reason: string; readonly over: Promise<void>; readonly end: () => void } | undefined;
 
-  constructor(context: ConsulContext, options: TailOptions) {
+  constructor(context: ConsulContext, options: ReplicationOptions) {
     this.#context = context;
     this.#options = options;
     const { gateway } = context;
-    this.#limits = { ...defaultTailLimits, ...options.limits };
+    this.#limits = { ...defaultReplicationLimits, ...options.limits };
     this.#throttles = new Throttles(gateway.clock.monoMs);
     this.#noteLag = gateway.metrics.histogram('tail.lag_ms');
     gateway.metrics.gauge('tail.running', () => (this.#run === undefined ? 0 : 1));
-    gateway.metrics.gauge('tail.canary_ms', () => this.#lagsMs(this.#kvTails()).at(-1) ?? 0);
+    gateway.metrics.gauge('tail.canary_ms', () => this.#lagsMs(this.#keyReplications()).at(-1) ?? 0);
     gateway.metrics.gauge('tail.leaves', () =>
-      this.#kvTails().reduce((sum, tail) => sum + tail.table.all.length, 0),
+      this.#keyReplications().reduce((sum, replication) => sum + replication.table.all.length, 0),
     );
     gateway.metrics.gauge('tail.items', () =>
-      this.#kvTails().reduce((sum, tail) => sum + tail.content.items, 0),
+      this.#keyReplications().reduce((sum, replication) => sum + replication.content.items, 0),
     );
     gateway.metrics.gauge('tail.held_locks', () => this.heldLocks().size);
   }
@@ -124,8 +127,8 @@ class LiveConsulReplication implements ConsulReplication {
   }
 
   answerBreaker(prefix: string, allow: boolean): boolean {
-    return this.#kvTails()
-      .map((tail) => tail.answerBreaker(prefix, allow))
+    return this.#keyReplications()
+      .map((replication) => replication.answerBreaker(prefix, allow))
       .includes(true);
   }
 
@@ -134,7 +137,7 @@ class LiveConsulReplication implements ConsulReplication {
   }
 
   heldLocks(): ReadonlySet<string> {
-    return new Set(this.#kvTails().flatMap((tail) => tail.content.locks));
+    return new Set(this.#keyReplications().flatMap((replication) => replication.content.locks));
   }
 
   async compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
@@ -145,25 +148,25 @@ class LiveConsulReplication implements ConsulReplication {
     return this.#running().closeCatalog();
   }
 
-  #running(): TailRun {
+  #running(): ReplicationRun {
     if (this.#run === undefined) throw new Error('this gateway does not replicate from Consul');
     return this.#run;
   }
 
-  progress(of: MigrationKind, prefix: string): TailProgress | undefined {
+  progress(of: MigrationKind, prefix: string): ReplicationProgress | undefined {
     const run = this.#run;
-    const tail = run?.tail(of, prefix);
-    if (run === undefined || tail === undefined) return undefined;
-    const { parts, breaker, size, uncopied } = tail;
+    const replication = run?.replication(of, prefix);
+    if (run === undefined || replication === undefined) return undefined;
+    const { parts, breaker, size, uncopied } = replication;
     const trouble = run.agreement.other === undefined ? run.agreement.problem : 'other-cluster';
-    const backfilled = parts.isCopied && tail.timeline === run.agreement.timeline;
+    const backfilled = parts.isCopied && replication.timeline === run.agreement.timeline;
     const counts = parts.counts;
     const names = of === 'catalog' ? of : undefined;
     const rate = this.#rate(`${of} ${prefix}`, size.items, size.total ?? size.items);
     // Consul does not tell how many instances it has, only how many services.
     const { etaMs } = of === 'kv' ? rate : this.#rate('parts', counts.read, counts.all);
     const isKnown = backfilled && trouble === undefined && this.#paused === undefined;
-    const lagMs = isKnown ? this.#lagMs(tail) : Infinity;
+    const lagMs = isKnown ? this.#lagMs(replication) : Infinity;
     const isLate = isKnown && lagMs > this.#context.settings.lagMsMax / 2;
     const ageMs = (...roles: readonly Role[]): number | undefined => finite(parts.ageMs(...roles));
     return {
@@ -176,7 +179,7 @@ class LiveConsulReplication implements ConsulReplication {
       etaMs: backfilled ? 0 : etaMs,
       lagMs,
       healthLagMs: of === 'catalog' ? ageMs('health') : undefined,
-      auditAgeMs: ageMs('audit'),
+      auditAgeMs: ageMs('scan'),
       parts: counts,
       throttledBy: [
         ...this.#throttledBy(),
@@ -188,27 +191,29 @@ class LiveConsulReplication implements ConsulReplication {
       ...firstProblem(
         [trouble, { kind: 'unanswered', names: [] }],
         [parts.problem, { kind: 'unreadable', names }],
-        [tail.uncertainty, { kind: 'uncopied', names }],
+        [replication.uncertainty, { kind: 'uncopied', names }],
       ),
     };
   }
 
-  /** The age of the oldest part, or of deletions that are held back. The audit is shown apart, because it only checks the others. */
-  #lagMs({ parts, breaker }: RuleTail): number {
+  /** The age of the oldest part, or of deletions that are held back. The scan is shown apart, because it only checks the others. */
+  #lagMs({ parts, breaker }: RuleReplication): number {
     const heldMs =
       breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
     return Math.max(heldMs, parts.ageMs('health', 'list', 'data'));
   }
 
   /** The known lags of these rules, ascending. */
-  #lagsMs(tails: readonly RuleTail[]): readonly number[] {
-    return tails.flatMap((tail) => finite(this.#lagMs(tail)) ?? []).toSorted((a, b) => a - b);
+  #lagsMs(replications: readonly RuleReplication[]): readonly number[] {
+    return replications
+      .flatMap((replication) => finite(this.#lagMs(replication)) ?? [])
+      .toSorted((a, b) => a - b);
   }
 
   status(): PartsStatus['tail'] & Record<string, unknown> {
     const run = this.#run;
     const { rules } = this.#context.phases;
-    const lagsMs = this.#lagsMs(run?.tails ?? []);
+    const lagsMs = this.#lagsMs(run?.replications ?? []);
     return {
       running: run !== undefined,
       paused: this.paused,
@@ -222,7 +227,7 @@ class LiveConsulReplication implements ConsulReplication {
       lagMs: {
         p50: lagsMs[lagsMs.length >> 1],
         p99: lagsMs.at(-1),
-        canary: this.#lagsMs(this.#kvTails()).at(-1),
+        canary: this.#lagsMs(this.#keyReplications()).at(-1),
       },
       // For scripts that read this field. No canary is written.
       canaryMayWrite: null,
@@ -230,9 +235,10 @@ class LiveConsulReplication implements ConsulReplication {
       heldLocks: this.heldLocks().size,
       rules: rules.flatMap(({ of, prefix }) => {
         const progress = this.progress(of, prefix);
-        const tail = run?.tail(of, prefix);
-        if (progress === undefined || tail === undefined) return [];
-        const details = tail instanceof KeyReplication ? keyDetails(tail) : { counts: tail.counts };
+        const replication = run?.replication(of, prefix);
+        if (progress === undefined || replication === undefined) return [];
+        const details =
+          replication instanceof KeyReplication ? keyDetails(replication) : { counts: replication.counts };
         // The names of uncopied keys are shown only with the rule's status, where they are filtered by the caller's token.
         const { uncopied: _, ...counts } = progress;
         return [{ of, prefix, line: lineOf(prefix, progress), ...counts, ...details }];
@@ -261,8 +267,8 @@ class LiveConsulReplication implements ConsulReplication {
     ];
   }
 
-  #kvTails(): readonly KeyReplication[] {
-    return (this.#run?.tails ?? []).filter((tail) => tail instanceof KeyReplication);
+  #keyReplications(): readonly KeyReplication[] {
+    return (this.#run?.replications ?? []).filter((replication) => replication instanceof KeyReplication);
   }
 
   /** Starts or stops copying as the settings say. One change after the other. */
@@ -283,11 +289,11 @@ class LiveConsulReplication implements ConsulReplication {
   #begin(): void {
     const { consul } = this.#context;
     const onDelay = (reason: string, forMs: number): void => this.#throttles.note(reason, forMs);
-    this.#run = new TailRun({
+    this.#run = new ReplicationRun({
       context: this.#context,
       openReader: (signal, priority) =>
         this.#options.reader ??
-        new HttpTailReader(consul.with({ signal, priority, onDelay, staysAtAddress: true })),
+        new HttpReplicationReader(consul.with({ signal, priority, onDelay, staysAtAddress: true })),
       limits: this.#limits,
       throttles: this.#throttles,
       noteLag: this.#noteLag,
@@ -316,7 +322,7 @@ function keyDetails({ counts, table, parts, content, uncopied, breaker }: KeyRep
 }
 
 /** `app/: 41,203 of 100,000, 52.1 MiB, 18,400/s, 3.2 s left`, or `app/: 100,000, 130 MiB, 12 ms behind` after the initial copy. */
-function lineOf(prefix: string, progress: TailProgress): string {
+function lineOf(prefix: string, progress: ReplicationProgress): string {
   const total = progress.itemsTotal === undefined ? '' : ` of ${count(progress.itemsTotal)}`;
   const name = prefix === '' ? 'all' : prefix;
   const size = progress.bytes === 0 ? '' : `, ${bytes(progress.bytes)}`;

@@ -1,6 +1,6 @@
 import { count, plural } from '../../compat/text/format.ts';
 import { commonPrefix, sortedUnique } from '../../src/kernel/utf8-order.ts';
-import type { TailDeps } from './deps.ts';
+import type { ReplicationDeps } from './deps.ts';
 import { breakerFloor, tripsBreaker } from './rules/breaker.ts';
 
 export interface BreakerOptions {
@@ -32,7 +32,7 @@ const emptiedMin = 8;
 export class DeleteBreaker {
   /** Since when deletions are held back, in monotonic milliseconds. */
   heldSinceMs = 0;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #options: BreakerOptions;
   readonly #held = new Set<string>();
   readonly #denied = new Set<string>();
@@ -46,7 +46,7 @@ export class DeleteBreaker {
   /** `emptied`: the part of the loss that was in leaves which lost most of their keys. */
   #losses: { readonly fromMs: number; all: number; emptied: number }[] = [];
 
-  constructor(deps: TailDeps, options: BreakerOptions) {
+  constructor(deps: ReplicationDeps, options: BreakerOptions) {
     this.#deps = deps;
     this.#options = options;
   }

@@ -2,8 +2,8 @@ import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../ports/parts.ts';
-import type { TailLimits } from './limits.ts';
-import type { TailReader } from './reader/tail-reader.ts';
+import type { ReplicationLimits } from './limits.ts';
+import type { ReplicationReader } from './reader/replication-reader.ts';
 import type { CatalogSource } from './rules/catalog-decision.ts';
 import type { ForkEvidence } from './rules/leaf-decision.ts';
 import type { Throttles } from './throttles.ts';
@@ -14,15 +14,15 @@ export interface SourceFacts extends CatalogSource {
   readonly id: string;
 }
 
-/** What the tails of all rules share while this gateway is the copier. */
-export interface TailDeps {
+/** What the replications of all rules share while this gateway is the copier. */
+export interface ReplicationDeps {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
-  readonly reader: TailReader;
+  readonly reader: ReplicationReader;
   /** Its requests get the budget first, because writes may be paused. */
-  readonly stepReader: TailReader;
+  readonly stepReader: ReplicationReader;
   readonly requestsPerSecondMax: number;
-  readonly limits: TailLimits;
+  readonly limits: ReplicationLimits;
   readonly evidence: EvidenceSink;
   readonly throttles: Throttles;
   /** Aborted when this gateway is no longer the copier. */

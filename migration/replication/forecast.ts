@@ -1,6 +1,6 @@
 import { bytes, count, duration } from '../../compat/text/format.ts';
 import { entryBytes } from './keys/leaf-planner.ts';
-import { defaultTailLimits } from './limits.ts';
+import { defaultReplicationLimits } from './limits.ts';
 
 /** What shortens the lag of parts that are polled. */
 const remedy =
@@ -25,7 +25,7 @@ export interface ConsulLink {
   readonly requestsPerSecondMax: number;
 }
 
-/** The initial copy reads each check with its instance and node, and once more in the audit. */
+/** The initial copy reads each check with its instance and node, and once more in the scan. */
 const catalogPerChecks = 4.5;
 /** Leaves are on average a third full. */
 const leafFill = 1 / 3;
@@ -34,23 +34,24 @@ const busyFactor = 2;
 
 /** Roughly what replication will read from Consul, in sentences. */
 export function readingForecast(size: ConsulSize, link: ConsulLink): readonly string[] {
-  const { auditBytesPerSecond, pollBytesPerSecond, leafNamesMax, leafBytesAim, tickMs } = defaultTailLimits;
+  const { scanBytesPerSecond, pollBytesPerSecond, leafNamesMax, leafBytesAim, tickMs } =
+    defaultReplicationLimits;
   const keyBytes = entryBytes(size.nameBytes, size.valueBytes, size.keys);
   const leaves = Math.ceil(Math.max(size.keys / leafNamesMax, keyBytes / leafBytesAim) / leafFill);
   const polled = Math.max(0, leaves + size.services - link.watchesMax);
   const roundMs =
     1000 * busyFactor * Math.max(polled / link.requestsPerSecondMax, size.nameBytes / pollBytesPerSecond);
-  const auditMs = (1000 * Math.max(size.nameBytes, size.checksBytes)) / auditBytesPerSecond;
+  const scanMs = (1000 * Math.max(size.nameBytes, size.checksBytes)) / scanBytesPerSecond;
   const lines = [
     `The initial copy reads about ${bytes(keyBytes + 3 * size.nameBytes + catalogPerChecks * size.checksBytes)} from Consul, ` +
       'and a full comparison or a rollback about as much again. Otherwise replication reads what changes, with at most ' +
       `${link.requestsPerSecondMax} requests/s.`,
   ];
-  if (auditMs > 10 * tickMs) {
+  if (scanMs > 10 * tickMs) {
     lines.push(
       `While data changes, it also lists all names (${bytes(size.nameBytes)}) and checks (${bytes(size.checksBytes)}) at ` +
-        `${bytes(auditBytesPerSecond)}/s each. A key with a new prefix that is written directly at Consul, and the output of a ` +
-        `passing check, can take ${duration(auditMs)}.`,
+        `${bytes(scanBytesPerSecond)}/s each. A key with a new prefix that is written directly at Consul, and the output of a ` +
+        `passing check, can take ${duration(scanMs)}.`,
     );
   }
   if (polled > 0 && roundMs > 4 * tickMs) {

@@ -1,5 +1,5 @@
 /** Bounds and paces of replication. `npm run bench -- large` shows what they come to. */
-export interface TailLimits {
+export interface ReplicationLimits {
   /** The time between two reads of a table index. It is the lag that is shown while nothing changes. */
   readonly tickMs: number;
   /**
@@ -13,8 +13,8 @@ export interface TailLimits {
   readonly doubtMs: number;
   /** What polling may read in a second for each table, and what a single part that changes all the time may read. */
   readonly pollBytesPerSecond: number;
-  /** The same for an audit. */
-  readonly auditBytesPerSecond: number;
+  /** The same for a scan. */
+  readonly scanBytesPerSecond: number;
   /** The rate at which parts are compared whole although no index has moved. */
   readonly scrubBytesPerSecond: number;
   /** What the values of a planned leaf should come to. Consul builds each response whole in memory. */
@@ -30,13 +30,13 @@ export interface TailLimits {
   readonly sourceLatencyMsMax: number;
 }
 
-export const defaultTailLimits: TailLimits = {
+export const defaultReplicationLimits: ReplicationLimits = {
   tickMs: 500,
   waitMs: 25_000,
   restMs: 75,
   doubtMs: 2000,
   pollBytesPerSecond: 2_000_000,
-  auditBytesPerSecond: 300_000,
+  scanBytesPerSecond: 300_000,
   scrubBytesPerSecond: 20_000,
   leafBytesAim: 1024 * 1024,
   leafNamesMax: 1024,
@@ -51,6 +51,6 @@ export const defaultTailLimits: TailLimits = {
 const restMsMax = 2000;
 
 /** How long a part rests after a look that has read so many bytes. */
-export function restAfter(bytes: number, { restMs, pollBytesPerSecond }: TailLimits): number {
+export function restAfter(bytes: number, { restMs, pollBytesPerSecond }: ReplicationLimits): number {
   return Math.max(restMs, Math.min(restMsMax, (1000 * bytes) / pollBytesPerSecond));
 }

@@ -2,7 +2,7 @@ import { backoffMs } from '../../src/kernel/backoff.ts';
 import type { MigrationSource } from '../../src/state/migration/phases.ts';
 import { backoffs } from '../consul/http/retry-policy.ts';
 import type { ForkEvidence } from './rules/leaf-decision.ts';
-import type { TailReader } from './reader/tail-reader.ts';
+import type { ReplicationReader } from './reader/replication-reader.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { EvidenceSink, Phases } from '../ports/parts.ts';
 import type { SourceFacts } from './deps.ts';
@@ -14,7 +14,7 @@ import { Task } from '../../src/kernel/task.ts';
 export interface SourceAgreementOptions {
   readonly gateway: GatewayPort;
   readonly phases: Phases;
-  readonly reader: TailReader;
+  readonly reader: ReplicationReader;
   readonly evidence: EvidenceSink;
   readonly throttles: Throttles;
   readonly tokenGiven: boolean;
@@ -103,7 +103,7 @@ export class SourceAgreement {
     this.#task.wake();
   }
 
-  /** As `TailDeps.confirmSource`. */
+  /** As `ReplicationDeps.confirmSource`. */
   async confirm(): Promise<void> {
     const { reader, identity } = this.#options;
     if ((await identity.identify(reader)).isAgreed) return;

@@ -118,7 +118,7 @@ export const reportRows: readonly ReportRow[] = [
   {
     name: 'tail-lag',
     question: 'lag',
-    judge: judges.tailLagGate,
+    judge: judges.replicationLagGate,
     requires: 'Replication kept up for 99 % of the last ten minutes in `shadow` or `local-reads`.',
     remedy:
       'Check the link to Consul. The gate passes within ten minutes after the last delay, and `migrate run` waits for that.',

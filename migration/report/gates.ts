@@ -364,7 +364,7 @@ export const repairOldestGate: ReportJudge = (report, limits) =>
     remedy: checkConsul,
   });
 
-export const tailLagGate: ReportJudge = (report, limits) =>
+export const replicationLagGate: ReportJudge = (report, limits) =>
   ceilingGate(report, {
     title: 'Replication lag, p99',
     value: report.operations?.tailLagP99Ms,

@@ -4,7 +4,7 @@ import type { CatalogReverseReplication } from '../reverse/catalog/catalog-rever
 import type { KeyReverseReplication } from '../reverse/keys/key-reverse-replication.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import type { SessionPairs } from '../locks/session-pairs.ts';
-import type { PartContext, TailControl } from '../ports/parts.ts';
+import type { PartContext, ReplicationControl } from '../ports/parts.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { PhaseInterceptor } from '../routing/phase-interceptor.ts';
 import type { WritePauses } from '../routing/write-pauses.ts';
@@ -20,7 +20,7 @@ export interface ParticipantParts {
   readonly pauses: WritePauses;
   readonly interceptor: PhaseInterceptor;
   /** Copies from Consul; undefined: this gateway has none. */
-  readonly tail: TailControl | undefined;
+  readonly replication: ReplicationControl | undefined;
   readonly reverse: KeyReverseReplication;
   /** Undefined: this gateway has no `migration.source`. */
   readonly sessions: Pick<SessionPairs, 'ending'> | undefined;
@@ -31,7 +31,7 @@ export interface ParticipantParts {
 /** Answers the coordinator of a step for this gateway. Returns a function that stops it. */
 export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
   const { gateway, phases } = context;
-  const { pauses, interceptor, tail, reverse, exported, sessions } = parts;
+  const { pauses, interceptor, replication, reverse, exported, sessions } = parts;
   /** By id of a write pause: the rule, and its step when the pause began. */
   const pausedRules = new Map<
     string,
@@ -88,8 +88,8 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   });
 
   serve(gateway, calls.compare, async ({ of, prefix, waitMs, isHeld: isPaused, gateways }) => {
-    if (tail === undefined) throw new Error('it has no migration.source');
-    const found = await tail.compareNow(of, prefix, { waitMs, isPaused, gateways });
+    if (replication === undefined) throw new Error('it has no migration.source');
+    const found = await replication.compareNow(of, prefix, { waitMs, isPaused, gateways });
     return { ...found, head: gateway.ownHead() };
   });
 
@@ -98,8 +98,8 @@ export function serveStepCalls(context: PartContext, parts: ParticipantParts): (
   );
 
   serve(gateway, calls.closeCatalog, async () => {
-    if (tail === undefined) throw new Error('it has no migration.source');
-    return tail.closeCatalog();
+    if (replication === undefined) throw new Error('it has no migration.source');
+    return replication.closeCatalog();
   });
 
   serve(

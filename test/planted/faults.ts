@@ -22,7 +22,7 @@ const keyRouter = 'migration/routing/key-router.ts';
 const identity = 'migration/consul/cluster/consul-identity.ts';
 const scenarios = 'sim/scenarios';
 const bypassTest = 'migration/report/bypass/bypass';
-const tailTest = 'migration/replication/keys/key-replication';
+const replicationTest = 'migration/replication/keys/key-replication';
 const heldLocks = 'sim/held-locks';
 const sourceLocks = 'migration/locks/source-locks.ts';
 const afterCutover = 'migration/locks/locks-after-cutover.ts';
@@ -271,13 +271,13 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a server without its id is another cluster',
     file: identity,
     change: ['servers.length < listed.length', 'false'],
-    caughtBy: [tailTest, 'without its id'],
+    caughtBy: [replicationTest, 'without its id'],
   },
   {
     name: 'a new copier takes replaced servers for another cluster',
     file: identity,
     change: ['...(agreed.servers ?? []), ', ''],
-    caughtBy: [tailTest, 'by a new copier'],
+    caughtBy: [replicationTest, 'by a new copier'],
   },
   {
     name: "a group's new leader replicates into another cluster",

@@ -11,7 +11,7 @@ import { serveStepCalls } from '../../migration/steps/step-participant.ts';
 import { WritePauses } from '../../migration/routing/write-pauses.ts';
 import type { KeyReverseReplication } from '../../migration/reverse/keys/key-reverse-replication.ts';
 import type { GatewayPort } from '../../migration/ports/gateway-port.ts';
-import type { PartContext, TailControl } from '../../migration/ports/parts.ts';
+import type { PartContext, ReplicationControl } from '../../migration/ports/parts.ts';
 import type { SourceProxy } from '../../migration/consul/proxy/source-proxy.ts';
 import { decodeKvEntries } from '../../migration/consul/read/decode-kv.ts';
 import { kvRecord } from '../../migration/consul/rules/kv-record.ts';
@@ -146,18 +146,25 @@ export class Migration {
     });
     requests.start();
     const { interceptor } = requests;
-    const tail = {
+    const replication = {
       compareNow: (_of: string, prefix: string) => compare(gateway, proxy, prefix),
-    } as unknown as TailControl;
+    } as unknown as ReplicationControl;
     // Copying back begins after the cutover: a scenario ends before.
     const reverse = {
       state: () => undefined,
       untilKept: () => Promise.resolve(true),
     } as unknown as KeyReverseReplication;
-    serveStepCalls(context, { pauses, interceptor, tail, reverse, exported: undefined, sessions: undefined });
+    serveStepCalls(context, {
+      pauses,
+      interceptor,
+      replication,
+      reverse,
+      exported: undefined,
+      sessions: undefined,
+    });
     const coordinator = new StepCoordinator(context, {
       requests,
-      tail: undefined,
+      replication: undefined,
       reverse,
       exported: undefined,
       zones: currentZones(gateway),

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
-import { TailRun } from '../../migration/replication/tail-run.ts';
+import { ReplicationRun } from '../../migration/replication/replication-run.ts';
 import { Comparison } from '../../migration/replication/cutover/comparison.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
@@ -9,7 +9,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { readReplica } from './lib/clients.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
-import { defaultTailLimits } from '../../migration/replication/limits.ts';
+import { defaultReplicationLimits } from '../../migration/replication/limits.ts';
 
 // Cutovers whose write pause is too short for a pass over Consul, with clients that bypass the gateways, and with crashes. A low
 // request budget and small leaves stand for the size.
@@ -18,7 +18,7 @@ const plan = { requestsPerSecondMax: 100 };
 const folders = Array.from('abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789');
 const keyOf = (n: number): string => `${prefix}large/${folders[n % folders.length]}/${n}`;
 
-beforeEach(() => void jest.replaceProperty(defaultTailLimits, 'leafNamesMax', 16));
+beforeEach(() => void jest.replaceProperty(defaultReplicationLimits, 'leafNamesMax', 16));
 afterEach(() => void jest.restoreAllMocks());
 
 /** For each write pause from now on, whether it had a whole pass. `before` is called as its comparison begins. */
@@ -280,7 +280,7 @@ describe('the cutover of a large catalog', () => {
         for (let n = 60; n < 90; n++)
           direct(scene, 'register', { ...node(n), Service: { ID: 'new', Service: `s${n}` } });
       });
-      jest.spyOn(TailRun.prototype, 'closeCatalog').mockRejectedValue(new Error('Consul is silent'));
+      jest.spyOn(ReplicationRun.prototype, 'closeCatalog').mockRejectedValue(new Error('Consul is silent'));
       let report: StepReport | undefined;
       cutOver(scene, owner, catalog, (made) => (report = made));
       await pass(20_000);

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import { defaultTailLimits } from '../../migration/replication/limits.ts';
+import { defaultReplicationLimits } from '../../migration/replication/limits.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { getService, serviceValue } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -12,9 +12,9 @@ import { play, prefix, type Scene } from './lib/scene.ts';
 // A rollback leaves unchanged rows under the term from before the cutover (migration/replication/earlier-copy.ts).
 
 beforeEach(() => {
-  jest.replaceProperty(defaultTailLimits, 'leafNamesMax', 4);
+  jest.replaceProperty(defaultReplicationLimits, 'leafNamesMax', 4);
   // As in a large store, where the comparison that repairs everything takes hours.
-  jest.replaceProperty(defaultTailLimits, 'scrubBytesPerSecond', 1);
+  jest.replaceProperty(defaultReplicationLimits, 'scrubBytesPerSecond', 1);
 });
 afterEach(() => void jest.restoreAllMocks());
 

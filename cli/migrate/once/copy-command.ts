@@ -4,7 +4,7 @@ import type { DeleteQuestion } from '../../../migration/once/copy-run.ts';
 import type { Notice } from '../../../migration/once/notices.ts';
 import { ConnectionError } from '../../../migration/consul/http/connection.ts';
 import { HttpConsulReader } from '../../../migration/consul/read/http-consul-reader.ts';
-import { enterpriseProblem } from '../../../migration/consul/cluster/source-fit.ts';
+import { enterpriseProblem } from '../../../migration/consul/cluster/source-traits.ts';
 import { sourceIdentity } from '../../../migration/consul/cluster/cluster-id.ts';
 import { HttpTarget } from '../../../migration/once/http-target.ts';
 import { copyText, needsDecision } from '../../../migration/once/copy-text.ts';

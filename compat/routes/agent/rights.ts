@@ -2,6 +2,7 @@ import type { ServiceRegistration } from '../../agent/registration.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { lacks, lacksWrite, servicesOf } from '../../acl/rights.ts';
+import { isUnrestricted } from '../../acl/access-control.ts';
 
 type Agent = Pick<AgentRouteContext, 'agent' | 'gateway'>;
 
@@ -16,7 +17,7 @@ export function lacksForService(
   { agent }: Pick<AgentRouteContext, 'agent'>,
   id: string,
 ): Reply | undefined {
-  if (caller.shares === '') return undefined;
+  if (isUnrestricted(caller)) return undefined;
   const held = withId(agent.local.services(), id);
   return held && lacks(caller, 'service', 'write', held.service);
 }
@@ -29,7 +30,7 @@ export function lacksForCheck(request: ApiRequest, context: Agent, serviceId: st
 
 /** The same for the check that has this id now. */
 export function lacksForHeldCheck(request: ApiRequest, context: Agent, id: string): Reply | undefined {
-  if (request.caller.shares === '') return undefined;
+  if (isUnrestricted(request.caller)) return undefined;
   const held = withId(context.agent.local.checks(), id);
   return held && lacksForCheck(request, context, held.serviceId);
 }

@@ -5,6 +5,7 @@ import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { needsAgent } from '../../acl/rights.ts';
 import type { AgentRoute } from '../route.ts';
+import { isUnrestricted } from '../../acl/access-control.ts';
 
 /** PUT /v1/agent/token/:name — sets a token that this gateway itself holds. */
 function setRoute({ rest, body }: ApiRequest, { acl }: AgentRouteContext): RouteResult {
@@ -25,7 +26,7 @@ export const agentTokenRoutes: readonly AgentRoute[] = [
     methods: { PUT: setRoute },
     // During a migration Consul's ACLs count, and the caller is restricted although the fleet has none of its own.
     guard: (request, context) =>
-      (request.caller.shares === '' ? needsAclOn(request, context) : undefined) ??
+      (isUnrestricted(request.caller) ? needsAclOn(request, context) : undefined) ??
       needsAgent(request, context),
     common: 'none',
     state: 'differs',

@@ -16,7 +16,7 @@ import {
   type NodeValue,
   type ServiceValue,
 } from '../../../src/state/values.ts';
-import type { Caller } from '../../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { failure, type Reply } from '../../wire/http.ts';
 import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/rights.ts';
 
@@ -49,7 +49,7 @@ export function ownerOf({ node, serviceId, serviceName }: CheckValue): Written {
 
 /** What a caller lacks to register this. The permission on the node is needed only if the node is new or changes. */
 export function registerRefusal(caller: Caller, view: ReadView, command: CatalogRegister): Reply | undefined {
-  if (caller.shares === '') return undefined;
+  if (isUnrestricted(caller)) return undefined;
   const { node, service, checks, skipNodeUpdate } = command;
   const refusal = lacksWrite(caller, [
     ...(service === undefined ? [] : writtenByService(view, service)),

@@ -10,7 +10,7 @@ import {
   type NodeValue,
   type ServiceValue,
 } from '../../../src/state/values.ts';
-import type { Caller } from '../../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { failure, type Reply } from '../../wire/http.ts';
 import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/rights.ts';
 
@@ -20,7 +20,7 @@ export function lacksForRecords(
   view: ReadView,
   records: readonly MirrorRecord[],
 ): Reply | undefined {
-  if (caller.shares === '') return undefined;
+  if (isUnrestricted(caller)) return undefined;
   for (const record of records) {
     const refusal =
       record.kind === Kind.kv

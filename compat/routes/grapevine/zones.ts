@@ -1,6 +1,6 @@
 import { isCatalog, Kind } from '../../../src/state/kinds.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
-import type { Caller } from '../../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { FleetOutcome, FleetPort, ReplayResult } from '../../fleet/fleet-port.ts';
 import { conflictRow, quarantineRow, shownKey, zoneRow } from '../../fleet/fleet-json.ts';
@@ -198,7 +198,7 @@ function lacksForConflicts(
   fleet: FleetPort,
   ids: readonly string[] | undefined,
 ): Reply | undefined {
-  if (caller.shares === '') return undefined;
+  if (isUnrestricted(caller)) return undefined;
   for (let after = ''; ;) {
     const rows = fleet.conflicts(after, pageDefault);
     for (const { id, kind, key } of rows) {

@@ -1,7 +1,7 @@
 import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { TxnOp, TxnResult } from '../../../src/state/kv/txn.ts';
 import type { ReadView } from '../../../src/state/store.ts';
-import type { Caller } from '../../acl/access-control.ts';
+import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { ownerOf, writtenByCheck, writtenByNode, writtenByService } from '../catalog/rights.ts';
 import { deniedText, type Written } from '../../acl/rights.ts';
 
@@ -16,7 +16,7 @@ export function txnDenials(
   view: ReadView,
   ops: readonly TxnOp[],
 ): readonly { readonly opIndex: number; readonly what: string }[] {
-  if (caller.shares === '') return [];
+  if (isUnrestricted(caller)) return [];
   return ops.flatMap((op, opIndex) => {
     const what = denialOf(caller, view, op);
     return what === undefined ? [] : [{ opIndex, what }];

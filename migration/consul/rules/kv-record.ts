@@ -4,7 +4,7 @@ import { encodeKv } from '../../../src/state/values.ts';
 import type { KvEntry } from '../read/consul-reader.ts';
 
 /**
- * A key of Consul as a register. Dual writes, the tail and repairs all use this: other bytes under the same version would
+ * A key of Consul as a register. Dual writes, the replication and repairs all use this: other bytes under the same version would
  * make two gateways differ. `ix` is the session that holds the key's lock.
  */
 export function kvRecord(entry: KvEntry): MirrorRecord {

@@ -2,7 +2,7 @@ import { isCompared, isRehearsalRule, type PhaseRule } from '../../../src/state/
 import type { KeyReverseReplication } from '../../reverse/keys/key-reverse-replication.ts';
 import type { BypassControl } from '../../report/bypass/bypass.ts';
 import type { RunFacts } from '../../report/run-facts.ts';
-import type { PartContext, TailControl } from '../../ports/parts.ts';
+import type { PartContext, ReplicationControl } from '../../ports/parts.ts';
 import type { ClientRequests } from '../../client-requests.ts';
 import type { LastRehearsal } from '../../fleet/last-rehearsal.ts';
 import type { Peers } from '../../fleet/peers.ts';
@@ -18,7 +18,7 @@ export interface ReportFactParts {
   readonly requests: ClientRequests;
   readonly bypass: BypassControl;
   /** Copies from Consul; undefined: this gateway has none. */
-  readonly tail: TailControl | undefined;
+  readonly replication: ReplicationControl | undefined;
   readonly reverse: KeyReverseReplication;
   readonly rehearsals: LastRehearsal;
   readonly lags: LagSamples;
@@ -44,21 +44,23 @@ export function openReportFacts(
   /** Trouble with the catalog does not concern the keys below a prefix. */
   const copyTroubles = (asked: string): string[] =>
     phases.rules.flatMap(({ of, prefix }) => {
-      const problem = troubleOf(parts.tail, { of, prefix });
+      const problem = troubleOf(parts.replication, { of, prefix });
       if (problem === undefined || (of === 'catalog' && asked !== '')) return [];
       return [`${of} ${JSON.stringify(prefix)}: ${problem}`.slice(0, problemLengthMax)];
     });
   const keysBelow = (prefix: string): number =>
     phases.rules
       .filter((rule) => rule.of === 'kv' && rule.prefix.startsWith(prefix) && isCompared(rule.phase))
-      .reduce((sum, rule) => sum + (parts.tail?.progress('kv', rule.prefix)?.items ?? 0), 0);
+      .reduce((sum, rule) => sum + (parts.replication?.progress('kv', rule.prefix)?.items ?? 0), 0);
   /** The rules that the step of a prefix, or of the catalog, moves. */
   const lagsBelow = (asked: string, startMs: number): readonly Lag[] =>
     phases.rules
       .filter((rule) => !isRehearsalRule(rule))
       .filter((rule) => (rule.of === 'kv' ? rule.prefix.startsWith(asked) : asked === ''))
       .flatMap((rule) => {
-        const lagMs = isCompared(rule.phase) ? parts.tail?.progress(rule.of, rule.prefix)?.lagMs : undefined;
+        const lagMs = isCompared(rule.phase)
+          ? parts.replication?.progress(rule.of, rule.prefix)?.lagMs
+          : undefined;
         return (
           parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.fleetMs(), lagMs: lagMs ?? Infinity }) ?? []
         );
@@ -111,12 +113,12 @@ export function openReportFacts(
 
 /** Why the replication of a rule does not go on. A report is passed around, so this names no key or service. */
 function troubleOf(
-  tail: TailControl | undefined,
+  replication: ReplicationControl | undefined,
   { of, prefix }: Pick<PhaseRule, 'of' | 'prefix'>,
 ): string | undefined {
-  const progress = tail?.progress(of, prefix);
+  const progress = replication?.progress(of, prefix);
   if (progress === undefined) return undefined;
-  if (tail?.paused !== undefined) return `replication is paused (${tail.paused})`;
+  if (replication?.paused !== undefined) return `replication is paused (${replication.paused})`;
   const { problem, cause = unknownCause, breaker } = progress;
   if (problem !== undefined) return cause.names?.length === 0 ? problem : troubleText(cause);
   return breaker && troubleText({ kind: 'deletions' });

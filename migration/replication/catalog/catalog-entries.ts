@@ -14,7 +14,7 @@ import { stringOf } from '../../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
-import type { CatalogItem } from '../reader/tail-reader.ts';
+import type { CatalogItem } from '../reader/replication-reader.ts';
 import type { Listed, Stored } from '../rules/stored.ts';
 
 export const kindNumbers = { node: Kind.node, service: Kind.service, check: Kind.check } as const;

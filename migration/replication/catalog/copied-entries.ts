@@ -3,7 +3,7 @@ import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
 import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
 import { isNodeNameMirrored, isPathSafe } from '../../consul/rules/key-rules.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { CatalogItem } from '../reader/tail-reader.ts';
+import type { CatalogItem } from '../reader/replication-reader.ts';
 import { isExported, serviceOfItem } from './catalog-entries.ts';
 
 export const oddNameText = 'the name does not fit in a URL';

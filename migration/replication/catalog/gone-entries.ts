@@ -1,7 +1,7 @@
 import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
-import type { EntryRef } from '../reader/tail-reader.ts';
+import type { EntryRef } from '../reader/replication-reader.ts';
 import { nodeOfRow, storedVersion } from './catalog-entries.ts';
 import { catalogIndex, liveRowsOf, type Deletion, type NodeReadOptions } from './read-nodes.ts';
 

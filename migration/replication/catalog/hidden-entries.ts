@@ -1,14 +1,14 @@
 import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row } from '../../../src/state/store.ts';
-import type { CatalogResource, TailReader } from '../reader/tail-reader.ts';
+import type { CatalogResource, ReplicationReader } from '../reader/replication-reader.ts';
 
 /**
  * Finds the rows that a response may lack only because the migration token may not read them. This is needed for versions of
  * Consul that hide entries without saying so.
  */
 export async function hiddenRows(
-  reader: TailReader,
+  reader: ReplicationReader,
   missing: readonly Row[],
   signal: AbortSignal,
 ): Promise<readonly Row[]> {

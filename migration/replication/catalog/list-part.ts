@@ -1,9 +1,9 @@
 import { Slots } from '../../../src/kernel/slots.ts';
 import type { ReadMeta, ReadOptions } from '../../consul/read/consul-reader.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { provenIndex, type Look, type LookOptions, type Part } from '../follow/part.ts';
 import { restAfter } from '../limits.ts';
-import type { CatalogList } from '../reader/tail-reader.ts';
+import type { CatalogList } from '../reader/replication-reader.ts';
 
 /** What came of storing a list. */
 export interface StoredList {
@@ -30,8 +30,8 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
   readonly restMs?: (bytes: number) => number;
 }
 
-/** A longer audit is polled, because a watch sends the whole list when it times out. */
-const watchedAuditBytesMax = 256 * 1024;
+/** A longer scan is polled, because a watch sends the whole list when it times out. */
+const watchedScanBytesMax = 256 * 1024;
 
 /** A longer list is watched while it is read. */
 const earlyWatchBytesMin = 100_000;
@@ -54,7 +54,7 @@ export class ListPart<Item = unknown> implements Part {
   stored: StoredList | undefined;
   /** Consul said that it left entries out. They may never have been copied. */
   isFiltered = false;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #spec: ListSpec<Item>;
   readonly #storing = new Slots(1);
   #index = 0;
@@ -63,7 +63,7 @@ export class ListPart<Item = unknown> implements Part {
   /** The watch that was sent before the last reading. `sent` resolves when it has had its turn in the request budget. */
   #early: { readonly sent: Promise<void>; readonly ended: Promise<unknown> } | undefined;
 
-  constructor(deps: TailDeps, spec: ListSpec<Item>) {
+  constructor(deps: ReplicationDeps, spec: ListSpec<Item>) {
     this.role = spec.role;
     this.table = spec.table;
     this.isOutsideTable = spec.isOutsideTable === true;
@@ -76,7 +76,7 @@ export class ListPart<Item = unknown> implements Part {
   }
 
   get waitIndex(): number {
-    return this.role === 'audit' && this.bytes > watchedAuditBytesMax ? 0 : this.#index;
+    return this.role === 'scan' && this.bytes > watchedScanBytesMax ? 0 : this.#index;
   }
 
   get hasWatch(): boolean {

@@ -8,8 +8,8 @@ import { digestQuery, goneQueryRecord, queryRecord } from '../../consul/rules/pr
 import { plural } from '../../../compat/text/format.ts';
 import { absenceIndex, agreeOnCatalog, compareCatalog } from '../rules/catalog-decision.ts';
 import type { Stored } from '../rules/stored.ts';
-import type { TailDeps } from '../deps.ts';
-import type { CatalogList, CatalogResource } from '../reader/tail-reader.ts';
+import type { ReplicationDeps } from '../deps.ts';
+import type { CatalogList, CatalogResource } from '../reader/replication-reader.ts';
 import type { CatalogEntry, ReadOptions } from '../../consul/read/consul-reader.ts';
 import type { CatalogCopierOptions } from './catalog-copier.ts';
 import type { ListSpec, StoredList } from './list-part.ts';
@@ -25,13 +25,13 @@ export class PreparedQueryCopy implements ListSpec<CatalogEntry> {
   readonly role = 'list';
   readonly table = 'instances';
   readonly isOutsideTable = true;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #options: Omit<CatalogCopierOptions, 'breaker'>;
   #left: readonly string[] = [];
   #withheld = 0;
   #isFiltered = false;
 
-  constructor(deps: TailDeps, options: Omit<CatalogCopierOptions, 'breaker'>) {
+  constructor(deps: ReplicationDeps, options: Omit<CatalogCopierOptions, 'breaker'>) {
     this.#options = options;
     this.#deps = deps;
   }

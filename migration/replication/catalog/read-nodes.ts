@@ -3,17 +3,17 @@ import { getNode, livePartsOfNode } from '../../../src/state/catalog/catalog.ts'
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
 import { inParallel } from '../in-parallel.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { provenIndex } from '../follow/part.ts';
-import type { CatalogItem, TailReader } from '../reader/tail-reader.ts';
+import type { CatalogItem, ReplicationReader } from '../reader/replication-reader.ts';
 import { agreeOnCatalog, hidesSilently, type CatalogDifference } from '../rules/catalog-decision.ts';
 import { listedOf, nameOfItem, nameOfRow, rowNamed, storedOf, type EntryName } from './catalog-entries.ts';
 import { copiedEntries } from './copied-entries.ts';
 import { hiddenRows } from './hidden-entries.ts';
 
 export interface NodeReadOptions {
-  readonly deps: TailDeps;
-  readonly reader: TailReader;
+  readonly deps: ReplicationDeps;
+  readonly reader: ReplicationReader;
   readonly timeline: number;
   readonly term: number;
   readonly signal: AbortSignal;
@@ -149,7 +149,7 @@ export function liveRowsOf(view: RowView, node: string): readonly Row[] {
 }
 
 /** Whatever is registered later has a higher index. */
-export async function catalogIndex(reader: TailReader, signal: AbortSignal): Promise<number> {
+export async function catalogIndex(reader: ReplicationReader, signal: AbortSignal): Promise<number> {
   const metas = await Promise.all([
     reader.indexOf('instances', { signal }),
     reader.indexOf('checks', { signal }),

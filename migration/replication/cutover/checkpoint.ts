@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 
 /**
  * A write at Consul before a pass. A restored snapshot changes entries without any write, but it also undoes this one. So while it
@@ -13,7 +13,7 @@ export interface Checkpoint {
 
 /** Undefined: the token may not write the key. */
 export async function writeCheckpoint(
-  { gateway, stepReader }: TailDeps,
+  { gateway, stepReader }: ReplicationDeps,
   name: string,
 ): Promise<Checkpoint | undefined> {
   // Not every prefix can be part of a URL.
@@ -23,7 +23,7 @@ export async function writeCheckpoint(
 }
 
 export async function stillStands(
-  { stepReader, paused }: TailDeps,
+  { stepReader, paused }: ReplicationDeps,
   { key, value }: Checkpoint,
 ): Promise<boolean> {
   const read = await stepReader.get(key);

@@ -19,8 +19,8 @@ import { ask } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import { copiedMarkKey, encodeCopiedMark, laterMax, versionTag } from '../../consul/rules/copied-mark.ts';
 import type { WriteTarget } from '../../consul/rules/write-target.ts';
-import type { TailDeps } from '../deps.ts';
-import type { RuleTail } from '../rule-tail.ts';
+import type { ReplicationDeps } from '../deps.ts';
+import type { RuleReplication } from '../rule-replication.ts';
 import { stillStands, writeCheckpoint, type Checkpoint } from './checkpoint.ts';
 
 /** A pass is quick if it is expected to take at most this share of the time that is left of the pause. */
@@ -29,11 +29,11 @@ const quickShare = 1 / 4;
 const keptMs = 30_000;
 
 export class Comparison {
-  readonly tail: RuleTail;
+  readonly replication: RuleReplication;
   checkpoint: Checkpoint | undefined;
   /** Why the pause needs a whole pass (rule K1). */
   whyWhole: string | undefined = 'the comparison before the pause was made by another gateway';
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #id: string;
   #gateways: readonly string[] = [];
   /** The last pass has proved the copy up to this index. */
@@ -42,8 +42,8 @@ export class Comparison {
   #stored: KeyRecorder | undefined;
   #cancelExpiry = (): void => undefined;
 
-  constructor(deps: TailDeps, tail: RuleTail) {
-    this.tail = tail;
+  constructor(deps: ReplicationDeps, replication: RuleReplication) {
+    this.replication = replication;
     this.#deps = deps;
     this.#id = `${deps.gateway.nodeId}:${deps.gateway.random()}`;
   }
@@ -51,7 +51,7 @@ export class Comparison {
   /** `gateways`: all that may write to Consul for clients. Undefined: some do not take part. */
   async prepare(gateways: readonly string[] | undefined, signal: AbortSignal): Promise<void> {
     const { gateway, limits } = this.#deps;
-    const { of, prefix } = this.tail.rule;
+    const { of, prefix } = this.replication.rule;
     this.#gateways = gateways ?? [];
     this.whyWhole =
       gateways === undefined ? 'a gateway is left out, or the step is made by release 0.4' : undefined;
@@ -67,12 +67,12 @@ export class Comparison {
         await gateway.clock.sleep(limits.tickMs, passed.signal);
         const targets = [...new Set([...open, ...(await this.#collect())])];
         // Trouble at Consul may be over when the pass is.
-        open = await this.tail.recheck(targets, signal).then(
+        open = await this.replication.recheck(targets, signal).then(
           () => [],
           () => targets,
         );
       }
-      await this.tail.recheck([...open, ...(await this.#collect())], signal);
+      await this.replication.recheck([...open, ...(await this.#collect())], signal);
     };
     try {
       await Promise.all([this.#pass(signal).finally(() => passed.abort()), follow()]);
@@ -86,20 +86,20 @@ export class Comparison {
 
   /** To be called while writes are paused, and this replica has all logs. Returns whether it has made a whole pass. */
   async finish(waitMs: number, signal: AbortSignal): Promise<boolean> {
-    const { tail, checkpoint } = this;
+    const { replication, checkpoint } = this;
     this.#expireLater();
-    const [written, passMs] = await Promise.all([this.#collect(), tail.parts.passMs()]);
+    const [written, passMs] = await Promise.all([this.#collect(), replication.parts.passMs()]);
     if ((this.#stored?.keys.size ?? 0) > laterMax)
       this.whyWhole ??= 'too many keys were written during the comparison';
     let isWhole = this.whyWhole !== undefined || passMs <= quickShare * waitMs;
     if (!isWhole) {
-      await Promise.all([tail.recheck(written, signal), tail.recheckVolatile(signal)]);
+      await Promise.all([replication.recheck(written, signal), replication.recheckVolatile(signal)]);
       isWhole = checkpoint === undefined || !(await stillStands(this.#deps, checkpoint));
       if (isWhole) this.whyWhole = 'the checkpoint is gone from Consul';
     }
     if (isWhole) {
       await this.#pass(signal);
-      await tail.recheck([], signal);
+      await replication.recheck([], signal);
     }
     this.#assertEqual();
     await this.#mark();
@@ -119,17 +119,17 @@ export class Comparison {
   }
 
   async #pass(signal: AbortSignal): Promise<void> {
-    const { tail } = this;
+    const { replication } = this;
     this.#stored?.close();
-    if (tail.rule.of === 'kv') this.#stored = this.#deps.gateway.view.recordKeys(Kind.kv);
-    this.#through = await tail.parts.pass(signal);
+    if (replication.rule.of === 'kv') this.#stored = this.#deps.gateway.view.recordKeys(Kind.kv);
+    this.#through = await replication.parts.pass(signal);
     // A key that was deleted during a look is proved by the next one.
-    if (tail.doubt !== undefined) await tail.parts.pass(signal);
+    if (replication.doubt !== undefined) await replication.parts.pass(signal);
     this.#assertEqual();
   }
 
   #assertEqual(): void {
-    const { breaker, doubt } = this.tail;
+    const { breaker, doubt } = this.replication;
     if (breaker?.isTripped === true) throw new Error(`mass delete held back: ${breaker.question ?? ''}`);
     if (doubt !== undefined) throw new Error(doubt);
   }
@@ -137,7 +137,7 @@ export class Comparison {
   /** What clients have written through the gateways since the last call. */
   async #collect(isFirst = false): Promise<readonly WriteTarget[]> {
     if (this.whyWhole !== undefined) return [];
-    const { of, prefix } = this.tail.rule;
+    const { of, prefix } = this.replication.rule;
     const askOne = async (name: string): Promise<readonly WriteTarget[]> => {
       const request = { id: this.#id, of, prefix, isFirst };
       const targets = await ask(this.#deps.gateway, name, calls.recordedWrites, request).catch(() => null);
@@ -151,7 +151,7 @@ export class Comparison {
   /** Rule K3. */
   async #mark(): Promise<void> {
     const { gateway, phases, stepReader } = this.#deps;
-    const { of, prefix } = this.tail.rule;
+    const { of, prefix } = this.replication.rule;
     if (of !== 'kv') return;
     const later = new Set<string>();
     for (const key of this.#stored?.keys ?? []) {

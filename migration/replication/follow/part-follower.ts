@@ -15,7 +15,7 @@
 
 import type { Slots } from '../../../src/kernel/slots.ts';
 import { Task } from '../../../src/kernel/task.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { PartLoop, type Inherited } from './part-loop.ts';
 import type { Part, TableName } from './part.ts';
 import { Table } from './table.ts';
@@ -28,10 +28,10 @@ const requestBytes = 2000;
 export class PartFollower {
   readonly tables: Readonly<Record<TableName, Table>>;
   readonly watches: Watches;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #loops = new Set<PartLoop>();
 
-  constructor(deps: TailDeps, readIndex: (table: TableName) => Promise<number>) {
+  constructor(deps: ReplicationDeps, readIndex: (table: TableName) => Promise<number>) {
     this.#deps = deps;
     this.watches = new Watches(deps);
     const table = (name: TableName): Table => new Table(deps, () => readIndex(name));

@@ -7,10 +7,10 @@ export type TableName = 'keys' | 'instances' | 'checks';
  * In the order in which parts get a watch:
  * - `health`: the critical or warning checks;
  * - `list`: the nodes, the names of services, or the prepared queries;
- * - `audit`: a long list that finds the changes which wake no other part;
+ * - `scan`: a long list that finds the changes which wake no other part;
  * - `data`: a service, or a leaf of keys.
  */
-export const roles = ['health', 'list', 'audit', 'data'] as const;
+export const roles = ['health', 'list', 'scan', 'data'] as const;
 export type Role = (typeof roles)[number];
 
 export type LookOptions = ReadOptions & {

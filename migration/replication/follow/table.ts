@@ -1,7 +1,7 @@
 import { Slots } from '../../../src/kernel/slots.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { describe, isUnreachable, orAborted } from '../errors.ts';
 import { WatchDelay } from './watch-delay.ts';
 
@@ -31,13 +31,13 @@ export class Table {
   readonly turns = new Slots(looksAtOnce);
   readonly watchDelay = new WatchDelay();
   readonly task: Task;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #read: () => Promise<number>;
   readonly #pollBytes: TokenBucket;
   #askedMs = -Infinity;
   #latencyMs = 0;
 
-  constructor(deps: TailDeps, read: () => Promise<number>) {
+  constructor(deps: ReplicationDeps, read: () => Promise<number>) {
     const { gateway, limits } = deps;
     this.#deps = deps;
     this.#read = read;

@@ -1,5 +1,5 @@
 import { Slots } from '../../../src/kernel/slots.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { roles, type Part } from './part.ts';
 
 /** What decides whether a part gets a watch. */
@@ -19,14 +19,14 @@ const startsAtOnce = 12;
 export class Watches {
   readonly starts = new Slots(startsAtOnce);
   waitMs: number;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   /** The parts that are polled because the connections allow no watch for them. Empty while every part has a watch. */
   #polled: ReadonlySet<Watcher> = new Set();
   #running = 0;
   #ceilingMs = waitMsMax;
   #cut = { afterMs: 0, atMs: -Infinity, times: 0 };
 
-  constructor(deps: TailDeps) {
+  constructor(deps: ReplicationDeps) {
     this.#deps = deps;
     this.waitMs = deps.limits.waitMs;
   }

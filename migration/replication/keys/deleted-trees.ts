@@ -1,7 +1,7 @@
 import type { PartSet } from '../follow/part-set.ts';
 import type { Look, LookOptions, Part } from '../follow/part.ts';
-import type { TailDeps } from '../deps.ts';
-import type { KeyVersion } from '../reader/tail-reader.ts';
+import type { ReplicationDeps } from '../deps.ts';
+import type { KeyVersion } from '../reader/replication-reader.ts';
 import type { LeafPart } from './leaf-part.ts';
 import type { LeafTable } from './leaf-table.ts';
 
@@ -28,11 +28,11 @@ export class DeletedTrees implements Part {
   readonly waitIndex = 0;
   readonly probeBytes = 0;
   readonly bytes = 0;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #leaves: LeafTable;
   readonly #parts: PartSet;
 
-  constructor(deps: TailDeps, leaves: LeafTable, parts: PartSet) {
+  constructor(deps: ReplicationDeps, leaves: LeafTable, parts: PartSet) {
     this.#deps = deps;
     this.#leaves = leaves;
     this.#parts = parts;

@@ -1,4 +1,4 @@
-// What the tail of a rule keeps across a restart. Without it everything is compared anew, which is always safe.
+// What the replication of a rule keeps across a restart. Without it everything is compared anew, which is always safe.
 //
 // The counts are committed with the records that they cover. The leaves have a register of their own, because they can take a
 // megabyte, and every dual write reads the register with the counts. They are stored after their records, so never ahead of them.
@@ -8,8 +8,8 @@ import { parseJson } from '../../../compat/wire/go-json.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorState } from '../../../src/state/migration/mirror.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
-import type { TailCounts } from '../committer.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationCounts } from '../committer.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import { LeafPart, noContent, type LeafHost } from './leaf-part.ts';
 
 const count = z.number().int().nonnegative();
@@ -26,14 +26,14 @@ const leavesShape = z.object({
 });
 
 export class KvCursor {
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #rule: PhaseRule;
   readonly #timeline: number;
   readonly #basis: string;
   readonly #name: string;
 
   /** `basis`: the cluster, timeline and terms under which the leaves were read. */
-  constructor(deps: TailDeps, rule: PhaseRule, basis: string) {
+  constructor(deps: ReplicationDeps, rule: PhaseRule, basis: string) {
     this.#deps = deps;
     this.#rule = rule;
     this.#timeline = deps.timeline();
@@ -41,7 +41,7 @@ export class KvCursor {
     this.#name = `tail/${rule.prefix}`;
   }
 
-  loadCounts(): TailCounts | undefined {
+  loadCounts(): ReplicationCounts | undefined {
     const { gateway, source } = this.#deps;
     const { id } = source();
     const { cursors } = mirrorState(gateway.view.get(Kind.copyProgress, id)?.value ?? null, id);
@@ -50,7 +50,7 @@ export class KvCursor {
   }
 
   /** Earlier releases require `leaves`, and plan anew if it is empty. */
-  readonly withCounts = (counts: TailCounts): Readonly<Record<string, string>> => ({
+  readonly withCounts = (counts: ReplicationCounts): Readonly<Record<string, string>> => ({
     [this.#name]: JSON.stringify({
       v: 1,
       timeline: this.#timeline,
@@ -63,7 +63,7 @@ export class KvCursor {
   loadLeaves(host: LeafHost): readonly LeafPart[] {
     const value = this.#deps.gateway.view.get(Kind.sharedValue, this.#name)?.value;
     const cursor = parsed(leavesShape, value ? Buffer.from(value).toString() : undefined);
-    // A single leaf has no audit, which would compare it with what the replica has received meanwhile.
+    // A single leaf has no scan, which would compare it with what the replica has received meanwhile.
     if (cursor?.basis !== this.#basis || cursor.leaves.length < 2) return [];
     return cursor.leaves.map(([prefix, tree, index, names, items, nameBytes, valueBytes]) => {
       const leaf = new LeafPart(host, { prefix, tree });

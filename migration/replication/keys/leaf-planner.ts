@@ -2,7 +2,7 @@ import { commonPrefix } from '../../../src/kernel/utf8-order.ts';
 import { planLeaves, namesOfReader } from '../../consul/read/plan-leaves.ts';
 import { hasTrueName } from '../../consul/rules/key-rules.ts';
 import { branchesOf, type PlannedLeaf } from '../../consul/rules/leaves.ts';
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 
 /** How many entries are read to learn their size. */
 const sampleSize = 8;
@@ -44,7 +44,7 @@ export function* leavesOf(leaf: PlannedLeaf, namesMax: number): Generator<Planne
 
 /** How many of these names a leaf may have, judged by the size of a few values. */
 export async function namesPerLeaf(
-  { reader, limits }: TailDeps,
+  { reader, limits }: ReplicationDeps,
   names: readonly string[],
   signal: AbortSignal,
 ): Promise<number> {
@@ -58,7 +58,7 @@ export async function namesPerLeaf(
 }
 
 /** Consul's names below a prefix, in several requests if they are too many for one response. */
-export async function namesAtConsul({ reader }: TailDeps, prefix: string): Promise<readonly string[]> {
+export async function namesAtConsul({ reader }: ReplicationDeps, prefix: string): Promise<readonly string[]> {
   const pieces: (readonly string[])[] = [];
   for await (const { names } of planLeaves(
     prefix,

@@ -4,6 +4,7 @@ import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.
 import { RecentValues } from '../../../src/kernel/recent-values.ts';
 import type { CopyFacts, Found } from './copy-facts.ts';
 import { isMiss, slowMs, type Detail } from './outcomes.ts';
+import { isUnrestricted } from '../../../compat/acl/access-control.ts';
 
 /** What a gateway remembers of names and attempts. */
 const memoryBytesMax = 1024 * 1024;
@@ -68,7 +69,8 @@ export class Causes {
   #isFiltered({ kind }: ResponseCount, asker: Asker): boolean | undefined {
     const { caller, head, key, service, url = '' } = asker;
     if (head?.isFiltered === true) return true;
-    if (caller === undefined || caller.shares === '' || (head === undefined && kind !== 'dns')) return false;
+    if (caller === undefined || isUnrestricted(caller) || (head === undefined && kind !== 'dns'))
+      return false;
     // A single key is refused, not filtered.
     if (kind === 'kv-read' && !listParameter.test(url)) return false;
     if (head?.isFiltered === false && caller.accessorId !== '') return false;

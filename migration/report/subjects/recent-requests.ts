@@ -7,6 +7,7 @@ import { sumOf, type Counts } from './outcomes.ts';
 import { nameOf, prefixOf } from './subject-counter.ts';
 import { rowsOf } from './subject-model.ts';
 import { SubjectTable } from './subject-table.ts';
+import { isUnrestricted } from '../../../compat/acl/access-control.ts';
 
 const windowMs = 120_000;
 /** A gateway reports so many of the busiest subjects of each type, and as many of the most refused. */
@@ -71,7 +72,7 @@ export class RecentRequests implements ResponseSink {
 
 /** No secret is kept, so all tokens that do not exist share one name. */
 function tokenName({ token, caller }: Asker): string | undefined {
-  if (token === undefined || caller === undefined || caller.shares === '') return undefined;
+  if (token === undefined || caller === undefined || isUnrestricted(caller)) return undefined;
   return caller.accessorId || (caller.refusal === undefined ? 'anonymous' : '(unknown token)');
 }
 

@@ -3,7 +3,7 @@
 // Promise: until `final`, clients that still use Consul find the services that are registered at the gateways.
 //
 // Mechanism: each round works out what Consul should have of the nodes that changed
-// (../rules/wanted-nodes.ts, node-export.ts, query-export.ts), and
+// (../rules/wanted-nodes.ts, node-reverse-replication.ts, query-reverse-replication.ts), and
 // source-entries.ts sends what differs. A registration that Consul refuses is repeated later, and blocks no other
 // (refusals.ts).
 //
@@ -24,8 +24,8 @@ import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
 import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { isFleetNode } from '../rules/own-name.ts';
 import { gatewayNode } from '../rules/wanted-nodes.ts';
-import { NodeExport } from './node-export.ts';
-import { QueryExport } from './query-export.ts';
+import { NodeReverseReplication } from './node-reverse-replication.ts';
+import { QueryReverseReplication } from './query-reverse-replication.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import { describeAnswer, SourceEntries } from './source-entries.ts';
 import { Task } from '../../../src/kernel/task.ts';
@@ -90,8 +90,8 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   readonly #options: ExportOptions;
   readonly #stops: (() => void)[] = [];
   readonly #entries: SourceEntries;
-  readonly #queries: QueryExport;
-  readonly #nodes: NodeExport;
+  readonly #queries: QueryReverseReplication;
+  readonly #nodes: NodeReverseReplication;
   /** Nothing but light agents and external nodes has changed since the last round, so the next one needs no list of Consul's nodes. */
   #onlyNodes = false;
   readonly #task: Task;
@@ -128,8 +128,8 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     this.#options = options;
     this.#task = new Task(context.gateway.clock, { round: () => this.#roundIfDue(), retryMs });
     this.#entries = new SourceEntries(context, context.consul);
-    this.#queries = new QueryExport(context, this.#entries);
-    this.#nodes = new NodeExport(context, this.#entries);
+    this.#queries = new QueryReverseReplication(context, this.#entries);
+    this.#nodes = new NodeReverseReplication(context, this.#entries);
     context.gateway.metrics.gauge('catalog.exported', () => this.#entries.size);
   }
 

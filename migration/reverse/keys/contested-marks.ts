@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import type { ContestedKey } from './copy-back-store.ts';
+import type { ContestedKey } from './reverse-store.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { Consul } from '../../consul/consul.ts';
 

@@ -12,7 +12,7 @@ import {
   type SourceContent,
   type ReverseAction,
 } from '../rules/reverse-action.ts';
-import { keepContested, keepWritten, type Baseline, type Change } from './copy-back-store.ts';
+import { keepContested, keepWritten, type Baseline, type Change } from './reverse-store.ts';
 import type { ReplicatedMark } from './replicated-mark.ts';
 import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
 

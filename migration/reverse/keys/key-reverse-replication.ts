@@ -2,7 +2,7 @@
 //
 // Promise: from a cutover until `final`, Consul receives every write of the gateways, so that a rollback loses nothing.
 //
-// Mechanism: each owner queues the keys that its commits touch, and writes them in transactions (rule-copy-back.ts). After a
+// Mechanism: each owner queues the keys that its commits touch, and writes them in transactions (rule-reverse-replication.ts). After a
 // start or an overflow, a sweep compares both sides instead.
 //
 // Rules:
@@ -22,8 +22,8 @@ import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
 import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { TermKeys } from '../../consul/write/term-keys.ts';
 import { writeMark } from './contested-marks.ts';
-import { CopyBackStore, keepBaseline, type ContestedKey } from './copy-back-store.ts';
-import { RuleCopyBack, type KeyCopyBackState } from './rule-copy-back.ts';
+import { ReverseStore, keepBaseline, type ContestedKey } from './reverse-store.ts';
+import { RuleReverseReplication, type KeyReverseState } from './rule-reverse-replication.ts';
 import { ballotOf } from './source-continuity.ts';
 import type { SweepResult } from './sweep-keys.ts';
 import type { Consul } from '../../consul/consul.ts';
@@ -35,7 +35,7 @@ import { until } from '../../../src/kernel/clock.ts';
  */
 export interface KeyReverseReplication extends MigrationPart {
   /** Undefined: this gateway runs no reverse replication for the prefix. */
-  state(prefix: string): KeyCopyBackState | undefined;
+  state(prefix: string): KeyReverseState | undefined;
   /** Resolves once everything was compared and copied; to false where that takes longer than `waitMs`. */
   drained(prefix: string, waitMs: number): Promise<boolean>;
   /** As `drained`, for what was written before the call. While clients write, the queue may never be empty. */
@@ -73,12 +73,12 @@ export function openKeyReverseReplication(
   untilApplied: (rule: PhaseRule) => Promise<unknown> = () => Promise.resolve(),
 ): KeyReverseReplication {
   const { gateway, phases, settings, evidence } = context;
-  const store = new CopyBackStore(gateway, async ({ key, contested }) => {
+  const store = new ReverseStore(gateway, async ({ key, contested }) => {
     if (hasConsul(context)) await writeMark(context.consul, key, contested);
   });
-  const running = new Map<string, RuleCopyBack>();
+  const running = new Map<string, RuleReverseReplication>();
   /** The result of `ownZones` when each reverse replication started. */
-  const zonesOf = new WeakMap<RuleCopyBack, string | undefined>();
+  const zonesOf = new WeakMap<RuleReverseReplication, string | undefined>();
   /** By prefix: the ballot in which this gateway last saw the rule before its cutover. */
   const ballotsBefore = new Map<string, number>();
   const stops: (() => void)[] = [];
@@ -107,10 +107,10 @@ export function openKeyReverseReplication(
       .leaderships()
       .filter(({ groupId }) => zones.under(prefix).some(({ value }) => value.ownerId === groupId));
 
-  const open = (consul: Consul, rule: PhaseRule, zones: Zones): RuleCopyBack => {
+  const open = (consul: Consul, rule: PhaseRule, zones: Zones): RuleReverseReplication => {
     const leaderships = leadershipsUnder(zones, rule.prefix);
     const isLedSince = leaderships.length > 0 && ballotsBefore.get(rule.prefix) === ballotOf(leaderships);
-    const one = new RuleCopyBack({
+    const one = new RuleReverseReplication({
       gateway,
       rule,
       store,
@@ -207,7 +207,7 @@ export function openKeyReverseReplication(
     }
   };
 
-  const runningAt = async (prefix: string): Promise<RuleCopyBack> => {
+  const runningAt = async (prefix: string): Promise<RuleReverseReplication> => {
     const one = running.get(prefix);
     if (one === undefined) throw new Error('this gateway runs no reverse replication');
     return Promise.resolve(one);

@@ -1,4 +1,4 @@
-import { keepProgress, keepWritten, type Batch, type Change } from './copy-back-store.ts';
+import { keepProgress, keepWritten, type Batch, type Change } from './reverse-store.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { digestKv } from '../../consul/rules/digest.ts';

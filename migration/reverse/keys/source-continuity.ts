@@ -11,8 +11,8 @@ import {
   keepProgress,
   keepSource,
   type Baseline,
-  type CopyBackStore,
-} from './copy-back-store.ts';
+  type ReverseStore,
+} from './reverse-store.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import type { ConsulIdentity } from '../../consul/cluster/consul-identity.ts';
@@ -33,7 +33,7 @@ export interface SourceContinuityOptions {
   readonly rule: PhaseRule;
   readonly consul: Consul;
   readonly termKeys: TermKeys;
-  readonly store: CopyBackStore;
+  readonly store: ReverseStore;
   /** Whether a key belongs to this rule, and this gateway owns its zone. */
   readonly isOwn: (key: string) => boolean;
   /** This gateway's leaderships of the groups that own the rule's zones. */

@@ -5,7 +5,7 @@ import {
   type UncopiedKey,
   type UncopiedKeys,
 } from '../../consul/rules/uncopied-keys.ts';
-import { keepWritten, type Baseline, type Change } from './copy-back-store.ts';
+import { keepWritten, type Baseline, type Change } from './reverse-store.ts';
 import { keyPairs } from './key-pairs.ts';
 import { Unnameable, type KeyDecisions } from './key-decisions.ts';
 import { Trouble, type SourceContinuityOptions } from './source-continuity.ts';

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { readSourceAcl } from '../../../migration/acl/read-acl.ts';
-import { judgeDatacenter, judgeEdition, readSourceFit } from '../../../migration/gates/source-gates.ts';
+import { judgeDatacenter, judgeEdition, readSourceTraits } from '../../../migration/gates/source-gates.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { AclCluster, anonymousId, root } from './acl-cluster.ts';
 
@@ -95,15 +95,15 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
     ['without any permission', 'key "a" { policy = "read" }'],
   ])('another name of the datacenter is a red gate, for a migration token %s', async (_, rules) => {
     const { context } = cluster.gateway('server', { token: (await cluster.token(rules)).secret });
-    const fit = await readSourceFit({
+    const sourceTraits = await readSourceTraits({
       ...context,
       phases: Object.assign(context.phases, { source: undefined }),
     });
-    expect(judgeDatacenter(fit)).toEqual({
+    expect(judgeDatacenter(sourceTraits)).toEqual({
       state: 'red',
       detail: expect.stringContaining('-datacenter=prod'),
     });
-    expect(judgeEdition(fit).state).toBe('green');
+    expect(judgeEdition(sourceTraits).state).toBe('green');
   });
 
   describe('the gate acl-verdicts', () => {

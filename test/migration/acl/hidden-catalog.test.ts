@@ -2,7 +2,7 @@ import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/global
 import { judgeCatalogPermissions, readUnreadable } from '../../../migration/gates/source-gates.ts';
 import { sourceSettings } from '../../support/live-gateway.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
-import { TailFixture, until } from '../replication/fixture.ts';
+import { ReplicationFixture, until } from '../replication/fixture.ts';
 import { AclCluster } from './acl-cluster.ts';
 
 jest.setTimeout(60_000);
@@ -10,7 +10,7 @@ jest.setTimeout(60_000);
 // Consul 1.12 and later say when they hide something, and replication reports that. For older ones a gate asks.
 describeRealConsul('entries of the catalog that the migration token never saw', () => {
   const cluster = new AclCluster();
-  let fixture: TailFixture;
+  let fixture: ReplicationFixture;
   beforeAll(async () => {
     await cluster.start({ default_policy: 'deny' }, {});
     await cluster.put('/v1/catalog/register', {
@@ -20,7 +20,7 @@ describeRealConsul('entries of the catalog that the migration token never saw', 
     });
     await cluster.put('/v1/catalog/register', { Node: 'empty', Address: '192.0.2.2' });
   });
-  afterEach(() => fixture.tail.stop());
+  afterEach(() => fixture.replication.stop());
   afterAll(() => cluster.stop());
 
   /** What keeps a gate red; undefined: nothing does. */
@@ -29,18 +29,19 @@ describeRealConsul('entries of the catalog that the migration token never saw', 
       (each) => `${each}_prefix "" { policy = "write" }`,
     );
     const { secret: token } = await cluster.token(`${all.join(' ')} acl = "write" ${rules}`);
-    fixture = new TailFixture(undefined, { source: sourceSettings(cluster.url(), { token }) });
-    fixture.tail.start();
+    fixture = new ReplicationFixture(undefined, { source: sourceSettings(cluster.url(), { token }) });
+    fixture.replication.start();
     fixture.step('catalog', '', 'mirror');
     await until(
-      () => fixture.tail.progress('catalog', '')?.backfilled === true,
-      () => fixture.tail.status(),
+      () => fixture.replication.progress('catalog', '')?.backfilled === true,
+      () => fixture.replication.status(),
     );
     const gate = judgeCatalogPermissions(
       await readUnreadable(cluster.gateway('server', { token, stored: 'deny' }).context),
     );
     return (
-      fixture.tail.progress('catalog', '')?.problem ?? (gate.state === 'green' ? undefined : gate.detail)
+      fixture.replication.progress('catalog', '')?.problem ??
+      (gate.state === 'green' ? undefined : gate.detail)
     );
   }
 

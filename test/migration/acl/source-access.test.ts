@@ -11,6 +11,7 @@ import type { SourceProxy } from '../../../migration/consul/proxy/source-proxy.t
 import type { MigrationSource, Phase, PhaseRule } from '../../../src/state/migration/phases.ts';
 import { consulOver, FakePhases, LiveGateway, ruleOf } from '../../support/live-gateway.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
+import { isUnrestricted } from '../../../compat/acl/access-control.ts';
 
 /** A source that denies: it knows no token, and answers with ACLs on. */
 const denying = {
@@ -51,7 +52,7 @@ async function resolved(
     acl: { ...defaultAclSettings, recoveryToken: 'recover' },
   });
   const resolution = await access.resolve(secret);
-  return resolution.kind === 'caller' && resolution.caller.shares === '' ? 'open' : resolution.kind;
+  return resolution.kind === 'caller' && isUnrestricted(resolution.caller) ? 'open' : resolution.kind;
 }
 
 const peer = (nodeName: string, hasSource: boolean | undefined): Peer => ({

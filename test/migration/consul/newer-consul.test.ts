@@ -14,7 +14,7 @@ import {
 } from '../../support/live-gateway.ts';
 import { NewerConsul, type NewerRules } from '../../support/newer-consul.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
-import { TailFixture, until } from '../replication/fixture.ts';
+import { ReplicationFixture, until } from '../replication/fixture.ts';
 import { ask, putByTxn, readerOf, register } from '../support.ts';
 
 // Real processes on a busy machine.
@@ -82,17 +82,18 @@ describeRealConsul('a newer Consul', () => {
     await open(strictest);
     // So few names in a leaf that it needs prefixes which the URLs refuse.
     const limits = { leafNamesMax: 1, coldPollMs: 100 };
-    const fixture = new TailFixture(undefined, { source: sourceSettings(newer.url), limits });
-    fixture.tail.start();
+    const fixture = new ReplicationFixture(undefined, { source: sourceSettings(newer.url), limits });
+    fixture.replication.start();
     fixture.step('kv', '', 'mirror');
-    const shown = (): unknown => [fixture.keys(), fixture.tail.status()];
-    const progress = (): ReturnType<typeof fixture.tail.progress> => fixture.tail.progress('kv', '');
+    const shown = (): unknown => [fixture.keys(), fixture.replication.status()];
+    const progress = (): ReturnType<typeof fixture.replication.progress> =>
+      fixture.replication.progress('kv', '');
     await until(() => progress()?.backfilled === true && Object.keys(fixture.keys()).length === 8, shown);
     await putByTxn(consul.url, { 'inv/item 2': 'changed', 'cfg:b': 'new' });
     await until(() => fixture.keys()['inv/item 2'] === 'changed' && 'cfg:b' in fixture.keys(), shown);
     await until(() => progress()?.problem === undefined, shown);
     expect(fixture.keys()).not.toHaveProperty('/x');
-    await fixture.tail.stop();
+    await fixture.replication.stop();
   });
 
   test('gets everything back after a cutover, but for keys that no request may name', async () => {

@@ -1,5 +1,5 @@
 // The Consul of unit tests: keys in memory, with Consul's indexes. The other files of this folder put an interface on it: the
-// HTTP API (api.ts, server.ts), `ConsulReader` (reader.ts) and `TailReader` (tail-reader.ts).
+// HTTP API (api.ts, server.ts), `ConsulReader` (reader.ts) and `ReplicationReader` (replication-reader.ts).
 //
 // It shares no code with a gateway, and its fields are public. So a test can create states that the simulator's `SimSource`
 // cannot reach: an entry that vanishes without a tombstone, other bytes under the same index, or an index that falls.

@@ -43,14 +43,14 @@ describe('a pause of copying', () => {
     }) as Partial<GatewayPort> as GatewayPort;
   /** Starts the process of a gateway, with the state that it had. */
   const start = (name: string, state = new LiveGateway()): Member => {
-    const tail = {
+    const replication = {
       pause: (reason: string) => {
         member.reason = reason;
         onPaused(name);
       },
       resume: () => void (member.reason = null),
     };
-    const member: Member = { state, reason: null, pause: new CopyingPause(portOf(name, state), tail) };
+    const member: Member = { state, reason: null, pause: new CopyingPause(portOf(name, state), replication) };
     members.set(name, member);
     member.pause.start();
     return member;

@@ -8,14 +8,17 @@ test.each([
   ['short requests', { maxMs: 3, sumMs: 20 }, 0],
   ['one long request', { maxMs: 25_000, sumMs: 25_020 }, 1],
   ['many long requests', { maxMs: 25_000, sumMs: 2_000_000 }, 50],
-])('of 50 watches that a cutover has abandoned, only those count that fit %s at Consul', (_, took, most) => {
-  let nowMs = 100_000;
-  const sent = new SentReads(() => nowMs);
-  for (let n = 0; n < 50; n++) sent.begin('GET', `${endpoint}s${n}`, 300_000);
-  nowMs += 30_000;
-  sent.begin('GET', `${endpoint}answered`, 30_000)?.();
-  expect(sent.between(10_000, 0, { [endpoint]: took })).toEqual({ [endpoint]: most + 1 });
-});
+])(
+  'of 50 watches that a cutover has abandoned, only those count that sourceTraits %s at Consul',
+  (_, took, most) => {
+    let nowMs = 100_000;
+    const sent = new SentReads(() => nowMs);
+    for (let n = 0; n < 50; n++) sent.begin('GET', `${endpoint}s${n}`, 300_000);
+    nowMs += 30_000;
+    sent.begin('GET', `${endpoint}answered`, 30_000)?.();
+    expect(sent.between(10_000, 0, { [endpoint]: took })).toEqual({ [endpoint]: most + 1 });
+  },
+);
 
 const dns = ['consul.dns.domain_query', 'consul.dns.ptr_query'];
 

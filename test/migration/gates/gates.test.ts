@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { gatesOf } from '../../../migration/gates/gates.ts';
 import type { GateFacts } from '../../../migration/gates/facts.ts';
-import type { TailProgress } from '../../../migration/ports/parts.ts';
+import type { ReplicationProgress } from '../../../migration/ports/parts.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 
-const tail: TailProgress = {
+const progress: ReplicationProgress = {
   backfilled: true,
   items: 10,
   bytes: 100,
@@ -29,11 +29,11 @@ const allGreen: GateFacts = {
     { name: 'g2', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
   ],
   access: { acl: 'deny', policiesReadable: true },
-  fit: { ownDatacenter: 'dc1', datacenter: 'dc1', enterprise: undefined },
+  sourceTraits: { ownDatacenter: 'dc1', datacenter: 'dc1', enterprise: undefined },
   verdicts: { kind: 'no-acls' },
   missingRights: [],
   sourceProblem: undefined,
-  tail,
+  progress,
   paused: undefined,
   lagMsMax: 1000,
   settings: { missing: [], unchecked: [], isPending: false, lostDefaultToken: false },
@@ -81,13 +81,13 @@ describe('the gates of a cutover', () => {
       { access: { acl: 'allow', policiesReadable: false } },
     ],
     ["the source's ACLs are not known", 'access-control', { access: undefined }],
-    ['not everything is copied', 'mirror-complete', { tail: { ...tail, backfilled: false } }],
-    ['copying is too far behind', 'mirror-lag', { tail: { ...tail, lagMs: 5000 } }],
-    ['the lag is not known', 'mirror-lag', { tail: { ...tail, lagMs: Infinity } }],
+    ['not everything is copied', 'mirror-complete', { progress: { ...progress, backfilled: false } }],
+    ['copying is too far behind', 'mirror-lag', { progress: { ...progress, lagMs: 5000 } }],
+    ['the lag is not known', 'mirror-lag', { progress: { ...progress, lagMs: Infinity } }],
     [
       'the mass-delete breaker waits for an answer',
       'mass-delete-breaker',
-      { tail: { ...tail, breaker: '900 deletes?' } },
+      { progress: { ...progress, breaker: '900 deletes?' } },
     ],
     ['copying is paused', 'copying-runs', { paused: 'lunch' }],
     ['keys wait for repair', 'repair-queue-empty', { repairs: { keys: 1, oldestMs: 10 } }],
@@ -113,7 +113,7 @@ describe('the gates of a cutover', () => {
 
 describe('the gates about Consul itself', () => {
   const wrong = {
-    fit: { ownDatacenter: 'dc1', datacenter: 'prod', enterprise: 'a namespace' },
+    sourceTraits: { ownDatacenter: 'dc1', datacenter: 'prod', enterprise: 'a namespace' },
     verdicts: { kind: 'unknown', why: 'no route' },
   } as const;
   const strict = (from: Phase, to: Phase): readonly string[] =>

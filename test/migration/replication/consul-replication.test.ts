@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ConnectionError } from '../../../migration/consul/http/connection.ts';
 import { gatewayKey } from '../../../migration/consul/rules/gateway-keys.ts';
-import type { FakeTailReader } from '../fake-consul/tail-reader.ts';
+import type { FakeReplicationReader } from '../fake-consul/replication-reader.ts';
 import { Disk, until } from './fixture.ts';
 import { Mirrored } from './mirrored.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -10,7 +10,7 @@ jest.setTimeout(60_000);
 
 const hourMs = 3_600_000;
 let all: Mirrored;
-let source: FakeTailReader;
+let source: FakeReplicationReader;
 let start: Mirrored['start'];
 let mirrored: Mirrored['mirrored'];
 let caughtUp: Mirrored['caughtUp'];
@@ -21,30 +21,30 @@ beforeEach(() => {
 });
 afterEach(() => all.stop());
 
-describe('the tail', () => {
+describe('the replication', () => {
   test('deletes nothing while the source is in trouble, names the trouble, and goes on after it', async () => {
     const fixture = await mirrored({ a: '1' }, { limits: { sourceLatencyMsMax: hourMs } });
     source.failing = 'fake: 500 No cluster leader';
     source.wake();
-    await until(() => fixture.tail.progress('kv', '')?.problem === 'Consul has no leader');
-    expect(fixture.tail.progress('kv', '')?.throttledBy).toEqual([]);
-    expect(fixture.tail.progress('kv', '')?.lagMs).toBeGreaterThan(0);
+    await until(() => fixture.replication.progress('kv', '')?.problem === 'Consul has no leader');
+    expect(fixture.replication.progress('kv', '')?.throttledBy).toEqual([]);
+    expect(fixture.replication.progress('kv', '')?.lagMs).toBeGreaterThan(0);
     source.failing = undefined;
     source.set('a', '2');
     await caughtUp(fixture);
-    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+    await until(() => fixture.replication.progress('kv', '')?.problem === undefined);
   });
 
   test('waits while an operator pauses it', async () => {
     const fixture = await mirrored({ a: '1' });
     await until(() => source.waiting > 0);
-    fixture.tail.pause('lunch');
+    fixture.replication.pause('lunch');
     const { lists } = source;
     source.set('a', '2');
     await until(() => source.lists > lists);
-    await until(() => fixture.tail.progress('kv', '')?.throttledBy.includes('paused: lunch') === true);
+    await until(() => fixture.replication.progress('kv', '')?.throttledBy.includes('paused: lunch') === true);
     expect(fixture.keys()).toEqual({ a: '1' });
-    fixture.tail.resume();
+    fixture.replication.resume();
     await caughtUp(fixture);
   });
 
@@ -53,8 +53,9 @@ describe('the tail', () => {
     fixture.unacknowledged = { messages: 3, bytes: 3_000_000 };
     source.set('a', '2');
     const isNamed = (): boolean =>
-      fixture.tail.progress('kv', '')?.throttledBy.some((reason) => reason.startsWith('gossip backlog')) ===
-      true;
+      fixture.replication
+        .progress('kv', '')
+        ?.throttledBy.some((reason) => reason.startsWith('gossip backlog')) === true;
     await until(isNamed);
     expect(fixture.keys()).toEqual({ a: '1' });
     fixture.unacknowledged = { messages: 0, bytes: 0 };
@@ -81,17 +82,18 @@ describe('the tail', () => {
       return get(key, ask);
     });
     await until(() => fixture.keys()['a'] === '2');
-    expect(fixture.tail.progress('kv', '')?.throttledBy).toContain('Consul responds slowly');
+    expect(fixture.replication.progress('kv', '')?.throttledBy).toContain('Consul responds slowly');
     source.set('a', '3');
     await until(
-      () => fixture.keys()['a'] === '3' && (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs,
+      () =>
+        fixture.keys()['a'] === '3' && (fixture.replication.progress('kv', '')?.lagMs ?? Infinity) < hourMs,
     );
   });
 
   test('stops where a gateway is no longer the copier, and starts at the new one', async () => {
     const fixture = await mirrored({ a: '1' });
     fixture.setRunner(false);
-    await until(() => !(fixture.tail.status() as { running: boolean }).running);
+    await until(() => !(fixture.replication.status() as { running: boolean }).running);
     source.set('a', '2');
     expect(fixture.keys()).toEqual({ a: '1' });
     fixture.setRunner(true);
@@ -99,7 +101,7 @@ describe('the tail', () => {
   });
 });
 
-describe('a tail that is killed', () => {
+describe('a replication that is killed', () => {
   test('goes on from the last commit, with exact counts', async () => {
     const keys = Array.from({ length: 500 }, (_, at) => `app/${String(at % 10)}/${String(at)}`);
     for (const key of keys) source.set(key, 'v');
@@ -116,7 +118,7 @@ describe('a tail that is killed', () => {
         if (fixture.commands.length >= stopAfter) throw new Error('killed');
       };
       await until(() => fixture.commands.length >= stopAfter);
-      await fixture.tail.stop();
+      await fixture.replication.stop();
     }
     expect(lives).toBeGreaterThan(10);
     const last = start({ disk, limits });
@@ -130,7 +132,7 @@ describe('a tail that is killed', () => {
     const cursor = (): string =>
       Buffer.from(disk.state.store.get(Kind.sharedValue, 'tail/')?.value ?? []).toString();
     await until(() => cursor() !== '' && !cursor().includes('true,0,'));
-    await before.tail.stop();
+    await before.replication.stop();
     source.set('b', '4');
     const listed = new Set<string>();
     source.beforeList = (prefix) => listed.add(prefix);
@@ -140,7 +142,7 @@ describe('a tail that is killed', () => {
 
   test('is continued by another gateway, which reads everything once and counts only its own writes', async () => {
     const before = await mirrored({ 'app/a': '1', 'app/b': '2', 'app/c': '3', d: '4' });
-    await before.tail.stop();
+    await before.replication.stop();
     const next = start();
     // The keys are replicated. The cursor and its counts stay with their gateway.
     next.setRunner(false);
@@ -162,7 +164,7 @@ describe('a tail that is killed', () => {
   test('finds out which keys were deleted meanwhile, also after Consul forgot the tombstones', async () => {
     const disk = new Disk();
     const fixture = await mirrored({ 'app/a': '1', 'app/b': '2', c: '3' }, { disk });
-    await fixture.tail.stop();
+    await fixture.replication.stop();
     source.delete('app/b');
     source.reap();
     const next = start({ disk, limits: {} });
@@ -172,19 +174,19 @@ describe('a tail that is killed', () => {
   });
 });
 
-describe('the state of the tail', () => {
+describe('the state of the replication', () => {
   test('has an index of the source up to which everything was compared', async () => {
     const fixture = await mirrored({ a: '1' }, { limits: { waitMs: 30 } });
     source.set('a', '2');
     const { index } = source;
-    await until(() => (fixture.tail.progress('kv', '')?.verifiedThroughIndex ?? 0) >= index);
-    const found = await fixture.tail.compareNow('kv', '', { waitMs: 30_000 });
+    await until(() => (fixture.replication.progress('kv', '')?.verifiedThroughIndex ?? 0) >= index);
+    const found = await fixture.replication.compareNow('kv', '', { waitMs: 30_000 });
     expect(found).toEqual({ entries: 1, changed: 0, isWhole: true });
   });
 
   test('counts the time in which a change is being read as lag', async () => {
     const fixture = await mirrored({ a: '1' });
-    const lagMs = (): number => fixture.tail.progress('kv', '')?.lagMs ?? Number.NaN;
+    const lagMs = (): number => fixture.replication.progress('kv', '')?.lagMs ?? Number.NaN;
     const { list } = source;
     const waiting: (() => void)[] = [];
     const slow = jest.spyOn(source, 'list').mockImplementation(async (...ask) => {
@@ -209,36 +211,36 @@ describe('the state of the tail', () => {
       { a: '1', b: '2', c: '3' },
       { limits: { leafNamesMax: 1, waitMs: 10 * hourMs } },
     );
-    await fixture.tail.compareNow('kv', '', { waitMs: 30_000 });
-    await until(() => fixture.tail.progress('kv', '')?.auditAgeMs !== undefined);
+    await fixture.replication.compareNow('kv', '', { waitMs: 30_000 });
+    await until(() => fixture.replication.progress('kv', '')?.auditAgeMs !== undefined);
     const { lists, index, gets } = source;
     await until(() => source.gets > gets + 3);
     const { probes } = source;
     fixture.skippedMs = hourMs;
-    await until(() => (fixture.tail.progress('kv', '')?.lagMs ?? Infinity) < hourMs);
+    await until(() => (fixture.replication.progress('kv', '')?.lagMs ?? Infinity) < hourMs);
     expect(source).toMatchObject({ lists, probes, index });
   });
 
   test('names a problem while the token may read no key', async () => {
     const fixture = await mirrored({});
     source.hidden = () => true;
-    await until(() => fixture.tail.progress('kv', '')?.problem !== undefined);
-    expect(fixture.tail.progress('kv', '')?.problem).toContain('permission to read');
+    await until(() => fixture.replication.progress('kv', '')?.problem !== undefined);
+    expect(fixture.replication.progress('kv', '')?.problem).toContain('permission to read');
     source.hidden = () => false;
-    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+    await until(() => fixture.replication.progress('kv', '')?.problem === undefined);
   });
 
   test('has no lag before this process has compared every leaf', async () => {
     const disk = new Disk();
     const before = await mirrored({ a: '1' }, { disk });
-    await before.tail.stop();
+    await before.replication.stop();
     source.beforeList = () => {
       throw new ConnectionError('refused', 'not yet');
     };
     const next = start({ disk });
-    await until(() => next.tail.progress('kv', '')?.problem === 'not yet');
-    expect(next.tail.progress('kv', '')).toMatchObject({ lagMs: Infinity });
+    await until(() => next.replication.progress('kv', '')?.problem === 'not yet');
+    expect(next.replication.progress('kv', '')).toMatchObject({ lagMs: Infinity });
     source.beforeList = () => undefined;
-    await until(() => Number.isFinite(next.tail.progress('kv', '')?.lagMs));
+    await until(() => Number.isFinite(next.replication.progress('kv', '')?.lagMs));
   });
 });

@@ -6,8 +6,8 @@ import {
   openConsulReplication,
   type ConsulReplication,
 } from '../../../migration/replication/consul-replication.ts';
-import type { TailLimits } from '../../../migration/replication/limits.ts';
-import type { TailReader } from '../../../migration/replication/reader/tail-reader.ts';
+import type { ReplicationLimits } from '../../../migration/replication/limits.ts';
+import type { ReplicationReader } from '../../../migration/replication/reader/replication-reader.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -21,7 +21,7 @@ import { systemClock } from '../../../src/io/host/clock.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { noEvidence } from '../../support/idle-ports.ts';
 
-export const fastLimits: Partial<TailLimits> = {
+export const fastLimits: Partial<ReplicationLimits> = {
   restMs: 1,
   doubtMs: 30,
   tickMs: 10,
@@ -34,13 +34,13 @@ export class Disk {
   readonly state = new StateFixture();
 }
 
-/** A gateway in memory with one tail. */
-export class TailFixture {
+/** A gateway in memory with one replication. */
+export class ReplicationFixture {
   readonly state: StateFixture;
   readonly phases: ReplicaPhases;
   readonly marks: string[] = [];
   readonly commands: Command[] = [];
-  readonly tail: ConsulReplication;
+  readonly replication: ConsulReplication;
   members: GatewayMember[] = [{ nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true }];
   isRunner = true;
   /** Whether a dual write of the key is under way. */
@@ -55,10 +55,10 @@ export class TailFixture {
   readonly #runnerListeners = new Set<() => void>();
 
   constructor(
-    reader: TailReader | undefined,
+    reader: ReplicationReader | undefined,
     options: {
       readonly disk?: Disk;
-      readonly limits?: Partial<TailLimits>;
+      readonly limits?: Partial<ReplicationLimits>;
       readonly source?: SourceSettings;
     } = {},
   ) {
@@ -103,7 +103,7 @@ export class TailFixture {
           this.#runnerListeners.add(listener);
           return () => this.#runnerListeners.delete(listener);
         },
-      } as PartContext['copier'] & { isHereOf: TailFixture },
+      } as PartContext['copier'] & { isHereOf: ReplicationFixture },
       callerOf: () => unrestricted,
       openGateways: { names: () => [], onChange: () => () => {} },
       evidence: {
@@ -111,7 +111,7 @@ export class TailFixture {
         mark: (what, detail) => this.marks.push(`${what}: ${detail}`),
       },
     };
-    this.tail = openConsulReplication(context as ConsulContext, {
+    this.replication = openConsulReplication(context as ConsulContext, {
       isOpen: (key) => this.isOpen(key),
       limits: { ...fastLimits, ...options.limits },
       ...(reader === undefined ? {} : { reader }),
@@ -155,7 +155,9 @@ export class TailFixture {
   }
 
   get counts(): { copied: number; deleted: number } {
-    const { rules } = this.tail.status() as { rules: { counts: { copied: number; deleted: number } }[] };
+    const { rules } = this.replication.status() as {
+      rules: { counts: { copied: number; deleted: number } }[];
+    };
     return rules[0]?.counts ?? { copied: -1, deleted: -1 };
   }
 

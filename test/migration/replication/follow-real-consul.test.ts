@@ -10,7 +10,7 @@ import { mirrorName } from '../../../src/state/migration/mirror.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
-import { TailFixture, until } from './fixture.ts';
+import { ReplicationFixture, until } from './fixture.ts';
 
 interface Entry {
   readonly ID: string;
@@ -25,7 +25,7 @@ describeRealConsul(
     const data = new LargeData(0.05);
     let consul: ReferenceFleet;
     let api: FleetClient;
-    let fixture: TailFixture;
+    let fixture: ReplicationFixture;
 
     beforeAll(async () => {
       const serverConfig = {
@@ -37,11 +37,11 @@ describeRealConsul(
       ({ api } = must(consul.servers[0]));
       await data.fill(api);
     }, 300_000);
-    afterEach(() => fixture.tail.stop());
+    afterEach(() => fixture.replication.stop());
     afterAll(() => consul?.close());
 
     async function follow(scheme: 'http' | 'https', servers = consul.servers): Promise<void> {
-      fixture = new TailFixture(undefined, {
+      fixture = new ReplicationFixture(undefined, {
         // Neither a timeout nor a comparison of everything helps, and there are more leaves than Consul allows connections.
         limits: { tickMs: 100, restMs: 20, waitMs: 500_000, identityMs: 500_000, branchBytesMax: 16_000 },
         source: {
@@ -55,12 +55,15 @@ describeRealConsul(
           timeoutMs: 30_000,
         },
       });
-      fixture.tail.start();
+      fixture.replication.start();
       for (const kind of ['kv', 'catalog'] as const) fixture.step(kind, '', 'mirror');
       await until(() => progress().every((each) => each?.backfilled), progress);
     }
 
-    const progress = () => [fixture.tail.progress('kv', ''), fixture.tail.progress('catalog', '')];
+    const progress = () => [
+      fixture.replication.progress('kv', ''),
+      fixture.replication.progress('catalog', ''),
+    ];
 
     /** Every entry with Consul's index. */
     function here(): readonly string[] {

@@ -1,22 +1,25 @@
-import { FakeTailReader } from '../fake-consul/tail-reader.ts';
-import { TailFixture, until } from './fixture.ts';
+import { FakeReplicationReader } from '../fake-consul/replication-reader.ts';
+import { ReplicationFixture, until } from './fixture.ts';
 
-type Options = ConstructorParameters<typeof TailFixture>[1];
+type Options = ConstructorParameters<typeof ReplicationFixture>[1];
 
 /** Tails of one source in memory, which are stopped together. */
 export class Mirrored {
-  source = new FakeTailReader();
-  readonly #running: TailFixture[] = [];
+  source = new FakeReplicationReader();
+  readonly #running: ReplicationFixture[] = [];
 
-  readonly start = (options: Options = {}): TailFixture => {
-    const fixture = new TailFixture(this.source, options);
+  readonly start = (options: Options = {}): ReplicationFixture => {
+    const fixture = new ReplicationFixture(this.source, options);
     this.#running.push(fixture);
-    fixture.tail.start();
+    fixture.replication.start();
     return fixture;
   };
 
-  /** A tail of all keys, caught up. */
-  readonly mirrored = async (keys: Record<string, string>, options: Options = {}): Promise<TailFixture> => {
+  /** A replication of all keys, caught up. */
+  readonly mirrored = async (
+    keys: Record<string, string>,
+    options: Options = {},
+  ): Promise<ReplicationFixture> => {
     for (const [key, value] of Object.entries(keys)) this.source.set(key, value);
     const fixture = this.start(options);
     fixture.step('kv', '', 'mirror');
@@ -24,7 +27,7 @@ export class Mirrored {
     return fixture;
   };
 
-  readonly caughtUp = async (fixture: TailFixture): Promise<void> => {
+  readonly caughtUp = async (fixture: ReplicationFixture): Promise<void> => {
     const wanted = (): Record<string, string> =>
       Object.fromEntries(
         [...this.source.entries.values()]
@@ -33,12 +36,12 @@ export class Mirrored {
           .toSorted(),
       );
     const isSame = (): boolean =>
-      fixture.tail.progress('kv', '')?.backfilled === true &&
+      fixture.replication.progress('kv', '')?.backfilled === true &&
       JSON.stringify(fixture.keys()) === JSON.stringify(wanted());
-    await until(isSame, () => ({ status: fixture.tail.status(), here: fixture.keys() }));
+    await until(isSame, () => ({ status: fixture.replication.status(), here: fixture.keys() }));
   };
 
   async stop(): Promise<void> {
-    await Promise.all(this.#running.splice(0).map((fixture) => fixture.tail.stop()));
+    await Promise.all(this.#running.splice(0).map((fixture) => fixture.replication.stop()));
   }
 }

@@ -1,4 +1,4 @@
-import { unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
+import { isUnrestricted, unrestricted, type Caller } from '../../../../compat/acl/access-control.ts';
 import type { NodeNames } from '../../../consul/rules/gateway-names.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
@@ -127,7 +127,7 @@ export class BothSides {
   ): Promise<AnswerComparison> {
     if (verdict.kind !== 'differs') return verdict;
     const kinds = new Set([...verdict.entries.values()].map(({ kind }) => kind));
-    const mayHideHere = kinds.has('missing') && caller.shares !== '';
+    const mayHideHere = kinds.has('missing') && !isUnrestricted(caller);
     const mayHideThere = kinds.has('extra') && question.token !== this.#options.consul.token;
     if (!mayHideHere && !mayHideThere) return verdict;
     const here = mayHideHere ? await this.#allHere(question) : undefined;

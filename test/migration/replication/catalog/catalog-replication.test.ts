@@ -3,17 +3,17 @@ import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { CatalogCopier } from '../../../../migration/replication/catalog/catalog-copier.ts';
 import { recordOf } from '../../../../migration/replication/catalog/catalog-entries.ts';
 import { must } from '../../../../src/kernel/assert.ts';
-import type { TailLimits } from '../../../../migration/replication/limits.ts';
+import type { ReplicationLimits } from '../../../../migration/replication/limits.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorName } from '../../../../src/state/migration/mirror.ts';
-import { FakeTailReader } from '../../fake-consul/tail-reader.ts';
-import { TailFixture, until } from '../fixture.ts';
+import { FakeReplicationReader } from '../../fake-consul/replication-reader.ts';
+import { ReplicationFixture, until } from '../fixture.ts';
 import { withShortSlices } from '../../../support/counting-scheduler.ts';
 
 jest.setTimeout(60_000);
 
-const source = { current: new FakeTailReader() };
-let fixture: TailFixture;
+const source = { current: new FakeReplicationReader() };
+let fixture: ReplicationFixture;
 
 function register(
   node: string,
@@ -61,28 +61,28 @@ function names(kind: typeof Kind.node | typeof Kind.service | typeof Kind.check)
     .map(mirrorName);
 }
 
-async function mirrored(limits: Partial<TailLimits> = {}): Promise<void> {
-  fixture = new TailFixture(source.current, { limits });
+async function mirrored(limits: Partial<ReplicationLimits> = {}): Promise<void> {
+  fixture = new ReplicationFixture(source.current, { limits });
   fixture.members = [
     { nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true },
     { nodeId: 'other', nodeName: 'Gateway-2', region: '', alive: false },
   ];
-  fixture.tail.start();
+  fixture.replication.start();
   const outcome = fixture.step('catalog', '', 'mirror');
   if (outcome.kind !== 'migration') throw new Error(JSON.stringify(outcome));
   await until(
-    () => fixture.tail.progress('catalog', '')?.backfilled === true,
-    () => fixture.tail.status(),
+    () => fixture.replication.progress('catalog', '')?.backfilled === true,
+    () => fixture.replication.status(),
     Infinity,
   );
 }
 
 afterEach(async () => {
-  await fixture.tail.stop();
-  source.current = new FakeTailReader();
+  await fixture.replication.stop();
+  source.current = new FakeReplicationReader();
 });
 
-describe('the tail of the catalog', () => {
+describe('the replication of the catalog', () => {
   test('copies nodes, services and checks, and then each change', async () => {
     register('web-1', 'web', 80);
     await mirrored();
@@ -94,7 +94,7 @@ describe('the tail of the catalog', () => {
     register('web-2', 'web', 80);
     await until(
       () => names(Kind.service).includes('web-2/web'),
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     drop('web-1', 'web');
     source.current.touchCatalog();
@@ -150,7 +150,7 @@ describe('the tail of the catalog', () => {
     });
     fake.touchCatalog();
     await until(() => reads >= 2);
-    await fixture.tail.compareNow('catalog', '', { waitMs: 2000 });
+    await fixture.replication.compareNow('catalog', '', { waitMs: 2000 });
     expect(names(Kind.service)).toEqual(['web-1/web', 'web-2/web']);
   });
 
@@ -163,7 +163,7 @@ describe('the tail of the catalog', () => {
     register('web-1', 'web', 81);
     await until(() => fixture.commands.filter(({ kind }) => kind === 'mirror-apply').length > 2);
     expect(names(Kind.node)).toEqual(['web-1', 'web-2']);
-    const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
+    const problem = (): string | undefined => fixture.replication.progress('catalog', '')?.problem;
     // Its node, its service and its check.
     await until(() => problem()?.startsWith('3 entries of the catalog') === true, problem);
     register('web-2', 'web', 80);
@@ -183,7 +183,7 @@ describe('the tail of the catalog', () => {
     };
     drop('web-2', 'web');
     source.current.touchCatalog();
-    const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
+    const problem = (): string | undefined => fixture.replication.progress('catalog', '')?.problem;
     await until(() => problem()?.startsWith('1 entry of the catalog') === true, problem);
     expect(names(Kind.service)).toContain('web-2/web');
   });
@@ -191,12 +191,12 @@ describe('the tail of the catalog', () => {
   test('deletes many stopped instances without reading their nodes', async () => {
     for (let at = 0; at < 60; at += 1) register(`web-${String(at)}`, 'web', 80);
     await mirrored();
-    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    await fixture.replication.compareNow('catalog', '', { waitMs: 20_000 });
     const node = jest.spyOn(source.current, 'node');
     for (let at = 0; at < 50; at += 1) drop(`web-${String(at)}`, 'web');
     source.current.touchCatalog();
     await until(() => names(Kind.service).length === 10);
-    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    await fixture.replication.compareNow('catalog', '', { waitMs: 20_000 });
     expect(node).not.toHaveBeenCalled();
   });
 
@@ -204,7 +204,7 @@ describe('the tail of the catalog', () => {
     const fake = source.current;
     for (let at = 0; at < 20; at += 1) register(`web-${String(at)}`, 'web', 80);
     await mirrored();
-    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    await fixture.replication.compareNow('catalog', '', { waitMs: 20_000 });
     const read = fake.service;
     jest.spyOn(fake, 'service').mockImplementationOnce(async (...asked) => {
       const list = await read(...asked);
@@ -220,7 +220,7 @@ describe('the tail of the catalog', () => {
     const resolve = jest.spyOn(CatalogCopier.prototype, 'resolve');
     register('web-0', 'web', 81);
     await until(() => names(Kind.service).length === 30);
-    await fixture.tail.compareNow('catalog', '', { waitMs: 20_000 });
+    await fixture.replication.compareNow('catalog', '', { waitMs: 20_000 });
     const doubts = resolve.mock.calls.flatMap(([each]) => each);
     expect(doubts.filter((name) => name.startsWith('service '))).toEqual([]);
     resolve.mockRestore();
@@ -233,10 +233,10 @@ describe('the tail of the catalog', () => {
     source.current.touchCatalog();
     await until(
       () => names(Kind.node).length === 10,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     expect(names(Kind.service)).toHaveLength(10);
-    expect(fixture.tail.answerBreaker('', true)).toBe(false);
+    expect(fixture.replication.answerBreaker('', true)).toBe(false);
   });
 
   test('deletes nothing when another cluster with higher indexes takes over between two checks of its identity', async () => {
@@ -246,10 +246,12 @@ describe('the tail of the catalog', () => {
     for (const name of ['web-1', 'web-2']) drop(name);
     source.current.touchCatalog();
     await until(
-      () => fixture.tail.progress('catalog', '')?.problem === 'other-cluster' || names(Kind.node).length < 2,
+      () =>
+        fixture.replication.progress('catalog', '')?.problem === 'other-cluster' ||
+        names(Kind.node).length < 2,
     );
     expect(names(Kind.service)).toEqual(['web-1/web', 'web-2/web']);
-    fixture.tail.acceptOtherCluster();
+    fixture.replication.acceptOtherCluster();
     await until(() => names(Kind.node).length === 0);
   });
 });

@@ -4,21 +4,21 @@ import { mirrorName } from '../../../../src/state/migration/mirror.ts';
 import { sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { deregister, register } from '../../support.ts';
-import { TailFixture, until } from '../fixture.ts';
+import { ReplicationFixture, until } from '../fixture.ts';
 
 // A real process on a busy machine.
 jest.setTimeout(60_000);
 
-describeRealConsul('the tail of the catalog of a Consul that does not say what it hides', () => {
+describeRealConsul('the replication of the catalog of a Consul that does not say what it hides', () => {
   let consul: RealConsul;
-  let fixture: TailFixture;
+  let fixture: ReplicationFixture;
 
   beforeAll(async () => {
     const root = '11111111-aaaa-bbbb-cccc-222222222222';
     const acl = { enabled: true, default_policy: 'deny', tokens: { master: root, default: root } };
     consul = await startRealConsul({ config: { acl } });
   });
-  afterEach(() => fixture.tail.stop());
+  afterEach(() => fixture.replication.stop());
   afterAll(() => consul.stop());
 
   /** With all rights, since requests without a token have those of the agent's default token. */
@@ -36,20 +36,20 @@ describeRealConsul('the tail of the catalog of a Consul that does not say what i
     const { SecretID: token } = await order<{ SecretID: string }>('/v1/acl/token', { Policies: [{ ID }] });
     for (const Service of ['gone', 'hidden', 'stays'])
       await register(consul.url, { Node: 'host', Address: '192.0.2.1', Service: { Service } });
-    fixture = new TailFixture(undefined, { source: sourceSettings(consul.url, { token }) });
-    fixture.tail.start();
+    fixture = new ReplicationFixture(undefined, { source: sourceSettings(consul.url, { token }) });
+    fixture.replication.start();
     fixture.step('catalog', '', 'mirror');
     const services = (): string =>
       [...fixture.state.store.range(Kind.service, '', undefined)]
         .filter(({ value }) => value !== null)
         .map(mirrorName)
         .join();
-    const shown = (): unknown => [services(), fixture.tail.status()];
+    const shown = (): unknown => [services(), fixture.replication.status()];
     await until(() => services() === 'host/gone,host/hidden,host/stays', shown);
 
     await deregister(consul.url, { Node: 'host', ServiceID: 'gone' });
     await until(() => services() === 'host/hidden,host/stays', shown);
-    const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
+    const problem = (): string | undefined => fixture.replication.progress('catalog', '')?.problem;
     await until(() => problem() === undefined, shown);
 
     await order(`/v1/acl/policy/${ID}`, { ...rules('service "hidden" { policy = "deny" }'), ID });

@@ -1,14 +1,14 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { JsonObject } from '../../../../compat/wire/go-json.ts';
 import { allPreparedQueries, preparedQueryValue } from '../../../../src/state/catalog/prepared-queries.ts';
-import { FakeTailReader } from '../../fake-consul/tail-reader.ts';
-import { TailFixture, until } from '../fixture.ts';
+import { FakeReplicationReader } from '../../fake-consul/replication-reader.ts';
+import { ReplicationFixture, until } from '../fixture.ts';
 
 jest.setTimeout(60_000);
 
 const ids = ['aaaaaaaa-0000-0000-0000-000000000001', 'aaaaaaaa-0000-0000-0000-000000000002'] as const;
-let source: FakeTailReader;
-let fixture: TailFixture;
+let source: FakeReplicationReader;
+let fixture: ReplicationFixture;
 
 function put(id: string, name: string, service: string, more: JsonObject = {}): void {
   source.catalogIndex += 1;
@@ -36,16 +36,16 @@ function stored(): readonly string[] {
   });
 }
 
-const problem = (): string | undefined => fixture.tail.progress('catalog', '')?.problem;
-const shown = (): unknown => [stored(), problem(), fixture.tail.status()];
+const problem = (): string | undefined => fixture.replication.progress('catalog', '')?.problem;
+const shown = (): unknown => [stored(), problem(), fixture.replication.status()];
 
 describe('the copy of prepared queries', () => {
   beforeEach(() => {
-    source = new FakeTailReader();
-    fixture = new TailFixture(source);
-    fixture.tail.start();
+    source = new FakeReplicationReader();
+    fixture = new ReplicationFixture(source);
+    fixture.replication.start();
   });
-  afterEach(() => fixture.tail.stop());
+  afterEach(() => fixture.replication.stop());
 
   test('has all of them, and then each change', async () => {
     put(ids[0], 'web', 'web');
@@ -79,7 +79,8 @@ describe('the copy of prepared queries', () => {
     put(ids[1], '', 'db', { Session: ids[0] });
     fixture.step('catalog', '', 'mirror');
     await until(() => stored().length === 2, shown);
-    const knowsAcls = (): boolean => JSON.stringify(fixture.tail.status()).includes('"aclsEnabled":true');
+    const knowsAcls = (): boolean =>
+      JSON.stringify(fixture.replication.status()).includes('"aclsEnabled":true');
     await until(knowsAcls, shown);
     source.mayReadResource = ({ resource }) => resource !== 'acl';
     drop(ids[0]);

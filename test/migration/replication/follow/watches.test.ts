@@ -1,7 +1,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
-import type { TailDeps } from '../../../../migration/replication/deps.ts';
+import type { ReplicationDeps } from '../../../../migration/replication/deps.ts';
 import { Watches } from '../../../../migration/replication/follow/watches.ts';
-import { defaultTailLimits } from '../../../../migration/replication/limits.ts';
+import { defaultReplicationLimits } from '../../../../migration/replication/limits.ts';
 
 /** Lets three watches fail at each of these ages, five seconds apart. */
 function afterFailuresAt(...agesMs: readonly number[]): { watchesMax: number; warnings: number } {
@@ -9,9 +9,9 @@ function afterFailuresAt(...agesMs: readonly number[]): { watchesMax: number; wa
   const warn = jest.fn();
   const watches = new Watches({
     gateway: { clock: { monoMs: () => (nowMs += 5000) }, log: { warn } },
-    limits: defaultTailLimits,
+    limits: defaultReplicationLimits,
     reader: { watchesMax: Infinity },
-  } as unknown as TailDeps);
+  } as unknown as ReplicationDeps);
   for (const ageMs of agesMs) for (let i = 0; i < 3; i++) watches.failedAfter(ageMs);
   return { watchesMax: watches.max, warnings: warn.mock.calls.length };
 }

@@ -1,15 +1,15 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
-import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
-import { Disk, until, type TailFixture } from '../fixture.ts';
+import type { FakeReplicationReader } from '../../fake-consul/replication-reader.ts';
+import { Disk, until, type ReplicationFixture } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
 jest.setTimeout(120_000);
 
 const waitMs = 30_000;
 const hourMs = 3_600_000;
-/** The tail finds no change by itself. */
+/** The replication finds no change by itself. */
 const limits = { leafNamesMax: 4, waitMs: hourMs, tickMs: hourMs, doubtMs: hourMs };
 const digits = ['0', '1', '2', '3'];
 /** 16 leaves of four keys. */
@@ -17,7 +17,7 @@ const tree = digits.flatMap((a) => digits.flatMap((b) => digits.map((c) => `app/
 const values = Object.fromEntries(tree.map((key) => [key, 'first']));
 
 let all: Mirrored;
-let source: FakeTailReader;
+let source: FakeReplicationReader;
 
 function begin(): void {
   all = new Mirrored();
@@ -28,17 +28,17 @@ function begin(): void {
 beforeEach(begin);
 afterEach(() => all.stop());
 
-async function prepared(disk = new Disk()): Promise<TailFixture> {
+async function prepared(disk = new Disk()): Promise<ReplicationFixture> {
   const fixture = await all.mirrored(values, { limits, disk });
-  await fixture.tail.compareNow('kv', '', { waitMs });
+  await fixture.replication.compareNow('kv', '', { waitMs });
   return fixture;
 }
 
 /** Compares as under a hold, and expects both sides to be equal at once. Answers the prefixes that were listed. */
-async function compareStored(fixture: TailFixture): Promise<readonly string[]> {
+async function compareStored(fixture: ReplicationFixture): Promise<readonly string[]> {
   const listed = new Set<string>();
   source.beforeList = (prefix) => listed.add(prefix);
-  await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
+  await fixture.replication.compareNow('kv', '', { waitMs, isPaused: true });
   const there = [...source.entries.values()].filter(({ key }) => !key.startsWith('_gw/'));
   expect(fixture.keys()).toEqual(
     Object.fromEntries(there.map(({ key, value }) => [key, Buffer.from(value).toString()])),
@@ -47,7 +47,7 @@ async function compareStored(fixture: TailFixture): Promise<readonly string[]> {
 }
 
 /** Writes a key at the source, and deletes it. Answers how to store the write here, as a late relay does. */
-function writtenAndDeleted(key: string): (fixture: TailFixture) => void {
+function writtenAndDeleted(key: string): (fixture: ReplicationFixture) => void {
   source.set(key, 'deleted since');
   const records = [...source.entries.values()].filter((entry) => entry.key === key).map(kvRecord);
   source.delete(key);
@@ -93,10 +93,10 @@ describe('the comparison under a hold', () => {
   test('deletes a key outside of all leaves that came while another gateway copied', async () => {
     const disk = new Disk();
     const first = await prepared(disk);
-    await first.tail.stop();
+    await first.replication.stop();
     writtenAndDeleted('app/7/late')(first);
     const second = all.start({ limits, disk });
-    await until(() => second.tail.progress('kv', '') !== undefined);
+    await until(() => second.replication.progress('kv', '') !== undefined);
     expect(await compareStored(second)).toContain('app/7');
   });
 
@@ -128,7 +128,7 @@ describe('the comparison under a hold', () => {
       const fixture = await prepared();
       source.meta = meta;
       source.set('app/1/2/3', 'second');
-      await expect(fixture.tail.compareNow('kv', '', { waitMs: 200, isPaused: true })).rejects.toThrow(
+      await expect(fixture.replication.compareNow('kv', '', { waitMs: 200, isPaused: true })).rejects.toThrow(
         /without a leader|hides keys/,
       );
     },
@@ -168,13 +168,15 @@ describe('a rule above a tree that is too large for one answer', () => {
     fixture.step('kv', '', 'mirror');
     fixture.step('kv', 'app/', 'mirror');
     await all.caughtUp(fixture);
-    expect(fixture.tail.progress('kv', '')).toMatchObject({ items: own.length, problem: undefined });
+    expect(fixture.replication.progress('kv', '')).toMatchObject({ items: own.length, problem: undefined });
   });
 
   test('stops listing the tree once that has a rule of its own', async () => {
     const fixture = await all.mirrored({ ...values, b: '' }, { limits: { ...limits, tickMs: 10 } });
     fixture.step('kv', 'app/', 'mirror');
-    await until(() => fixture.tail.progress('kv', '')?.items === 1);
-    expect(fixture.tail.status()).toMatchObject({ rules: [{ prefix: '', leaves: 1 }, { prefix: 'app/' }] });
+    await until(() => fixture.replication.progress('kv', '')?.items === 1);
+    expect(fixture.replication.status()).toMatchObject({
+      rules: [{ prefix: '', leaves: 1 }, { prefix: 'app/' }],
+    });
   });
 });

@@ -3,14 +3,14 @@ import { KeyReplication } from '../../../../migration/replication/keys/key-repli
 import { Kind } from '../../../../src/state/kinds.ts';
 import { mirrorState } from '../../../../src/state/migration/mirror.ts';
 import { rehearsalPrefix } from '../../../../src/state/migration/phases.ts';
-import type { FakeTailReader } from '../../fake-consul/tail-reader.ts';
+import type { FakeReplicationReader } from '../../fake-consul/replication-reader.ts';
 import { fastLimits, until } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
 jest.setTimeout(60_000);
 
 let all: Mirrored;
-let source: FakeTailReader;
+let source: FakeReplicationReader;
 let start: Mirrored['start'];
 let mirrored: Mirrored['mirrored'];
 let caughtUp: Mirrored['caughtUp'];
@@ -21,7 +21,7 @@ beforeEach(() => {
 });
 afterEach(() => all.stop());
 
-describe('the tail of keys', () => {
+describe('the replication of keys', () => {
   test('copies all keys, and then each change', async () => {
     const fixture = await mirrored({ a: '1', 'b/c': '2', 'b/d': '3' });
     expect(fixture.keys()).toEqual({ a: '1', 'b/c': '2', 'b/d': '3' });
@@ -43,11 +43,11 @@ describe('the tail of keys', () => {
     source.set('app/in/b', '3');
     await caughtUp(fixture);
     expect(fixture.step('kv', 'app/in/', 'mirror').kind).toBe('migration');
-    await until(() => fixture.tail.progress('kv', 'app/in/')?.backfilled === true);
-    expect(fixture.tail.progress('kv', 'app/in/')?.items).toBe(1);
-    await until(() => fixture.tail.progress('kv', '')?.items === 1);
+    await until(() => fixture.replication.progress('kv', 'app/in/')?.backfilled === true);
+    expect(fixture.replication.progress('kv', 'app/in/')?.items).toBe(1);
+    await until(() => fixture.replication.progress('kv', '')?.items === 1);
     expect(fixture.step('kv', 'app/in/', 'passthrough').kind).toBe('migration');
-    await until(() => fixture.tail.progress('kv', 'app/in/') === undefined);
+    await until(() => fixture.replication.progress('kv', 'app/in/') === undefined);
     source.set('app/in/b', '4');
     source.set('app/a', '5');
     await until(() => fixture.keys()['app/a'] === '5');
@@ -71,14 +71,14 @@ describe('the tail of keys', () => {
     const fixture = await mirrored({ a: '1' });
     const starts = jest.spyOn(KeyReplication.prototype, 'start');
     expect(fixture.step('kv', rehearsalPrefix, 'mirror').kind).toBe('migration');
-    await until(() => fixture.tail.progress('kv', rehearsalPrefix)?.backfilled === true);
+    await until(() => fixture.replication.progress('kv', rehearsalPrefix)?.backfilled === true);
     expect(fixture.step('kv', rehearsalPrefix, 'passthrough').kind).toBe('migration');
     const expectStep = fixture.phases.ofKey(rehearsalPrefix)?.step ?? 0;
     fixture.run({ kind: 'migration-forget', of: 'kv', prefix: rehearsalPrefix, expectStep });
     expect(fixture.phases.ofKey(rehearsalPrefix)?.prefix).toBe('');
     source.set('a', '2');
     await caughtUp(fixture);
-    expect(starts.mock.contexts.map((tail) => (tail as KeyReplication).rule.prefix)).toEqual([
+    expect(starts.mock.contexts.map((replication) => (replication as KeyReplication).rule.prefix)).toEqual([
       rehearsalPrefix,
     ]);
     starts.mockRestore();
@@ -90,7 +90,7 @@ describe('the tail of keys', () => {
     const limits = { leafNamesMax: 40, leafBytesAim: 4000 };
     const fixture = await mirrored(keys, { limits });
     const leaves = (): number =>
-      (fixture.tail.status() as { rules: { leaves: number }[] }).rules[0]?.leaves ?? 0;
+      (fixture.replication.status() as { rules: { leaves: number }[] }).rules[0]?.leaves ?? 0;
     expect(leaves()).toBeGreaterThan(5);
     source.set('zzz', '1');
     source.set('app/5', 'above');
@@ -105,12 +105,12 @@ describe('the tail of keys', () => {
     for (let at = 0; at < 45; at += 1) keys[`app/${String(at % 3)}/k${String(at)}`] = 'v';
     const fixture = await mirrored(keys, { limits: { leafNamesMax: 28 } });
     const leaves = (): number =>
-      (fixture.tail.status() as { rules: { leaves: number }[] }).rules[0]?.leaves ?? 0;
+      (fixture.replication.status() as { rules: { leaves: number }[] }).rules[0]?.leaves ?? 0;
     expect(leaves()).toBeGreaterThan(1);
     source.delete(...Object.keys(keys).slice(0, 40));
     await until(
       () => leaves() === 1,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     source.set('zzz', '1');
     await caughtUp(fixture);
@@ -133,7 +133,7 @@ describe('the tail of keys', () => {
     source.set('app/3/k3', 'changed');
     await caughtUp(fixture);
     expect([...listed]).toEqual(['app/3']);
-    expect(fixture.tail.status()).toMatchObject({ rules: [{ leaves }] });
+    expect(fixture.replication.status()).toMatchObject({ rules: [{ leaves }] });
   });
 
   test('finds other bytes although no index has moved', async () => {
@@ -159,11 +159,11 @@ describe('the tail of keys', () => {
     const fixture = await mirrored({ a: '1' });
     source.set('lock', 'me', { session: 'session-1', lockIndex: 1 });
     await caughtUp(fixture);
-    await until(() => fixture.tail.heldLocks().has('lock'));
+    await until(() => fixture.replication.heldLocks().has('lock'));
     const row = fixture.state.store.get(Kind.kv, 'lock');
     expect(row?.ix).toBe('session-1');
     source.set('lock', 'me', { lockIndex: 1 });
-    await until(() => fixture.tail.heldLocks().size === 0);
+    await until(() => fixture.replication.heldLocks().size === 0);
   });
 
   test('copies a value above the default kv_max_value_size', async () => {
@@ -182,12 +182,12 @@ describe('a key that the source’s answer lacks', () => {
       { limits: { waitMs: 50 } },
     );
     expect(fixture.step('kv', 'app/', 'mirror').kind).toBe('migration');
-    await until(() => fixture.tail.progress('kv', 'app/')?.backfilled === true);
-    fixture.tail.pause('test');
+    await until(() => fixture.replication.progress('kv', 'app/')?.backfilled === true);
+    fixture.replication.pause('test');
     source.delete('app/c');
     source.reap();
     const gets = source.gets;
-    fixture.tail.resume();
+    fixture.replication.resume();
     await until(() => !('app/c' in fixture.keys()));
     expect(source.gets).toBeGreaterThan(gets);
     expect(fixture.marks.filter((mark) => mark.startsWith('fork'))).toEqual([]);
@@ -200,7 +200,9 @@ describe('a key that the source’s answer lacks', () => {
     source.set('a', '3');
     await until(() => fixture.keys()['a'] === '3');
     expect(fixture.keys()).toEqual({ a: '3', b: '2' });
-    await until(() => fixture.tail.progress('kv', '')?.problem?.includes('hides keys under *') === true);
+    await until(
+      () => fixture.replication.progress('kv', '')?.problem?.includes('hides keys under *') === true,
+    );
   });
 
   test('is read by itself where ACLs may have shortened the answer without saying so', async () => {
@@ -214,15 +216,18 @@ describe('a key that the source’s answer lacks', () => {
     await until(() => !('c' in fixture.keys()));
     expect(fixture.keys()).toEqual({ a: '1', b: '1' });
     await until(
-      () => fixture.tail.progress('kv', '')?.problem?.startsWith('1 key under * cannot be read') === true,
+      () =>
+        fixture.replication.progress('kv', '')?.problem?.startsWith('1 key under * cannot be read') === true,
     );
-    await expect(fixture.tail.compareNow('kv', '', { waitMs: 2000 })).rejects.toThrow('cannot be read');
+    await expect(fixture.replication.compareNow('kv', '', { waitMs: 2000 })).rejects.toThrow(
+      'cannot be read',
+    );
     await until(() => fixture.marks.some((mark) => mark.startsWith('hidden: 1 key under')));
     source.hidden = () => false;
     source.set('a', '2');
-    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+    await until(() => fixture.replication.progress('kv', '')?.problem === undefined);
     await until(() => fixture.marks.some((mark) => mark.startsWith('hidden-over')));
-    expect(await fixture.tail.compareNow('kv', '', { waitMs: 2000 })).toMatchObject({ entries: 2 });
+    expect(await fixture.replication.compareNow('kv', '', { waitMs: 2000 })).toMatchObject({ entries: 2 });
   });
 
   test('is kept where the answer has no index or no leader', async () => {
@@ -232,8 +237,10 @@ describe('a key that the source’s answer lacks', () => {
       source.entries.delete('b');
 
       source.wake();
-      await expect(fixture.tail.compareNow('kv', '', { waitMs: 100 })).rejects.toThrow('not compared');
-      await until(() => fixture.tail.progress('kv', '')?.problem?.includes('without a leader') === true);
+      await expect(fixture.replication.compareNow('kv', '', { waitMs: 100 })).rejects.toThrow('not compared');
+      await until(
+        () => fixture.replication.progress('kv', '')?.problem?.includes('without a leader') === true,
+      );
       expect(fixture.keys()).toEqual({ a: '1', b: '2' });
     }
   });
@@ -248,19 +255,19 @@ describe('a key that the source’s answer lacks', () => {
     fixture.step('kv', 'other/', 'mirror');
     await until(
       () => Object.keys(fixture.keys()).length === 201,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     source.delete(...Object.keys(keys).slice(0, 100));
-    await until(() => fixture.tail.progress('kv', 'app/')?.breaker !== undefined);
-    expect(fixture.tail.progress('kv', 'app/')?.breaker).toContain('100 of 200 under app/*');
+    await until(() => fixture.replication.progress('kv', 'app/')?.breaker !== undefined);
+    expect(fixture.replication.progress('kv', 'app/')?.breaker).toContain('100 of 200 under app/*');
     source.set('other/a', '2');
     await until(() => fixture.keys()['other/a'] === '2');
     expect(Object.keys(fixture.keys('app/'))).toHaveLength(200);
     expect(fixture.marks.some((mark) => mark.startsWith('mass-delete'))).toBe(true);
-    expect(fixture.tail.answerBreaker('app/', true)).toBe(true);
+    expect(fixture.replication.answerBreaker('app/', true)).toBe(true);
     await until(
       () => Object.keys(fixture.keys('app/')).length === 100,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
   });
 
@@ -269,17 +276,17 @@ describe('a key that the source’s answer lacks', () => {
     for (let at = 0; at < 100; at += 1) keys[`app/${String(at)}`] = 'v';
     const fixture = await mirrored(keys);
     source.delete(...Object.keys(keys).slice(0, 80));
-    await until(() => fixture.tail.progress('kv', '')?.breaker !== undefined);
-    fixture.tail.answerBreaker('', false);
+    await until(() => fixture.replication.progress('kv', '')?.breaker !== undefined);
+    fixture.replication.answerBreaker('', false);
     source.set('app/99', 'w');
     await until(() => fixture.keys()['app/99'] === 'w');
     expect(Object.keys(fixture.keys())).toHaveLength(100);
-    const { rules } = fixture.tail.status() as { rules: { withheld: number }[] };
+    const { rules } = fixture.replication.status() as { rules: { withheld: number }[] };
     expect(rules[0]?.withheld).toBe(80);
-    expect(fixture.tail.progress('kv', '')?.problem).toContain('kept at the gateways by an operator');
-    expect(fixture.tail.answerBreaker('', true)).toBe(true);
+    expect(fixture.replication.progress('kv', '')?.problem).toContain('kept at the gateways by an operator');
+    expect(fixture.replication.answerBreaker('', true)).toBe(true);
     await until(() => Object.keys(fixture.keys()).length === 20);
-    await until(() => fixture.tail.progress('kv', '')?.problem === undefined);
+    await until(() => fixture.replication.progress('kv', '')?.problem === undefined);
   });
 
   test('waits for an operator where a tree of small leaves is gone, although it is a small share of all keys', async () => {
@@ -290,7 +297,7 @@ describe('a key that the source’s answer lacks', () => {
     source.watchesMax = 0;
     const fixture = await mirrored(Object.fromEntries(keys), { limits: { leafNamesMax: 10 } });
     source.deleteTree('app/00');
-    await until(() => fixture.tail.progress('kv', '')?.breaker !== undefined);
+    await until(() => fixture.replication.progress('kv', '')?.breaker !== undefined);
     expect(Object.keys(fixture.keys('app/00')).length).toBeGreaterThanOrEqual(50);
   });
 
@@ -300,8 +307,8 @@ describe('a key that the source’s answer lacks', () => {
     const fixture = await mirrored(keys, { limits: { leafNamesMax: 20 } });
     source.delete(...Object.keys(keys));
     await until(
-      () => fixture.tail.progress('kv', '')?.breaker !== undefined,
-      () => fixture.tail.status(),
+      () => fixture.replication.progress('kv', '')?.breaker !== undefined,
+      () => fixture.replication.status(),
     );
     expect(Object.keys(fixture.keys()).length).toBeGreaterThan(200);
   });
@@ -317,7 +324,7 @@ describe('a source whose history is replaced', () => {
     source.restore(snapshot);
     await until(
       () => fixture.phases.source?.timeline === 1,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     await caughtUp(fixture);
     expect(fixture.keys()).toEqual({ a: '1', b: '2' });
@@ -332,7 +339,7 @@ describe('a source whose history is replaced', () => {
     source.set('a', '5');
     await until(
       () => fixture.phases.source?.timeline === 1,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
     );
     await caughtUp(fixture);
     expect(fixture.keys()).toEqual({ a: '5', b: 'other' });
@@ -346,7 +353,7 @@ describe('a source whose history is replaced', () => {
     source.reap();
     source.set('z', '2');
     await caughtUp(fixture);
-    await fixture.tail.compareNow('kv', '', { waitMs: 2000 });
+    await fixture.replication.compareNow('kv', '', { waitMs: 2000 });
     expect(fixture.phases.source?.timeline).toBe(0);
   });
 
@@ -354,14 +361,14 @@ describe('a source whose history is replaced', () => {
     const fixture = await mirrored({ a: '1' });
     source.serverIds = ['stranger-1'];
     await until(
-      () => fixture.tail.progress('kv', '')?.problem === 'other-cluster',
-      () => fixture.tail.status(),
+      () => fixture.replication.progress('kv', '')?.problem === 'other-cluster',
+      () => fixture.replication.status(),
     );
     source.set('a', '2');
     source.set('b', '1');
-    expect(fixture.tail.progress('kv', '')?.throttledBy.join()).toContain('other-cluster');
+    expect(fixture.replication.progress('kv', '')?.throttledBy.join()).toContain('other-cluster');
     expect(fixture.keys()).toEqual({ a: '1' });
-    expect(fixture.tail.acceptOtherCluster()).toBe(true);
+    expect(fixture.replication.acceptOtherCluster()).toBe(true);
     await caughtUp(fixture);
     expect(fixture.phases.source?.timeline).toBe(1);
   });
@@ -373,8 +380,8 @@ describe('a source whose history is replaced', () => {
     source.index = 3;
     source.set('a', 'other');
     source.set('c', 'other');
-    await expect(fixture.tail.compareNow('kv', '', { waitMs: 200 })).rejects.toThrow('not compared');
-    await until(() => fixture.tail.progress('kv', '')?.problem === 'other-cluster');
+    await expect(fixture.replication.compareNow('kv', '', { waitMs: 200 })).rejects.toThrow('not compared');
+    await until(() => fixture.replication.progress('kv', '')?.problem === 'other-cluster');
     expect(fixture.keys()).toEqual({ a: '1', b: '1' });
     expect(fixture.phases.source?.timeline).toBe(0);
   });
@@ -403,7 +410,7 @@ describe('a source whose history is replaced', () => {
     await caughtUp(fixture);
     source.failing = 'no answer';
     source.wake();
-    await until(() => fixture.tail.progress('kv', '')?.problem === 'no answer');
+    await until(() => fixture.replication.progress('kv', '')?.problem === 'no answer');
     source.failing = undefined;
     source.set('a', '3');
     await new Promise((resolve) => setTimeout(resolve, 4 * (fastLimits.identityMs ?? 0)));
@@ -421,7 +428,7 @@ describe('a source whose history is replaced', () => {
       source.serverIds = serverIds;
       await until(() => before.phases.source?.servers?.join() === serverIds.join());
     }
-    await before.tail.stop();
+    await before.replication.stop();
     const next = start();
     next.setRunner(false);
     next.step('kv', '', 'mirror');

@@ -1,14 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { kvAbsence } from '../../../../migration/consul/rules/kv-record.ts';
-import { until, type TailFixture } from '../fixture.ts';
+import { until, type ReplicationFixture } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
 jest.setTimeout(60_000);
 
 const keys = Array.from({ length: 200 }, (_, nth) => `app/${nth}`);
 let all: Mirrored;
-let fixture: TailFixture;
+let fixture: ReplicationFixture;
 
 beforeEach(async () => {
   all = new Mirrored();
@@ -16,7 +16,7 @@ beforeEach(async () => {
 });
 afterEach(() => all.stop());
 
-const isAsking = (): boolean => fixture.tail.progress('kv', '')?.breaker !== undefined;
+const isAsking = (): boolean => fixture.replication.progress('kv', '')?.breaker !== undefined;
 
 async function relayAndGoOn(): Promise<void> {
   const records = keys.map((key) => kvAbsence(key, all.source.index));

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
 import { must } from '../../../../src/kernel/assert.ts';
-import { until, type TailFixture } from '../fixture.ts';
+import { until, type ReplicationFixture } from '../fixture.ts';
 import { Mirrored } from '../mirrored.ts';
 
 jest.setTimeout(60_000);
@@ -12,13 +12,13 @@ beforeEach(() => {
 });
 afterEach(() => all.stop());
 
-/** Neither the timeout of a watch, nor an audit, nor a comparison of everything helps. */
-const limits = { waitMs: 500_000, auditBytesPerSecond: 1e-6 };
+/** Neither the timeout of a watch, nor a scan, nor a comparison of everything helps. */
+const limits = { waitMs: 500_000, scanBytesPerSecond: 1e-6 };
 const keysOf = (count: number, keyOf: (n: number) => string, value = 'v'): Record<string, string> =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [keyOf(n), value]));
 
 /** A key is relayed, found at Consul by its second reading, and deleted there, all between two probes of its leaf. */
-async function comesAndGoes(fixture: TailFixture, key: string): Promise<void> {
+async function comesAndGoes(fixture: ReplicationFixture, key: string): Promise<void> {
   const { source } = all;
   const { keys, getAll } = source;
   let open = (): void => undefined;
@@ -51,23 +51,23 @@ test.each([
 ])('a relayed key %s is deleted although no probe has ever listed it', async (_, keys, key) => {
   all.source.watchesMax = 0;
   const fixture = await all.mirrored(keys, { limits });
-  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  await fixture.replication.compareNow('kv', '', { waitMs: 20_000 });
   await comesAndGoes(fixture, key);
-  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  await fixture.replication.compareNow('kv', '', { waitMs: 20_000 });
   expect(fixture.keys(key)).toEqual({});
 });
 
 test.each([
   ['deleted', []],
   ['deleted and partly filled again', ['app/certs/eu/1']],
-])('a folder that is %s above a watched leaf with a tombstone arrives without an audit', async (_, again) => {
+])('a folder that is %s above a watched leaf with a tombstone arrives without a scan', async (_, again) => {
   const { source } = all;
   for (const site of ['eu', 'us']) {
     for (let n = 0; n < 5; n++) source.set(`app/certs/${site}/${n}`, 'v');
     source.delete(`app/certs/${site}/0`);
   }
   const fixture = await all.mirrored({ 'app/other': 'v' }, { limits: { ...limits, leafNamesMax: 5 } });
-  // The audit of a large store is this late.
+  // The scan of a large store is this late.
   const { keys } = source;
   jest.spyOn(source, 'keys').mockImplementation(async (prefix, separator, options) => {
     const answer = await keys(prefix, separator, options);
@@ -86,24 +86,24 @@ test('the breaker lets the rest through when most of a deleted tree is imported 
   const { source } = all;
   const tree = keysOf(80, (n) => `app/${n}`);
   const fixture = await all.mirrored({ ...tree, other: 'v' });
-  const isAsking = (): boolean => fixture.tail.progress('kv', '')?.breaker !== undefined;
+  const isAsking = (): boolean => fixture.replication.progress('kv', '')?.breaker !== undefined;
   const importFirst = (count: number): void => {
     for (const key of Object.keys(tree).slice(0, count)) source.set(key, `one of ${count}`);
   };
   source.deleteTree('app/');
   await until(isAsking);
   importFirst(10);
-  await until(() => fixture.tail.progress('kv', '')?.breaker?.startsWith('70 of') === true);
+  await until(() => fixture.replication.progress('kv', '')?.breaker?.startsWith('70 of') === true);
   importFirst(78);
   await all.caughtUp(fixture);
   expect(isAsking()).toBe(false);
 
   source.deleteTree('app/');
   await until(isAsking);
-  fixture.tail.answerBreaker('', false);
+  fixture.replication.answerBreaker('', false);
   importFirst(76);
   await until(() => fixture.keys()['app/75'] === 'one of 76');
-  await fixture.tail.compareNow('kv', '', { waitMs: 20_000 });
+  await fixture.replication.compareNow('kv', '', { waitMs: 20_000 });
   expect(Object.keys(fixture.keys('app/'))).toHaveLength(78);
 });
 
@@ -114,7 +114,7 @@ test.each(['certs/', 'prod/certs/', 'prod/app/certs/', 'prod/certs-'])(
     const [lost, tree] = [keysOf(60, (n) => `${prefix}${n}`), keysOf(1500, (n) => `prod/app/web/${n}`)];
     const fixture = await all.mirrored({ ...lost, ...tree });
     const held = (): number =>
-      Number.parseInt(fixture.tail.progress('kv', '')?.breaker?.replace(',', '') ?? '0', 10);
+      Number.parseInt(fixture.replication.progress('kv', '')?.breaker?.replace(',', '') ?? '0', 10);
     const live = (below: string): number => Object.keys(fixture.keys(below)).length;
     source.deleteTree('');
     // A small leaf may pass before the breaker trips.

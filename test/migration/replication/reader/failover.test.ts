@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import type { TailReader } from '../../../../migration/replication/reader/tail-reader.ts';
+import type { ReplicationReader } from '../../../../migration/replication/reader/replication-reader.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { openTcpGate, type TcpGate } from '../../../support/tcp-gates.ts';
 import { FakeServer } from '../../fake-consul/server.ts';
-import { HttpTailReader } from '../../../../migration/replication/reader/http-tail-reader.ts';
+import { HttpReplicationReader } from '../../../../migration/replication/reader/http-replication-reader.ts';
 import { openConsul } from '../../../../migration/consul/consul.ts';
 
 jest.setTimeout(60_000);
@@ -16,7 +16,7 @@ const timeoutMs = 600_000;
 let source: FakeServer;
 let gates: readonly TcpGate[];
 let proxy: SourceProxy;
-let reader: TailReader;
+let reader: ReplicationReader;
 
 beforeEach(async () => {
   source = await new FakeServer().open();
@@ -26,7 +26,7 @@ beforeEach(async () => {
   const settings = sourceSettings(source.address, { addresses, timeoutMs, noticeMs: 100 });
   const gateway = new LiveGateway();
   proxy = new SourceProxy(gateway, settings);
-  reader = new HttpTailReader(openConsul(gateway, proxy, settings).with({ staysAtAddress: true }));
+  reader = new HttpReplicationReader(openConsul(gateway, proxy, settings).with({ staysAtAddress: true }));
   source.set('a', 'one');
 });
 afterEach(async () => {

@@ -141,7 +141,7 @@ export class MirrorModel {
 
   #lendAgain(pick: number): void {
     // What was not copied back is given up: the source decides now.
-    if (pick % 3 > 0) this.#copyBack(this.#reverse.length);
+    if (pick % 3 > 0) this.#replicateToConsul(this.#reverse.length);
     this.#reverse = [];
     this.#lent = true;
     this.#term += this.#rules === 'no-new-term' ? -1 : 1;
@@ -153,10 +153,10 @@ export class MirrorModel {
     this.#clock += 1;
     this.#put({ key, term: this.#term, timeline: 0, stamp: this.#clock }, value);
     this.#reverse.push({ key, value });
-    if (this.#reverse.length > 2) this.#copyBack(1);
+    if (this.#reverse.length > 2) this.#replicateToConsul(1);
   }
 
-  #copyBack(count: number): void {
+  #replicateToConsul(count: number): void {
     for (const { key, value } of this.#reverse.splice(0, count)) {
       if (value !== null) this.consul.put(key, value);
       else if (this.consul.table.has(key)) this.consul.delete(key);

@@ -110,7 +110,7 @@ afterEach(async () => {
 });
 
 /** Copies what has changed at the source since the last look. */
-class Tail {
+class Replication {
   #seen = new Map<string, number>();
 
   look(): void {
@@ -132,8 +132,8 @@ const write = async (at: number, method: string, path: string, body?: string): P
 };
 
 test('finds writes past three gateways, and none of those that the gateways make', async () => {
-  const tail = new Tail();
-  tail.look();
+  const replication = new Replication();
+  replication.look();
   const injected = new Set<string>();
   for (let round = 0; round < 12; round += 1) {
     await Promise.all(
@@ -146,7 +146,7 @@ test('finds writes past three gateways, and none of those that the gateways make
         await write(at, 'PUT', '/v1/txn', JSON.stringify(ops));
         // Too large for a transaction: it goes the plain way.
         if (round === 5) await write(at, 'PUT', `/v1/kv/app/${name}/large`, 'l'.repeat(400_000));
-        tail.look();
+        replication.look();
       }),
     );
     if (round % 5 === 2) {
@@ -157,7 +157,7 @@ test('finds writes past three gateways, and none of those that the gateways make
       source.delete('app/past/2');
       injected.add('-app/past/2');
     }
-    tail.look();
+    replication.look();
   }
   await until(() => status().waiting === 0);
   expect(found()).toEqual([...injected].toSorted());
@@ -173,19 +173,19 @@ test('finds writes past three gateways, and none of those that the gateways make
 }, 30_000);
 
 test('finds a write and a deletion past the gateways between writes of the same key through them', async () => {
-  const tail = new Tail();
-  tail.look();
+  const replication = new Replication();
+  replication.look();
   await write(1, 'PUT', '/v1/kv/app/k', 'ours');
   source.set('app/k', 'theirs');
-  tail.look();
+  replication.look();
   await until(() => found().length === 1);
   await write(2, 'DELETE', '/v1/kv/app/k');
-  tail.look();
+  replication.look();
   await until(() => status().waiting === 0);
   await write(1, 'PUT', '/v1/kv/app/k', 'again');
-  tail.look();
+  replication.look();
   source.delete('app/k');
-  tail.look();
+  replication.look();
   await until(() => status().waiting === 0);
   expect(found()).toEqual(['+app/k', '-app/k']);
 });
@@ -194,10 +194,10 @@ test('a write past the gateways that the copier has stored is not taken for its 
   const { store } = (gateways[0] as MigratingGateway).http.machine;
   const id = '0123456789abcdef0123456789abcdef' as OriginId;
   store.transact(() => store.putOrigin({ ref: 1, id, nodeId: 'a', seen: [] }));
-  const tail = new Tail();
-  tail.look();
+  const replication = new Replication();
+  replication.look();
   source.set('app/past', 'theirs');
-  tail.look();
+  replication.look();
   const { modifyIndex: modify = 0 } = source.entries.get('app/past') ?? {};
   const entry = { key: 'app/past', modifyIndex: modify, createIndex: modify, flags: 0n, lockIndex: 0 };
   await gateways[0]?.gateway.propose({
@@ -225,14 +225,14 @@ test('a write past the gateways that the copier has stored is not taken for its 
 });
 
 test('what the copier found, or had still to explain, is known to the next copier when it is gone', async () => {
-  const tail = new Tail();
+  const replication = new Replication();
   source.set('app/found', 'theirs');
-  tail.look();
+  replication.look();
   await until(() => parts.every((part) => part.bypass('').count === 1));
   // Without an answer of all gateways it cannot be told yet whose write it was.
   silent = 'c';
   source.set('app/open', 'theirs');
-  tail.look();
+  replication.look();
   await until(() => asked > 6);
   await copier().stop();
   away = 'a';
@@ -250,10 +250,10 @@ test('what the copier found, or had still to explain, is known to the next copie
 });
 
 test('waits for a gateway that does not answer', async () => {
-  const tail = new Tail();
+  const replication = new Replication();
   silent = 'b';
   await write(1, 'PUT', '/v1/kv/app/k', 'ours');
-  tail.look();
+  replication.look();
   await new Promise((resolve) => setImmediate(resolve));
   expect([status().waiting, found()]).toEqual([1, []]);
   silent = undefined;
@@ -262,7 +262,7 @@ test('waits for a gateway that does not answer', async () => {
 });
 
 test('knows the write of a gateway that is started again just then', async () => {
-  const tail = new Tail();
+  const replication = new Replication();
   const { store } = (gateways[1] as MigratingGateway).http.machine;
   store.transact(() =>
     store.putOrigin({
@@ -277,7 +277,7 @@ test('knows the write of a gateway that is started again just then', async () =>
   forgetful = 'b';
   away = 'b';
   source.set('app/past', 'theirs');
-  tail.look();
+  replication.look();
   // The gateways are asked, and none can say whose write it was.
   await until(() => asked > 1);
   expect([status().waiting, found()]).toEqual([2, []]);
@@ -295,21 +295,24 @@ async function impatientCopier(): Promise<void> {
 }
 
 /** The gateway `b` writes `app/k`, which the copier sees. It is overwritten before `b` can read it back. */
-async function overwritten(tail: Tail, value: string, isLost: boolean): Promise<void> {
+async function overwritten(replication: Replication, value: string, isLost: boolean): Promise<void> {
   await write(1, 'PUT', '/v1/kv/app/k', 'first');
   const busy = { status: 500, body: 'busy' };
   source.bend = ({ method, url }) =>
     method === 'GET' && url.includes('app/k') ? busy : isLost ? 'lost' : undefined;
   await gateways[1]?.http.request('/v1/kv/app/k', { method: 'PUT', body: value });
-  tail.look();
+  replication.look();
   source.bend = ({ method, url }) => (method === 'GET' && url.includes('app/k') ? busy : undefined);
   await write(2, 'PUT', '/v1/kv/app/k', 'later');
   source.bend = () => undefined;
 }
 
-test.each<readonly [what: string, act: (tail: Tail) => Promise<void>]>([
-  ['a plain write that is soon overwritten', (tail) => overwritten(tail, 'l'.repeat(400_000), false)],
-  ['a write whose response was lost', (tail) => overwritten(tail, 'lost', true)],
+test.each<readonly [what: string, act: (replication: Replication) => Promise<void>]>([
+  [
+    'a plain write that is soon overwritten',
+    (replication) => overwritten(replication, 'l'.repeat(400_000), false),
+  ],
+  ['a write whose response was lost', (replication) => overwritten(replication, 'lost', true)],
   ['a write that its gateway only forwards', () => write(1, 'PUT', '/v1/kv/app/k?flags=many', 'ours')],
   [
     'the write of a gateway that responds too late',
@@ -331,10 +334,10 @@ test.each<readonly [what: string, act: (tail: Tail) => Promise<void>]>([
 ])(
   'accuses no client of %s',
   async (_, act) => {
-    const tail = new Tail();
-    tail.look();
-    await act(tail);
-    tail.look();
+    const replication = new Replication();
+    replication.look();
+    await act(replication);
+    replication.look();
     await until(() => status().waiting === 0);
     expect([found(), gateways[0]?.gateway.counts.get('bypass.not_looked_at')]).toEqual([[], 1]);
   },
@@ -342,9 +345,9 @@ test.each<readonly [what: string, act: (tail: Tail) => Promise<void>]>([
 );
 
 test('does not look at writes from before all gateways wrote to both sides, nor at keys of no rule', async () => {
-  const tail = new Tail();
+  const replication = new Replication();
   source.set('elsewhere', 'x');
-  tail.look();
+  replication.look();
   expect(status().waiting).toBe(0);
 });
 

@@ -11,7 +11,7 @@ import { digestNames, LeafPart, type LeafHost } from './leaf-part.ts';
 import { leavesOf, namesAtConsul, namesBytes } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
 
-export interface AuditHost extends LeafHost {
+export interface ScanHost extends LeafHost {
   readonly rule: PhaseRule;
   readonly table: LeafTable;
   readonly parts: PartSet;
@@ -31,21 +31,21 @@ const task = 'looking for new keys';
  * Lists all names of a rule. That finds keys in the gaps between leaves, for which Consul has no cheaper read. It
  * sends no request while one leaf covers the whole rule.
  */
-export class NameAudit implements Part {
-  readonly role = 'audit';
+export class NameScan implements Part {
+  readonly role = 'scan';
   readonly table = 'keys';
   bytes = 0;
   /** Names that are not UTF-8. No leaf can be made for them. */
   nameless: readonly string[] = [];
   /** Consul said that it hides keys from the token. */
   isFiltered = false;
-  readonly #host: AuditHost;
+  readonly #host: ScanHost;
   #index = 0;
   #looksBegun = 0;
   /** The next look also lists the names of this replica, which may have changed while another gateway was the copier. */
   #isThorough = true;
 
-  constructor(host: AuditHost) {
+  constructor(host: ScanHost) {
     this.#host = host;
   }
 
@@ -101,7 +101,7 @@ export class NameAudit implements Part {
     const bytes = (this.bytes = namesBytes(there));
     const restMs =
       Math.max(limits.restMs, (limits.tickMs * Math.min(bytes, smallBytes)) / smallBytes) +
-      (1000 * Math.max(0, bytes - smallBytes)) / limits.auditBytesPerSecond;
+      (1000 * Math.max(0, bytes - smallBytes)) / limits.scanBytesPerSecond;
     return { isChanged: false, isCertain: !this.isFiltered, bytes, restMs };
   }
 

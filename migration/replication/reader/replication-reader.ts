@@ -8,7 +8,7 @@ import type {
 import type { CatalogKind } from '../../consul/rules/canonical.ts';
 
 /** What continuous replication needs from Consul beyond a ConsulReader: probes, and lists of the catalog that can block. */
-export interface TailReader extends Pick<
+export interface ReplicationReader extends Pick<
   ConsulReader,
   'address' | 'keys' | 'list' | 'get' | 'self' | 'servers'
 > {

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { enterpriseProblem } from '../../../../migration/consul/cluster/source-fit.ts';
+import { enterpriseProblem } from '../../../../migration/consul/cluster/source-traits.ts';
 import type { Requester } from '../../../../migration/consul/http/connection.ts';
 
 // Consul Enterprise needs a license, so these responses follow its API documentation.

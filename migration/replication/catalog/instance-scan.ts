@@ -1,6 +1,6 @@
-import type { TailDeps } from '../deps.ts';
+import type { ReplicationDeps } from '../deps.ts';
 import type { Look, LookOptions, Part } from '../follow/part.ts';
-import type { CatalogItem } from '../reader/tail-reader.ts';
+import type { CatalogItem } from '../reader/replication-reader.ts';
 import type { CatalogCopier } from './catalog-copier.ts';
 import { nameOfItem, parentOf, type EntryName } from './catalog-entries.ts';
 
@@ -11,20 +11,20 @@ const instanceBytes = 600;
  * Asks Consul whether the instances without checks still exist.
  *
  * When an instance is registered again under another service, the index of its old service stays. If it is then deregistered
- * before the list of its new service is read, no list differs from this replica. The audit of all checks finds that for an
+ * before the list of its new service is read, no list differs from this replica. The scan of all checks finds that for an
  * instance with a check.
  */
-export class InstanceAudit implements Part {
-  readonly role = 'audit';
+export class InstanceScan implements Part {
+  readonly role = 'scan';
   readonly table = 'instances';
   readonly waitIndex = 0;
   readonly probeBytes = 0;
   bytes = 0;
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #copier: CatalogCopier;
   readonly #byService = new Map<string, readonly EntryName[]>();
 
-  constructor(deps: TailDeps, copier: CatalogCopier) {
+  constructor(deps: ReplicationDeps, copier: CatalogCopier) {
     this.#deps = deps;
     this.#copier = copier;
   }
@@ -43,7 +43,7 @@ export class InstanceAudit implements Part {
     const names = [...this.#byService.values()].flat();
     const deleted = await this.#copier.deleteGone(names, reader, signal);
     const bytes = (this.bytes = instanceBytes * names.length);
-    const restMs = Math.max(limits.doubtMs, (1000 * bytes) / limits.auditBytesPerSecond);
+    const restMs = Math.max(limits.doubtMs, (1000 * bytes) / limits.scanBytesPerSecond);
     return { isChanged: deleted.size > 0, isCertain: true, bytes, restMs };
   }
 

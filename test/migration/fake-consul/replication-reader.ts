@@ -4,8 +4,8 @@ import type {
   CatalogItem,
   CatalogList,
   CatalogResource,
-  TailReader,
-} from '../../../migration/replication/reader/tail-reader.ts';
+  ReplicationReader,
+} from '../../../migration/replication/reader/replication-reader.ts';
 import { FakeConsul } from './fake-consul.ts';
 
 type Item = Omit<CatalogItem, 'kind'>;
@@ -13,8 +13,8 @@ type Item = Omit<CatalogItem, 'kind'>;
 const ofKind = (kind: CatalogItem['kind'], items: readonly Item[]): CatalogItem[] =>
   items.map((item) => ({ ...item, kind }));
 
-/** The fake Consul as a `TailReader`, with blocking queries and a catalog. */
-export class FakeTailReader extends FakeConsul implements TailReader {
+/** The fake Consul as a `ReplicationReader`, with blocking queries and a catalog. */
+export class FakeReplicationReader extends FakeConsul implements ReplicationReader {
   readonly address = 'fake';
   /** While it is true the servers are in the catalog without their ids. */
   hidesServerIds = false;
@@ -25,7 +25,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   /** Lists of more entries are too large. */
   entriesMax = Infinity;
   mayWrite = true;
-  /** False: no change ends a wait, so a tail learns only what it asks for at once. */
+  /** False: no change ends a wait, so a replication learns only what it asks for at once. */
   takesWaits = true;
   lists = 0;
   /** Lists of names. */
@@ -50,7 +50,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     this.wake();
   }
 
-  readonly keys: TailReader['keys'] = async (prefix, separator, ask) => {
+  readonly keys: ReplicationReader['keys'] = async (prefix, separator, ask) => {
     await this.#wait(ask, () => this.prefixIndex(prefix));
     this.probes += 1;
     return {
@@ -60,7 +60,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     };
   };
 
-  readonly list: TailReader['list'] = async (prefix, ask) => {
+  readonly list: ReplicationReader['list'] = async (prefix, ask) => {
     await this.#wait(ask, () => this.prefixIndex(prefix));
     this.lists += 1;
     this.beforeList(prefix);
@@ -71,7 +71,7 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     return { kind: 'list', meta, indexIsTable: prefix === '', entries: entries, bytes };
   };
 
-  readonly get: TailReader['get'] = async (key, ask) => {
+  readonly get: ReplicationReader['get'] = async (key, ask) => {
     await this.#wait(ask, () => this.entries.get(key)?.modifyIndex ?? this.tableIndex);
     this.gets += 1;
     if (this.hidden(key)) return { kind: 'denied' };
@@ -79,15 +79,16 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     return { kind: 'read', meta: this.metaAt(entry?.modifyIndex ?? this.tableIndex), entry };
   };
 
-  readonly getAll: TailReader['getAll'] = (keys, ask) => Promise.all(keys.map((key) => this.get(key, ask)));
+  readonly getAll: ReplicationReader['getAll'] = (keys, ask) =>
+    Promise.all(keys.map((key) => this.get(key, ask)));
 
-  readonly changedKeys: TailReader['changedKeys'] = async (keys, ask) => {
+  readonly changedKeys: ReplicationReader['changedKeys'] = async (keys, ask) => {
     await this.#wait(ask, () => this.tableIndex);
     return keys.filter(({ key, index }) => this.hidden(key) || this.entries.get(key)?.modifyIndex !== index);
   };
 
   /** An entry that the token may not read counts as hidden. */
-  readonly missingEntries: TailReader['missingEntries'] = async (entries, ask) => {
+  readonly missingEntries: ReplicationReader['missingEntries'] = async (entries, ask) => {
     await this.#wait(ask, () => this.catalogIndex);
     return entries.filter(
       ({ kind, node, id }) =>
@@ -96,26 +97,28 @@ export class FakeTailReader extends FakeConsul implements TailReader {
     );
   };
 
-  readonly indexOf: TailReader['indexOf'] = async (_, ask) => (await this.#catalog(ask, () => [])).meta;
-  readonly serviceIndex: TailReader['serviceIndex'] = (_, ask) => this.indexOf('instances', ask);
-  readonly nodes: TailReader['nodes'] = (ask) => this.#catalog(ask, () => ofKind('node', this.nodeItems));
-  readonly checks: TailReader['checks'] = (state, ask) =>
+  readonly indexOf: ReplicationReader['indexOf'] = async (_, ask) =>
+    (await this.#catalog(ask, () => [])).meta;
+  readonly serviceIndex: ReplicationReader['serviceIndex'] = (_, ask) => this.indexOf('instances', ask);
+  readonly nodes: ReplicationReader['nodes'] = (ask) =>
+    this.#catalog(ask, () => ofKind('node', this.nodeItems));
+  readonly checks: ReplicationReader['checks'] = (state, ask) =>
     this.#catalog(ask, () =>
       ofKind(
         'check',
         this.checkItems.filter(({ raw }) => state === 'any' || raw['Status'] === state),
       ),
     );
-  readonly preparedQueries: TailReader['preparedQueries'] = (ask) =>
+  readonly preparedQueries: ReplicationReader['preparedQueries'] = (ask) =>
     this.#catalog(ask, () => this.queryItems);
-  readonly service: TailReader['service'] = (name, ask) =>
+  readonly service: ReplicationReader['service'] = (name, ask) =>
     this.#catalog(ask, () =>
       this.serviceItems
         .filter((item) => item.name === name)
         .flatMap(({ node, id }) => this.#onNode(node, id)),
     );
-  readonly node: TailReader['node'] = (name) => this.#catalog({}, () => this.#onNode(name));
-  readonly serviceNames: TailReader['serviceNames'] = (ask) =>
+  readonly node: ReplicationReader['node'] = (name) => this.#catalog({}, () => this.#onNode(name));
+  readonly serviceNames: ReplicationReader['serviceNames'] = (ask) =>
     this.#catalog(ask, () => [...new Set(this.serviceItems.map(({ name }) => name))]);
 
   readonly self = async (): Promise<SourceSelf> => {
@@ -124,10 +127,10 @@ export class FakeTailReader extends FakeConsul implements TailReader {
   };
   readonly servers = async (): Promise<readonly { readonly id: string; readonly node: string }[]> =>
     this.serverIds.map((id) => ({ id: this.hidesServerIds ? '' : id, node: `node-of-${id}` }));
-  readonly canWait: TailReader['canWait'] = () => true;
-  readonly mayRead: TailReader['mayRead'] = async (resources) =>
+  readonly canWait: ReplicationReader['canWait'] = () => true;
+  readonly mayRead: ReplicationReader['mayRead'] = async (resources) =>
     resources.map((resource) => this.mayReadResource(resource));
-  readonly put: TailReader['put'] = async (key, value) => {
+  readonly put: ReplicationReader['put'] = async (key, value) => {
     if (this.mayWrite) this.set(key, value);
     return this.mayWrite;
   };

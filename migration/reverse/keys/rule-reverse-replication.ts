@@ -16,7 +16,7 @@ import {
   keepProgress,
   keepWritten,
   type Change,
-} from './copy-back-store.ts';
+} from './reverse-store.ts';
 import { KeyQueue } from './key-queue.ts';
 import { contentOf, KeyDecisions } from './key-decisions.ts';
 import { batchOf, resolveInDoubt } from './resolve-in-doubt.ts';
@@ -47,7 +47,7 @@ const backoff = { firstMs: 200, ceilingMs: 5000 };
 /** How often Consul is searched for writes that bypass the gateways. A large tree is searched less often, at this rate. */
 const [sweepEveryMs, sweepBytesPerSecond] = [30_000, 300_000];
 
-export interface RuleCopyBackOptions
+export interface RuleReverseOptions
   extends SourceContinuityOptions, Pick<SourceLocksOptions, 'untilApplied'> {
   /** Reverse replication restarts whenever the zones of the rule change. */
   readonly zones: Zones;
@@ -57,7 +57,7 @@ export interface RuleCopyBackOptions
 }
 
 /** How far reverse replication is. */
-export interface KeyCopyBackState {
+export interface KeyReverseState {
   readonly pending: number;
   /** Infinity: not known. */
   readonly lagMs: number;
@@ -75,8 +75,8 @@ export interface KeyCopyBackState {
  * Replicates the keys of one rule to Consul. Commits tell which keys have changed. After a start, or if the queue of changed keys
  * overflows, a sweep compares all keys of both sides instead.
  */
-export class RuleCopyBack {
-  readonly #options: RuleCopyBackOptions;
+export class RuleReverseReplication {
+  readonly #options: RuleReverseOptions;
   readonly #continuity: SourceContinuity;
   readonly #decisions: KeyDecisions;
   readonly #queue: KeyQueue;
@@ -114,7 +114,7 @@ export class RuleCopyBack {
   #nextBatch = 1;
   #forStep: Consul | undefined;
 
-  constructor(options: RuleCopyBackOptions) {
+  constructor(options: RuleReverseOptions) {
     this.#options = options;
     this.#task = new Task(options.gateway.clock, {
       round: () => this.#tryRound(),
@@ -188,7 +188,7 @@ export class RuleCopyBack {
     return since === Infinity ? 0 : this.#options.gateway.clock.monoMs() - since;
   }
 
-  get state(): Omit<KeyCopyBackState, 'quarantined'> {
+  get state(): Omit<KeyReverseState, 'quarantined'> {
     return {
       pending: this.#queue.size,
       lagMs: this.lagMs,

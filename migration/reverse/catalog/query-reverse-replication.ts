@@ -11,7 +11,7 @@ import { takeOverQueries } from './take-over-queries.ts';
 import type { ConsulContext } from '../../ports/parts.ts';
 
 /** Replicates to Consul the prepared queries that were created, changed or deleted at the gateways after the catalog's cutover. */
-export class QueryExport {
+export class QueryReverseReplication {
   readonly #context: ConsulContext;
   readonly #entries: Pick<SourceEntries, 'tell'>;
   /** The index of the table when Consul had all of it. */

@@ -15,43 +15,43 @@ import type { Compared, CompareOptions, ConsulContext } from '../ports/parts.ts'
 import { CatalogReplication } from './catalog/catalog-replication.ts';
 import { closingPass, type PausedCatalog } from './cutover/closing-pass.ts';
 import { Comparison } from './cutover/comparison.ts';
-import type { TailDeps } from './deps.ts';
+import type { ReplicationDeps } from './deps.ts';
 import { orAborted } from './errors.ts';
 import { PartFollower } from './follow/part-follower.ts';
 import { provenIndex, type TableName } from './follow/part.ts';
 import { KeyReplication } from './keys/key-replication.ts';
-import type { TailReader } from './reader/tail-reader.ts';
-import type { RuleTail } from './rule-tail.ts';
+import type { ReplicationReader } from './reader/replication-reader.ts';
+import type { RuleReplication } from './rule-replication.ts';
 import { SourceAgreement } from './source-agreement.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { closingMsMax } from '../calls/table.ts';
 import { ReadSlots } from './read-slots.ts';
 
-export interface TailRunOptions extends Pick<
-  TailDeps,
+export interface ReplicationRunOptions extends Pick<
+  ReplicationDeps,
   'limits' | 'throttles' | 'noteLag' | 'isOpen' | 'applying'
 > {
   readonly context: ConsulContext;
   /** The requests of the reader must end when the signal aborts. */
-  readonly openReader: (signal: AbortSignal, priority: 'step' | 'replication') => TailReader;
+  readonly openReader: (signal: AbortSignal, priority: 'step' | 'replication') => ReplicationReader;
   /** Resolves when an operator lets replication go on. Undefined: it is not paused. */
   readonly paused: () => Promise<void> | undefined;
 }
 
 interface Running {
-  readonly tail: RuleTail;
-  /** What `#basisOf` said when the tail began. */
+  readonly replication: RuleReplication;
+  /** What `#basisOf` said when the replication began. */
   readonly basis: string;
   comparison?: Comparison;
 }
 
 /** All replication from Consul, for as long as this gateway is the copier. */
-export class TailRun {
+export class ReplicationRun {
   readonly agreement: SourceAgreement;
   readonly #stop = new AbortController();
-  readonly #deps: TailDeps;
+  readonly #deps: ReplicationDeps;
   readonly #follower: PartFollower;
-  readonly #tails = new Map<string, Running>();
+  readonly #replications = new Map<string, Running>();
   readonly #ended: (() => void)[] = [];
   #zones: Zones;
   #prefixes: ReadonlySet<string> = new Set();
@@ -61,7 +61,7 @@ export class TailRun {
   #running: Promise<void> = Promise.resolve();
   #changing: Promise<void> = Promise.resolve();
 
-  constructor({ context, openReader, paused, ...shared }: TailRunOptions) {
+  constructor({ context, openReader, paused, ...shared }: ReplicationRunOptions) {
     const { gateway, phases, evidence, identity, consul, settings } = context;
     const { signal } = this.#stop;
     // Every request under way listens to it.
@@ -101,8 +101,8 @@ export class TailRun {
     this.#follower = new PartFollower(this.#deps, (table) => this.#tableIndex(table));
   }
 
-  get tails(): readonly RuleTail[] {
-    return [...this.#tails.values()].map(({ tail }) => tail);
+  get replications(): readonly RuleReplication[] {
+    return [...this.#replications.values()].map(({ replication }) => replication);
   }
 
   start(): void {
@@ -124,21 +124,21 @@ export class TailRun {
     await this.#running;
   }
 
-  tail(of: MigrationKind, prefix: string): RuleTail | undefined {
-    return this.#tails.get(nameOf(of, prefix))?.tail;
+  replication(of: MigrationKind, prefix: string): RuleReplication | undefined {
+    return this.#replications.get(nameOf(of, prefix))?.replication;
   }
 
-  /** As `TailControl.compareNow`. */
+  /** As `ReplicationControl.compareNow`. */
   async compare(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
     const { gateway, phases } = this.#deps;
     const endMs = gateway.clock.monoMs() + options.waitMs;
-    // A comparison that finds a restored Consul goes on with the tail of the next timeline.
+    // A comparison that finds a restored Consul goes on with the replication of the next timeline.
     for (;;) {
       const rule = of === 'kv' ? phases.ofKey(prefix) : phases.catalog;
       if (rule === undefined || copyingOf(rule.phase) !== 'from-source')
         throw new Error(`nothing under ${JSON.stringify(prefix)} is replicated from Consul`);
       const current = (): Running | undefined => {
-        const running = this.#tails.get(nameOf(of, rule.prefix));
+        const running = this.#replications.get(nameOf(of, rule.prefix));
         return running !== undefined && running.basis === this.#basisOf(rule) ? running : undefined;
       };
       const leftMs = (): number => endMs - gateway.clock.monoMs();
@@ -159,35 +159,35 @@ export class TailRun {
     running: Running,
     { waitMs, isPaused = false, gateways }: CompareOptions,
   ): Promise<Compared> {
-    const { tail } = running;
-    const changes = (): number => tail.counts.copied + tail.counts.deleted;
+    const { replication } = running;
+    const changes = (): number => replication.counts.copied + replication.counts.deleted;
     const before = changes();
     if (!isPaused) running.comparison?.close();
-    const comparison = (isPaused && running.comparison) || new Comparison(this.#deps, tail);
+    const comparison = (isPaused && running.comparison) || new Comparison(this.#deps, replication);
     running.comparison = comparison;
     const whyLate = (): string => {
-      const what = tail.rule.of === 'kv' ? 'the keys were' : 'the catalog was';
+      const what = replication.rule.of === 'kv' ? 'the keys were' : 'the catalog was';
       const whole =
         comparison.whyWhole === undefined
           ? ''
           : `everything had to be compared, because ${comparison.whyWhole}`;
       const slow = isPaused ? `${whole || 'Consul is slow'} (-hold 10s gives it longer)` : 'Consul is slow';
-      return `${what} not compared in time: ${tail.parts.passProblem ?? slow}`;
+      return `${what} not compared in time: ${replication.parts.passProblem ?? slow}`;
     };
     const isWhole = await this.#within(waitMs, whyLate, (signal) =>
       isPaused ? comparison.finish(waitMs, signal) : comparison.prepare(gateways, signal).then(() => true),
     );
-    if (tail instanceof CatalogReplication) {
-      const { rule, term, serviceIndexes } = tail;
+    if (replication instanceof CatalogReplication) {
+      const { rule, term, serviceIndexes } = replication;
       const { checkpoint } = comparison;
       this.#closing = undefined;
       this.#pausedCatalog =
         isWhole || checkpoint === undefined ? undefined : { rule, term, serviceIndexes, checkpoint };
     }
-    return { entries: tail.size.items, changed: changes() - before, isWhole };
+    return { entries: replication.size.items, changed: changes() - before, isWhole };
   }
 
-  /** As `TailControl.closeCatalog`. */
+  /** As `ReplicationControl.closeCatalog`. */
   async closeCatalog(): Promise<number> {
     await this.#changing;
     if (this.#closing === undefined) throw new Error('the gateway that replicates from Consul has changed');
@@ -245,7 +245,7 @@ export class TailRun {
     if (table !== 'keys') return provenIndex(await stepReader.indexOf(table, {}), 'the catalog');
     // The token of a trial may only read its prefix. If `migration.source` is a gateway, a missing key keeps the index of its
     // first response, so the name changes.
-    const prefixes = this.tails.flatMap(({ rule }) => (rule.of === 'kv' ? [rule.prefix] : []));
+    const prefixes = this.replications.flatMap(({ rule }) => (rule.of === 'kv' ? [rule.prefix] : []));
     for (const prefix of new Set([...prefixes.filter((each) => stepReader.canWait(each)), ''])) {
       const read = await stepReader.get(
         `${prefix}${gatewayKey.absent}-${Math.round(gateway.clock.monoMs())}`,
@@ -260,12 +260,12 @@ export class TailRun {
       this.#zones = new Zones(readGrants(this.#deps.gateway.view));
       this.#onChange();
     }
-    for (const { tail } of this.#tails.values()) tail.committed(touched);
+    for (const { replication } of this.#replications.values()) replication.committed(touched);
   }
 
   #onChange(): void {
     this.agreement.learnTimeline();
-    // One change after the other, so that the old tail of a rule has stopped before its new one starts.
+    // One change after the other, so that the old replication of a rule has stopped before its new one starts.
     if (this.agreement.isKnown) this.#changing = this.#changing.then(() => this.#reconcile());
   }
 
@@ -273,29 +273,29 @@ export class TailRun {
     const { phases, signal } = this.#deps;
     const wanted = (): readonly PhaseRule[] =>
       signal.aborted ? [] : phases.rules.filter(({ phase }) => copyingOf(phase) === 'from-source');
-    const ended = new Map<string, RuleTail>();
-    for (const [name, { tail, basis, comparison }] of this.#tails) {
+    const ended = new Map<string, RuleReplication>();
+    for (const [name, { replication, basis, comparison }] of this.#replications) {
       const rule = wanted().find(({ of, prefix }) => nameOf(of, prefix) === name);
       if (rule !== undefined && basis === this.#basisOf(rule)) continue;
       comparison?.close();
-      await tail.stop();
-      ended.set(name, tail);
-      if (tail instanceof KeyReplication && !signal.aborted)
-        await tail.cursor.dropLeaves().catch(() => undefined);
+      await replication.stop();
+      ended.set(name, replication);
+      if (replication instanceof KeyReplication && !signal.aborted)
+        await replication.cursor.dropLeaves().catch(() => undefined);
     }
-    for (const name of ended.keys()) this.#tails.delete(name);
+    for (const name of ended.keys()) this.#replications.delete(name);
     this.#tellOfRulesBelow();
     this.#beginClosing();
     for (const rule of wanted()) {
       const name = nameOf(rule.of, rule.prefix);
-      if (this.#tails.has(name)) continue;
+      if (this.#replications.has(name)) continue;
       const [basis, counts] = [this.#basisOf(rule), ended.get(name)?.counts];
-      const tail =
+      const replication =
         rule.of === 'kv'
           ? new KeyReplication(rule, this.#deps, this.#follower, basis, counts)
           : new CatalogReplication(rule, this.#deps, this.#follower, { term: this.#catalogTerm, counts });
-      this.#tails.set(name, { tail, basis });
-      tail.start();
+      this.#replications.set(name, { replication, basis });
+      replication.start();
     }
   }
 
@@ -304,8 +304,9 @@ export class TailRun {
     const now = new Set(this.#deps.phases.rules.flatMap(({ of, prefix }) => (of === 'kv' ? [prefix] : [])));
     this.#prefixes = now;
     for (const prefix of [...before, ...now].filter((each) => before.has(each) !== now.has(each))) {
-      for (const tail of this.tails)
-        if (tail instanceof KeyReplication && prefix.startsWith(tail.rule.prefix)) tail.rulesChanged(prefix);
+      for (const replication of this.replications)
+        if (replication instanceof KeyReplication && prefix.startsWith(replication.rule.prefix))
+          replication.rulesChanged(prefix);
     }
   }
 

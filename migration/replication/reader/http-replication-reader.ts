@@ -19,8 +19,8 @@ import type {
   EntryRef,
   KeyVersion,
   ServiceNames,
-  TailReader,
-} from './tail-reader.ts';
+  ReplicationReader,
+} from './replication-reader.ts';
 
 /** Consul answers so many questions about permissions at once. */
 const authorizationsMax = 64;
@@ -28,15 +28,15 @@ const authorizationsMax = 64;
 /** No node, tag or metadata has this name, so a response that is filtered by it is empty. */
 const absent = 'grapevine-absent';
 
-export class HttpTailReader implements TailReader {
+export class HttpReplicationReader implements ReplicationReader {
   readonly #consul: Consul;
   readonly #requests: ConsulRequests;
   readonly #reader: HttpConsulReader;
-  readonly getAll: TailReader['getAll'];
-  readonly keys: TailReader['keys'];
-  readonly list: TailReader['list'];
-  readonly get: TailReader['get'];
-  readonly servers: TailReader['servers'];
+  readonly getAll: ReplicationReader['getAll'];
+  readonly keys: ReplicationReader['keys'];
+  readonly list: ReplicationReader['list'];
+  readonly get: ReplicationReader['get'];
+  readonly servers: ReplicationReader['servers'];
 
   constructor(consul: Consul) {
     this.#consul = consul;
@@ -98,7 +98,7 @@ export class HttpTailReader implements TailReader {
     return entries.filter((entry) => missing.has(entry));
   };
 
-  readonly indexOf: TailReader['indexOf'] = (what, options) => {
+  readonly indexOf: ReplicationReader['indexOf'] = (what, options) => {
     const paths = {
       instances: `/v1/catalog/services?node-meta=${absent}:1`,
       checks: `/v1/health/state/unknown?node-meta=${absent}:1`,
@@ -114,7 +114,7 @@ export class HttpTailReader implements TailReader {
   readonly nodes = (options: ReadOptions): Promise<CatalogList> =>
     this.#list('/v1/catalog/nodes', options, (node, path) => [this.#item('node', node, node, path)]);
 
-  readonly checks: TailReader['checks'] = (state, options) =>
+  readonly checks: ReplicationReader['checks'] = (state, options) =>
     this.#list(`/v1/health/state/${state}`, options, (check, path) => [
       this.#item('check', check, check, path),
     ]);

@@ -7,7 +7,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 import { mirrorName } from '../../../src/state/migration/mirror.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { ask, deregister, put, putByTxn, register } from '../support.ts';
-import { Disk, TailFixture, until } from './fixture.ts';
+import { Disk, ReplicationFixture, until } from './fixture.ts';
 
 // Real processes on a busy machine.
 jest.setTimeout(60_000);
@@ -15,18 +15,18 @@ jest.setTimeout(60_000);
 const waitMs = 30_000;
 const limits = { restMs: 20, tickMs: 50, waitMs: 3000, identityMs: 1000 };
 
-describeRealConsul('the tail of a real Consul', () => {
+describeRealConsul('the replication of a real Consul', () => {
   let consul: RealConsul;
   let directory: string;
-  const running: TailFixture[] = [];
+  const running: ReplicationFixture[] = [];
 
   beforeAll(async () => {
-    directory = await mkdtemp(join(tmpdir(), 'tail-'));
+    directory = await mkdtemp(join(tmpdir(), 'replication-'));
     consul = await startRealConsul();
   });
 
   afterEach(async () => {
-    await Promise.all(running.splice(0).map((fixture) => fixture.tail.stop()));
+    await Promise.all(running.splice(0).map((fixture) => fixture.replication.stop()));
     await ask(consul.url, '/v1/kv/?recurse', 'DELETE');
   });
 
@@ -35,7 +35,10 @@ describeRealConsul('the tail of a real Consul', () => {
     await rm(directory, { recursive: true, force: true });
   });
 
-  function start(disk = new Disk(), more: ConstructorParameters<typeof TailFixture>[1] = {}): TailFixture {
+  function start(
+    disk = new Disk(),
+    more: ConstructorParameters<typeof ReplicationFixture>[1] = {},
+  ): ReplicationFixture {
     const source: SourceSettings = {
       // Nothing listens at the first address.
       addresses: ['127.0.0.1:1', consul.url],
@@ -45,14 +48,14 @@ describeRealConsul('the tail of a real Consul', () => {
       connectionsMax: 64,
       timeoutMs: 10_000,
     };
-    const fixture = new TailFixture(undefined, {
+    const fixture = new ReplicationFixture(undefined, {
       disk,
       source,
       ...more,
       limits: { ...limits, ...more.limits },
     });
     running.push(fixture);
-    fixture.tail.start();
+    fixture.replication.start();
     return fixture;
   }
 
@@ -75,11 +78,11 @@ describeRealConsul('the tail of a real Consul', () => {
     );
   }
 
-  async function same(fixture: TailFixture): Promise<void> {
+  async function same(fixture: ReplicationFixture): Promise<void> {
     const wanted = JSON.stringify(await there());
     await until(
       () => JSON.stringify(fixture.keys()) === wanted,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
       waitMs,
     );
   }
@@ -96,9 +99,9 @@ describeRealConsul('the tail of a real Consul', () => {
     await ask(consul.url, '/v1/kv/app/5/5', 'DELETE');
     await same(fixture);
     expect(fixture.counts).toMatchObject({ copied: 3006, deleted: 1 });
-    const { lagMs } = fixture.tail.status() as { lagMs: { canary?: number } };
+    const { lagMs } = fixture.replication.status() as { lagMs: { canary?: number } };
     expect(lagMs.canary).toBeGreaterThan(0);
-    const found = await fixture.tail.compareNow('kv', '', { waitMs });
+    const found = await fixture.replication.compareNow('kv', '', { waitMs });
     expect(found).toEqual({ entries: 3004, changed: 0, isWhole: true });
   });
 
@@ -112,10 +115,10 @@ describeRealConsul('the tail of a real Consul', () => {
     killed.step('kv', '', 'mirror');
     await until(
       () => killed.commands.length > 12,
-      () => killed.tail.status(),
+      () => killed.replication.status(),
       waitMs,
     );
-    await killed.tail.stop();
+    await killed.replication.stop();
     expect(Object.keys(killed.keys()).length).toBeLessThan(1500);
     await ask(consul.url, '/v1/kv/app/7/7', 'DELETE');
     const next = start(disk, { limits: { leafNamesMax: 200 } });
@@ -138,7 +141,7 @@ describeRealConsul('the tail of a real Consul', () => {
     await consul.cli(['snapshot', 'restore', file]);
     await until(
       () => (fixture.phases.source?.timeline ?? 0) >= 1,
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
       waitMs,
     );
     await same(fixture);
@@ -169,19 +172,19 @@ describeRealConsul('the tail of a real Consul', () => {
         .join();
     await until(
       () => names(Kind.service) === 'web-1/web',
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
       waitMs,
     );
     await node('web-2', 'db');
     await until(
       () => names(Kind.check) === 'web-1/web-up,web-2/db-up',
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
       waitMs,
     );
     await deregister(url, { Node: 'web-1' });
     await until(
       () => names(Kind.service) === 'web-2/db',
-      () => fixture.tail.status(),
+      () => fixture.replication.status(),
       waitMs,
     );
     expect(fixture.phases.source?.timeline).toBe(0);
@@ -193,8 +196,8 @@ describeRealConsul('the tail of a real Consul', () => {
     // One leaf waits for changes. The others are read only for a comparison.
     const fixture = start(new Disk(), { limits: { leafNamesMax: 10 } });
     fixture.step('kv', '', 'mirror');
-    await until(() => fixture.tail.progress('kv', '')?.backfilled === true);
-    await fixture.tail.compareNow('kv', '', { waitMs });
+    await until(() => fixture.replication.progress('kv', '')?.backfilled === true);
+    await fixture.replication.compareNow('kv', '', { waitMs });
     const before = fixture.keys();
     const snapshot = join(directory, 'before-the-hold.snap');
     expect((await consul.cli(['snapshot', 'save', snapshot])).code).toBe(0);
@@ -203,13 +206,13 @@ describeRealConsul('the tail of a real Consul', () => {
     await putByTxn(consul.url, written);
     await ask(consul.url, '/v1/kv/app/5/15', 'DELETE');
     await ask(consul.url, '/v1/kv/app/7?recurse', 'DELETE');
-    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
+    await fixture.replication.compareNow('kv', '', { waitMs, isPaused: true });
     const left = Object.entries(before).filter(([key]) => key !== 'app/5/15' && !key.startsWith('app/7'));
     expect(fixture.keys()).toEqual({ ...Object.fromEntries(left), ...written });
 
-    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
+    await fixture.replication.compareNow('kv', '', { waitMs, isPaused: true });
     expect((await consul.cli(['snapshot', 'restore', snapshot])).code).toBe(0);
-    await fixture.tail.compareNow('kv', '', { waitMs, isPaused: true });
+    await fixture.replication.compareNow('kv', '', { waitMs, isPaused: true });
     expect(fixture.keys()).toEqual(before);
   });
 });

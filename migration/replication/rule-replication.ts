@@ -1,18 +1,18 @@
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { WriteTarget } from '../consul/rules/write-target.ts';
-import type { TailCounts } from './committer.ts';
+import type { ReplicationCounts } from './committer.ts';
 import type { DeleteBreaker } from './delete-breaker.ts';
 import type { PartSet } from './follow/part-set.ts';
 
-/** Replicates one rule from Consul, in one timeline and under fixed terms. When either changes, a new tail takes its place. */
-export interface RuleTail {
+/** Replicates one rule from Consul, in one timeline and under fixed terms. When either changes, a new replication takes its place. */
+export interface RuleReplication {
   readonly rule: PhaseRule;
   readonly timeline: number;
   readonly parts: PartSet;
   /** Only keys have one. */
   readonly breaker?: DeleteBreaker;
-  readonly counts: TailCounts;
+  readonly counts: ReplicationCounts;
   /** `total`: undefined while Consul's entries are not counted. `bytes`: of the values of keys. */
   readonly size: { readonly items: number; readonly total: number | undefined; readonly bytes: number };
   readonly uncopied?: UncopiedKeys;

@@ -73,7 +73,7 @@ const kind = Kind.copiedBack;
  * What reverse replication must know after a crash. It is kept in local registers, whose keys start with one letter for each kind
  * of record.
  */
-export class CopyBackStore {
+export class ReverseStore {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
   readonly #share: (mark: Mark) => Promise<void>;
 

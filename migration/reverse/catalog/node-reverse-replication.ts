@@ -23,7 +23,7 @@ export type IsChanged = ((row: Row) => boolean) | undefined;
  * be thousands, so a round sends only what has changed. What Consul has lost is found by reading: each round also compares a part
  * of a backlog. All names are in lower case.
  */
-export class NodeExport {
+export class NodeReverseReplication {
   readonly #context: ConsulContext;
   readonly #view: ReadView;
   readonly #entries: SourceEntries;

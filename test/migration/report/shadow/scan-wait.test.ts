@@ -4,7 +4,7 @@ import { calls } from '../../../../migration/calls/table.ts';
 import { sumCells } from '../../../../migration/report/evidence/sums.ts';
 import { Rig } from './rig.ts';
 
-const auditMs = 80_000;
+const scanMs = 80_000;
 
 /** Counts the lasting differences that a client's read, its repetition and a sweep find in a key that is new at Consul. */
 async function lasting(options: {
@@ -33,29 +33,29 @@ async function lasting(options: {
       verifiedThroughIndex: 0,
       lagMs: 300,
       problem: options.problem,
-      auditAgeMs: clock.monoMs() - startMs < auditMs ? clock.monoMs() - startMs + 1000 : 0,
+      auditAgeMs: clock.monoMs() - startMs < scanMs ? clock.monoMs() - startMs + 1000 : 0,
     },
   }));
   const entry = rig.source.put('new/key', 'value');
-  if (options.isCopied) clock.after(auditMs, () => rig.copy(entry));
+  if (options.isCopied) clock.after(scanMs, () => rig.copy(entry));
   await rig.reads('/v1/kv/new/key');
   const [{ differed }, { persistent }] = await rig.time.until(
     Promise.all([rig.shadow.repeatReads('kv', ''), rig.shadow.verify('kv', '')]),
   );
-  await rig.time.advance(auditMs);
+  await rig.time.advance(scanMs);
   const { counts } = sumCells(rig.shadow.ownEvidence().cells);
   await rig.stop();
   return [counts.persistent, differed, persistent];
 }
 
-test('a key that the next audit brings is no lasting difference, however late that audit is', async () => {
+test('a key that the next scan brings is no lasting difference, however late that scan is', async () => {
   expect(await lasting({ isCopied: true })).toEqual([0, 0, 0]);
 });
 
-test('a key that is missing after that audit is a lasting difference', async () => {
+test('a key that is missing after that scan is a lasting difference', async () => {
   expect(await lasting({ isCopied: false })).toEqual([1, 1, 1]);
 });
 
-test('no audit is waited for while replication has a problem', async () => {
+test('no scan is waited for while replication has a problem', async () => {
   expect(await lasting({ isCopied: true, problem: 'Consul refuses the token' })).toEqual([1, 1, 1]);
 });
