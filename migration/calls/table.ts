@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { sourceAcls } from '../../src/state/migration/phases.ts';
 import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
-import { evidenceRequestSchema, partSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
+import { partSchema } from '../report/evidence/snapshot.ts';
+import { evidenceRequestSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
 import { shadowLimits } from '../report/shadow/limits.ts';
 import { rowsMax, tiesMax } from '../report/usage/usage-counts.ts';
 import { usesModel } from '../report/usage/usage-model.ts';

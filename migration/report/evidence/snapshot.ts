@@ -1,7 +1,6 @@
-import type { MigrationKind, Phase } from '../../../src/state/migration/phases.ts';
-import type { SubjectEvidence } from '../subjects/subject-model.ts';
-import type { Histogram } from './histogram.ts';
-import type { ResponseCount } from '../../../compat/wire/response-counts.ts';
+import { z } from 'zod';
+import { phases } from '../../../src/state/migration/phases.ts';
+import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
 
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
@@ -49,346 +48,371 @@ export type DifferenceKind = (typeof differenceKinds)[number];
  */
 export type MismatchKind = DifferenceKind | 'access';
 
-export interface EvidencePart {
-  readonly gateway: { readonly id: string; readonly name: string; readonly region: string };
-  /** Greater with every start of the gateway: milliseconds since the epoch. */
-  epoch: number;
-  /** Greater with every copy of the part that is taken in one epoch. */
-  seq: number;
-  /** Wall clock of the gateway: when it began to count, kept across restarts, and when this copy was taken. */
-  sinceMs: number;
-  untilMs: number;
-  /** How often the gateway was started in between. What it had not saved by then is missing here. */
-  restarts: number;
-  /** How keys and values are shown. One key has the same HMAC in two parts only where `secretId` is equal. */
-  redaction: {
-    mode: 'redacted' | 'revealed';
-    secretName: string;
-    /** A digest of the secret, by which it cannot be guessed. */
-    secretId: string;
-  };
-  /** Version and hash of the rules for what comparisons leave out (measure/rules/ignore-rules.ts). */
-  rules: { version: number; sha256: string };
-  sampling: Sampling;
-  cells: EvidenceCell[];
-  scopes: ScopeEvidence[];
-  timeline: TimeBucket[];
-  marks: Mark[];
-  samples: EvidenceSample[];
-  sweeps: SweepEvidence[];
-  /** Caveats that travel with the numbers, each once, in the order in which they came up. */
-  notes: string[];
-  // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
-  differences?: LastingDifference[];
-  /** Of all rules together. */
-  responses?: ResponseCount[];
-  /** Only if asked for: gates do not need them. */
-  subjects?: SubjectEvidence;
-  probes?: ProbeEvidence[];
-  /** Known only for windows that end now, and since the gateway was started. */
-  distinct?: DistinctEvidence[];
-}
-
-export interface Sampling {
-  /** Share of keys whose reads are compared, in percent. */
-  percent: number;
-  /** Share of compared reads for which Consul is also compared with itself. */
-  noisePercent: number;
-  /** Share of keys whose operations are all recorded and checked for linearizability. */
-  linearizablePercent: number;
-  /** When a difference is looked at again, counted from the first look. */
-  recheckDelaysMs: number[];
-  concurrencyMax: number;
-  perSecondMax: number;
-}
-
-export interface CellKey {
-  readonly of: MigrationKind;
-  /** Prefix of the rule. */
-  readonly prefix: string;
-  readonly phase: Phase;
-  /** Such as `kv-get`, `kv-recurse`, `health-service`. Blocking queries are counted apart, with `?index` at the end. */
-  readonly endpoint: string;
-}
-
-/** A rule in one phase. Every `CellKey` names one, too. */
-export type ScopeKey = Omit<CellKey, 'endpoint'>;
-
-/** What became of the comparisons of one rule, phase and endpoint. */
-export interface EvidenceCell extends CellKey {
-  counts: Counts;
-  /** Differences by kind. Each counts once it is known whether it was transient or persistent. */
-  kinds: Record<DifferenceKind, { transient: number; persistent: number }>;
-  /** Those of kind `status` that are of kind `access`. */
-  access: { transient: number; persistent: number };
-  /** Longest time that a difference was open, those that still are included. */
-  longestOpenMs: number;
-  /** How long transient differences were open: from the first look to the one that found them gone. */
-  openMs: Histogram;
-  /** Consul compared with itself. */
-  noise: { compared: number; differed: number; kinds: Partial<Record<DifferenceKind, number>> };
-  /** Differences per key (HMAC), since intervals must respect that differences cluster by key. The largest are kept. */
-  clusters: Cluster[];
-  /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
-  otherClusters: { keys: number; transient: number; persistent: number };
-  latency: { source: Histogram; here: Histogram };
-  /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than Consul. */
-  wake: { later: Histogram; earlier: Histogram; indexSteps: number; missedWakes: number };
-  /** Of `n` comparisons that are at least `ageMs` old, `open` still differed at that age. */
-  ages: { readonly ageMs: number; n: number; open: number }[];
-}
-
-export interface Counts {
-  /** matched + ignored + indeterminate + transient + persistent + open. Errors and dropped reads are not among them. */
-  compared: number;
-  matched: number;
-  /** Differed only in what the rules leave out. */
-  ignored: number;
-  /** Consul changed while the responses were compared, or kept changing until the last look. */
-  indeterminate: number;
-  transient: number;
-  persistent: number;
-  /** Differed and are to be looked at again. */
-  open: number;
-  /** Reads that were to be compared and were not: the queue was full, or the response too large. */
-  dropped: number;
-  sourceErrors: number;
-  hereErrors: number;
-}
-
-export interface Cluster {
-  readonly key: string;
-  transient: number;
-  persistent: number;
-}
-
-/** What is counted by rule and phase, whatever the endpoint. */
-export interface ScopeEvidence {
-  readonly of: MigrationKind;
-  readonly prefix: string;
-  readonly phase: Phase;
-  coverage: {
-    /** Reads and writes that clients made here, sampled or not. */
-    reads: number;
-    writes: number;
-    /** Requests that got an error of the gateway's own. Only releases up to 0.4 count them here. */
-    failed: number;
-    sampled: number;
-    /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
-    busy: number;
-    /** Reads whose responses were too large to compare. They are not in `dropped`, because no setting helps. */
-    tooLarge: number;
-    /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
-    keys: number[];
-  };
-  /**
-   * How many milliseconds the gateway's answers were behind Consul. Exact for writes that went through this fleet. Of
-   * writes past it only a lower and an upper bound are known, and both are counted.
-   */
-  staleness: { low: Histogram; high: Histogram; exact: number; bounded: number };
-  /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
-  versionsBehind: number[];
-  /** Whether a write was visible t after its acknowledgement: on the own gateway, in its region, on all gateways. */
-  visibility: { own: VisibilityBin[]; zone: VisibilityBin[]; all: VisibilityBin[] };
-  /** How often all gateways, of the own region or of the fleet, held the same version of a key that was read. */
-  agreement: { zone: Agreement; all: Agreement };
-  sessions: SessionCounts;
-  linearizable: { yes: number; no: number; unknown: number; operations: number };
-  /** How often operations on recorded keys were out of order, and by how many milliseconds. */
-  gamma: { writes: number; violations: number; badness: Histogram };
-}
-
-export interface VisibilityBin {
-  readonly tMs: number;
-  fresh: number;
-  stale: number;
-  /** The time that asking took leaves it open. */
-  unknown: number;
-}
-
 export const visibilityTimesMs = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 60_000,
 ] as const;
 
 export const ageTimesMs = [60_000, 300_000, 600_000] as const;
 
-export interface Agreement {
-  asked: number;
-  agreed: number;
-  /** A gateway did not respond, or the key changed meanwhile. Not in `asked`. */
-  unknown: number;
-}
+export const count = z.number().min(0);
+export const text = z.string().max(64 * 1024);
+const rule = {
+  of: z.enum(['kv', 'catalog']),
+  /** Prefix of the rule. */
+  prefix: text,
+};
+const scope = { ...rule, phase: z.enum(phases) };
 
+const cellKey = z.object({
+  ...scope,
+  /** Such as `kv-get`, `kv-recurse`, `health-service`. Blocking queries are counted apart, with `?index` at the end. */
+  endpoint: text,
+});
+export type CellKey = z.infer<typeof cellKey>;
+/** A rule in one phase. Every `CellKey` names one, too. */
+export type ScopeKey = Omit<CellKey, 'endpoint'>;
+
+const histogram = z.object({
+  count,
+  sum: count,
+  max: count,
+  zero: count,
+  buckets: z.array(z.tuple([z.int(), count])).max(2_000),
+});
+
+const byOutcome = z.object({ transient: count, persistent: count });
+const guarantee = z.object({ checked: count, violations: count });
 /** Checked operations, and how many of them broke the guarantee. */
-export interface Guarantee {
-  checked: number;
-  violations: number;
-}
+export type Guarantee = z.infer<typeof guarantee>;
 
-export interface SessionCounts {
-  readYourWrites: Guarantee;
-  monotonicReads: Guarantee;
+/** Older gateways do not count it. */
+const laterGuarantee = guarantee.default(() => ({ checked: 0, violations: 0 }));
+const agreement = z.object({
+  asked: count,
+  agreed: count,
+  /** A gateway did not respond, or the key changed meanwhile. Not in `asked`. */
+  unknown: count,
+});
+export type Agreement = z.infer<typeof agreement>;
+
+const bin = z.object({
+  tMs: count,
+  fresh: count,
+  stale: count,
+  /** The time that asking took leaves it open. */
+  unknown: count,
+});
+export type VisibilityBin = z.infer<typeof bin>;
+
+const bins = z.array(bin).length(visibilityTimesMs.length);
+
+const counts = z.object({
+  /** matched + ignored + indeterminate + transient + persistent + open. Errors and dropped reads are not among them. */
+  compared: count,
+  matched: count,
+  /** Differed only in what the rules leave out. */
+  ignored: count,
+  /** Consul changed while the responses were compared, or kept changing until the last look. */
+  indeterminate: count,
+  transient: count,
+  persistent: count,
+  /** Differed and are to be looked at again. */
+  open: count,
+  /** Reads that were to be compared and were not: the queue was full, or the response too large. */
+  dropped: count,
+  sourceErrors: count,
+  hereErrors: count,
+});
+export type Counts = z.infer<typeof counts>;
+
+const cluster = z.object({ key: text, transient: count, persistent: count });
+export type Cluster = z.infer<typeof cluster>;
+
+const cell = z.object({
+  ...cellKey.shape,
+  counts,
+  /** Differences by kind. Each counts once it is known whether it was transient or persistent. */
+  kinds: z.record(z.enum(differenceKinds), byOutcome),
+  // Older gateways do not count it.
+  /** Those of kind `status` that are of kind `access`. */
+  access: byOutcome.default({ transient: 0, persistent: 0 }),
+  /** Longest time that a difference was open, those that still are included. */
+  longestOpenMs: count,
+  /** How long transient differences were open: from the first look to the one that found them gone. */
+  openMs: histogram,
+  /** Consul compared with itself. */
+  noise: z.object({
+    compared: count,
+    differed: count,
+    kinds: z.partialRecord(z.enum(differenceKinds), count),
+  }),
+  /** Differences per key (HMAC), since intervals must respect that differences cluster by key. The largest are kept. */
+  clusters: z.array(cluster).max(1_000),
+  /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
+  otherClusters: z.object({ keys: count, transient: count, persistent: count }),
+  latency: z.object({ source: histogram, here: histogram }),
+  /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than Consul. */
+  wake: z.object({ later: histogram, earlier: histogram, indexSteps: count, missedWakes: count }),
+  /** Of `n` comparisons that are at least `ageMs` old, `open` still differed at that age. */
+  ages: z.array(z.object({ ageMs: count, n: count, open: count })).length(ageTimesMs.length),
+});
+/** What became of the comparisons of one rule, phase and endpoint. */
+export type EvidenceCell = z.infer<typeof cell>;
+
+const sessions = z.object({
+  readYourWrites: guarantee,
+  monotonicReads: guarantee,
   /** X-Consul-Index of one question was lower than before. */
-  indexRegressions: Guarantee;
+  indexRegressions: guarantee,
   /** Of the probes that go from server to server: reads of a test write, and `?cas=` with the index of that read. */
-  probeReads: Guarantee;
-  probeCas: Guarantee;
+  probeReads: laterGuarantee,
+  probeCas: laterGuarantee,
   /** How often a client's record was evicted. That client's next operation could not be checked. */
-  forgotten: number;
-}
-
+  forgotten: count,
+});
+export type SessionCounts = z.infer<typeof sessions>;
 export type GuaranteeName = 'readYourWrites' | 'monotonicReads' | 'indexRegressions';
 
-/** Counts of one rule in a span of time. Old spans are wider, so that days fit. */
-export interface TimeBucket {
-  readonly of: MigrationKind;
-  readonly prefix: string;
-  readonly phase: Phase;
+const scopeEvidence = z.object({
+  ...scope,
+  coverage: z.object({
+    /** Reads and writes that clients made here, sampled or not. */
+    reads: count,
+    writes: count,
+    sampled: count,
+    /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
+    keys: z.array(count).max(1_000),
+    // Older gateways do not count these three.
+    /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
+    busy: count.default(0),
+    /** Reads whose responses were too large to compare. They are not in `dropped`, because no setting helps. */
+    tooLarge: count.default(0),
+    /** Requests that got an error of the gateway's own. Only releases up to 0.4 count them here. */
+    failed: count.default(0),
+  }),
+  /**
+   * How many milliseconds the gateway's answers were behind Consul. Exact for writes that went through this fleet. Of
+   * writes past it only a lower and an upper bound are known, and both are counted.
+   */
+  staleness: z.object({ low: histogram, high: histogram, exact: count, bounded: count }),
+  /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
+  versionsBehind: z.array(count).max(64),
+  /** Whether a write was visible t after its acknowledgement: on the own gateway, in its region, on all gateways. */
+  visibility: z.object({ own: bins, zone: bins, all: bins }),
+  /** How often all gateways, of the own region or of the fleet, held the same version of a key that was read. */
+  agreement: z.object({ zone: agreement, all: agreement }),
+  sessions,
+  linearizable: z.object({ yes: count, no: count, unknown: count, operations: count }),
+  /** How often operations on recorded keys were out of order, and by how many milliseconds. */
+  gamma: z.object({ writes: count, violations: count, badness: histogram }),
+});
+/** What is counted by rule and phase, whatever the endpoint. */
+export type ScopeEvidence = z.infer<typeof scopeEvidence>;
+
+const bucket = z.object({
+  ...scope,
   /** Wall clock of the gateway. */
-  readonly atMs: number;
-  readonly widthMs: number;
-  compared: number;
+  atMs: count,
+  widthMs: count,
+  compared: count,
   /** Comparisons that differed at the first look. */
-  differed: number;
-  transient: number;
-  persistent: number;
-  indeterminate: number;
-  dropped: number;
-  errors: number;
-  readYourWrites: number;
-  monotonicReads: number;
-  indexRegressions: number;
+  differed: count,
+  transient: count,
+  persistent: count,
+  indeterminate: count,
+  dropped: count,
+  errors: count,
+  readYourWrites: count,
+  monotonicReads: count,
+  indexRegressions: count,
   /** The greatest of the lower bounds of staleness, milliseconds. */
-  stalenessMsMax: number;
-}
+  stalenessMsMax: count,
+});
+/** Counts of one rule in a span of time. Old spans are wider, so that days fit. */
+export type TimeBucket = z.infer<typeof bucket>;
 
-export interface Mark {
-  readonly atMs: number;
-  readonly what: string;
-  readonly detail: string;
-}
-
-export type SampleOutcome = 'open' | 'transient' | 'persistent' | 'indeterminate' | 'violation' | 'noise';
-
-export interface EvidenceSample extends CellKey {
-  readonly atMs: number;
-  readonly outcome: SampleOutcome;
-  /** `kind` is `status`, and the mismatch is `access`. */
-  readonly isAccess?: boolean;
-  /** Of outcome `violation`: the guarantee that was broken. */
-  readonly kind:
-    | DifferenceKind
-    | 'read-your-writes'
-    | 'monotonic-reads'
-    | 'index-regression'
-    | 'not-linearizable';
-  readonly key: ShownKey;
-  readonly source: SampleSide | null;
-  readonly here: SampleSide | null;
-  /** Names of differing entries, as HMACs unless revealed. At most 16. */
-  readonly fields: readonly string[];
-  readonly looks: number;
-  readonly openMs: number;
-}
-
-/** A key as samples show it. `key`: in clear, only where an operator asked for it. */
-export interface ShownKey {
-  /** What may be shown in any case: a key's first segment, or the kind of a catalog entry. */
-  readonly prefix: string;
-  readonly hmac: string;
-  readonly key?: string;
-}
-
-export interface SampleSide {
-  readonly status: number;
-  readonly length: number;
+const side = z.object({
+  status: count,
+  length: count,
   /** Empty: the response has no such entry. */
-  readonly hmac: string;
+  hmac: text,
   /** ModifyIndex of a key, else X-Consul-Index. */
-  readonly index: number;
-  readonly flags?: string;
+  index: count,
+  flags: z.exactOptional(z.string().regex(/^\d+$/)),
   /** Whether a session held the key. */
-  readonly held?: boolean;
-  readonly text?: string;
-}
+  held: z.exactOptional(z.boolean()),
+  text: z.exactOptional(text),
+});
+export type SampleSide = z.infer<typeof side>;
 
-/** A comparison of all entries below a rule. */
-export interface SweepEvidence {
-  readonly of: MigrationKind;
-  readonly prefix: string;
-  readonly startedMs: number;
-  readonly finishedMs: number;
+const shownKey = z.object({
+  /** What may be shown in any case: a key's first segment, or the kind of a catalog entry. */
+  prefix: text,
+  hmac: text,
+  key: z.exactOptional(text),
+});
+/** A key as samples show it. `key`: in clear, only where an operator asked for it. */
+export type ShownKey = z.infer<typeof shownKey>;
+
+const sample = z.object({
+  ...cellKey.shape,
+  atMs: count,
+  outcome: z.enum(['open', 'transient', 'persistent', 'indeterminate', 'violation', 'noise']),
+  /** Of outcome `violation`: the guarantee that was broken. */
+  kind: z.enum([
+    ...differenceKinds,
+    'read-your-writes',
+    'monotonic-reads',
+    'index-regression',
+    'not-linearizable',
+  ]),
+  /** `kind` is `status`, and the mismatch is `access`. */
+  isAccess: z.exactOptional(z.boolean()),
+  key: shownKey,
+  source: side.nullable(),
+  here: side.nullable(),
+  /** Names of differing entries, as HMACs unless revealed. At most 16. */
+  fields: z.array(text).max(64).readonly(),
+  looks: count,
+  openMs: count,
+});
+export type EvidenceSample = z.infer<typeof sample>;
+export type SampleOutcome = EvidenceSample['outcome'];
+
+const sweep = z.object({
+  ...rule,
+  startedMs: count,
+  finishedMs: count,
   /** X-Consul-Index of Consul before the first read. All writes up to it were compared. */
-  readonly throughIndex: number;
-  readonly compared: number;
-  readonly matched: number;
-  readonly transient: number;
-  readonly persistent: number;
-  readonly indeterminate: number;
+  throughIndex: count,
+  compared: count,
+  matched: count,
+  transient: count,
+  persistent: count,
+  indeterminate: count,
   /** Differed at the first look, and were not looked at again because there were too many. */
-  readonly unchecked: number;
-  readonly kinds: Readonly<Partial<Record<DifferenceKind, number>>>;
-  readonly longestOpenMs: number;
+  unchecked: count,
+  kinds: z.partialRecord(z.enum(differenceKinds), count),
+  longestOpenMs: count,
   /** ACLs hid some entries. */
-  readonly filtered: boolean;
+  filtered: z.boolean(),
   /** Entries that were left out, by the name of the rule. */
-  readonly ignored: Readonly<Record<string, number>>;
+  ignored: z.record(text, count),
   /** Why the comparison ended early. Empty: it did not. */
-  readonly failure: string;
-}
+  failure: text,
+});
+/** A comparison of all entries below a rule. */
+export type SweepEvidence = z.infer<typeof sweep>;
 
+const client = z.object({ accessor: text, address: text });
 /** A client: the accessor id of its token, which is empty without one, and the address that it connects from. */
-export interface ClientRef {
-  readonly accessor: string;
-  readonly address: string;
-}
+export type ClientRef = z.infer<typeof client>;
 
-/** An entry that differed through all re-checks, or at which a client's session guarantee was broken. */
-export interface LastingDifference {
-  readonly of: MigrationKind;
-  /** Prefix of the rule. */
-  readonly prefix: string;
+const difference = z.object({
+  ...rule,
   /** The key or catalog entry in clear. It stays among the gateways: a report shows `key`, unless it reveals. */
-  readonly name: string;
-  readonly key: ShownKey;
+  name: text,
+  key: shownKey,
   /** A `MismatchKind`, or the guarantee that was broken. */
-  readonly kind: string;
-  readonly foundBy: 'read' | 'probe' | 'sweep';
+  kind: text,
+  foundBy: z.enum(['read', 'probe', 'sweep']),
   /** When it was first and last seen. */
-  readonly beganMs: number;
-  seenMs: number;
+  beganMs: count,
+  seenMs: count,
   /** `unknown`: it is no longer looked at. */
-  state: 'ongoing' | 'ended' | 'unknown';
+  state: z.enum(['ongoing', 'ended', 'unknown']),
   /** When the state was last found. */
-  stateMs: number;
+  stateMs: count,
   /** Reads of clients that it affected, and the first few of these clients. */
-  reads: number;
-  readonly clients: ClientRef[];
-}
+  reads: count,
+  clients: z.array(client).max(64),
+});
+/** An entry that differed through all re-checks, or at which a client's session guarantee was broken. */
+export type LastingDifference = z.infer<typeof difference>;
 
-/** The latest round of requests that a gateway made on its own behalf for a rule. They are not among the clients' reads. */
-export interface ProbeEvidence {
-  readonly of: MigrationKind;
-  readonly prefix: string;
-  readonly finishedMs: number;
+const probe = z.object({
+  ...rule,
+  finishedMs: count,
   /** Distinct reads of clients that were repeated on both sides, and those of them that differed lastingly. */
-  readonly repeated: number;
-  readonly differed: number;
+  repeated: count,
+  differed: count,
   /** Milliseconds from Consul's acknowledgement of a write until all gateways had confirmed it. */
-  readonly writes: Histogram;
+  writes: histogram,
   /** What could not be done. Empty: nothing. */
-  readonly failure: string;
-}
+  failure: text,
+});
+/** The latest round of requests that a gateway made on its own behalf for a rule. They are not among the clients' reads. */
+export type ProbeEvidence = z.infer<typeof probe>;
 
+const responses = z.exactOptional(
+  z.array(z.object({ kind: text, outcome: text, by: text, fromMs: count.nullable(), count })).max(20_000),
+);
+
+const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array(count).max(1_000) });
+export type SeenHashes = z.infer<typeof seenHashes>;
+
+const sampling = z.object({
+  /** Share of keys whose reads are compared, in percent. */
+  percent: count,
+  /** Share of compared reads for which Consul is also compared with itself. */
+  noisePercent: count,
+  /** Share of keys whose operations are all recorded and checked for linearizability. */
+  linearizablePercent: count,
+  /** When a difference is looked at again, counted from the first look. */
+  recheckDelaysMs: z.array(count).max(16),
+  concurrencyMax: count,
+  perSecondMax: count,
+});
+export type Sampling = z.infer<typeof sampling>;
+
+const mark = z.object({ atMs: count, what: text, detail: text });
+export type Mark = z.infer<typeof mark>;
+
+const distinct = z.object({ ...rule, requests: seenHashes, clients: seenHashes });
 /** The smallest hashes (see distinct.ts) of all that was seen under a rule, and of what was compared of it. */
-export interface DistinctEvidence {
-  readonly of: MigrationKind;
-  readonly prefix: string;
-  readonly requests: SeenHashes;
-  readonly clients: SeenHashes;
-}
+export type DistinctEvidence = z.infer<typeof distinct>;
 
-export interface SeenHashes {
-  readonly seen: number[];
-  readonly compared: number[];
-}
+export const partSchema = z.object({
+  gateway: z.object({ id: text, name: text, region: text }),
+  /** Greater with every start of the gateway: milliseconds since the epoch. */
+  epoch: count,
+  /** Greater with every copy of the part that is taken in one epoch. */
+  seq: count,
+  /** Wall clock of the gateway: when it began to count, kept across restarts, and when this copy was taken. */
+  sinceMs: count,
+  untilMs: count,
+  /** How often the gateway was started in between. What it had not saved by then is missing here. */
+  restarts: count,
+  /** How keys and values are shown. One key has the same HMAC in two parts only where `secretId` is equal. */
+  redaction: z.object({
+    mode: z.enum(['redacted', 'revealed']),
+    secretName: text,
+    /** A digest of the secret, by which it cannot be guessed. */
+    secretId: text,
+  }),
+  /** Version and hash of the rules for what comparisons leave out (measure/rules/ignore-rules.ts). */
+  rules: z.object({ version: count, sha256: text }),
+  sampling,
+  cells: z.array(cell).max(2_000),
+  scopes: z.array(scopeEvidence).max(2_000),
+  timeline: z.array(bucket).max(10_000),
+  marks: z.array(mark).max(2_000),
+  samples: z.array(sample).max(5_000),
+  sweeps: z.array(sweep).max(1_000),
+  /** Caveats that travel with the numbers, each once, in the order in which they came up. */
+  notes: z.array(text).max(1_000),
+  // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
+  /** Of all rules together. */
+  responses,
+  /** Only if asked for: gates do not need them. */
+  subjects: z.exactOptional(subjectEvidenceSchema),
+  differences: z.exactOptional(z.array(difference).max(1_000)),
+  probes: z.exactOptional(z.array(probe).max(1_000)),
+  /** Known only for windows that end now, and since the gateway was started. */
+  distinct: z.exactOptional(z.array(distinct).max(2_000)),
+});
+export type EvidencePart = z.infer<typeof partSchema>;
+
+export const periodsSchema = z.array(
+  z.object({ fromMs: count, toMs: count, cells: z.array(cell), scopes: z.array(scopeEvidence), responses }),
+);
