@@ -1,5 +1,5 @@
 # Installs Grapevine and swaps Consul: the group consul_servers one at a time, and then consul_clients in batches. Nothing starts after a
-# refusal (docs/in-place.md#with-ansible). Servers are swapped only with the file of `grapevine migrate init`.
+# refusal (docs/light-agents.md#with-ansible). Servers are swapped only with the file of `grapevine migrate init`.
 #
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e server_file=$PWD/grapevine-files/grapevine-agent.hcl
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501

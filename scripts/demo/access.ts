@@ -14,7 +14,7 @@ export function denyByDefault(): Readonly<Record<string, unknown>> {
   };
 }
 
-/** What the gateways' own token may do at the source: see docs/runbook.md. */
+/** What the gateways' own token may do at the source: see docs/migration.md. */
 export const rightsOfGateways = `
   key_prefix "" { policy = "write" }
   node_prefix "" { policy = "read" }

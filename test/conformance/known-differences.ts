@@ -125,7 +125,7 @@ export const knownDifferences = {
     subject: '`?cached` and the header X-Cache',
     consul: 'The answer can come from a cache that is out of date. X-Cache tells whether it did.',
     gateway:
-      'The answer is always current. X-Cache tells whether it was already in memory, for whichever read.',
+      'The answer is as current as with `?stale`, also from a copy of another datacenter. A light agent without a gateway returns its last answer. X-Cache tells whether it was already in memory, for whichever read.',
     why: 'All reads share their results, so there is no second, older copy.',
   },
   'content-length': {

@@ -21,7 +21,7 @@ import { filesOfInit } from '../../support/reference/init-files.ts';
 const lockKey = 'app/leader/.lock';
 
 /**
- * Defines the test of docs/runbook.md. `keepsNodes`: the hosts are swapped with -keep-node, as the runbook says.
+ * Defines the test of docs/separate-gateways.md. `keepsNodes`: the hosts are swapped with -keep-node, as the runbook says.
  *
  * As a drill (`npm run chaos -- migration-day`) the day has default limits, skips no gate, and includes Patroni, Vault, Nomad and
  * consul-template on the hosts.
@@ -244,7 +244,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await until(() => next.output === 'leading\n');
 
     // Every command in the shell blocks of the runbook has run.
-    const runbook = readFileSync(join(projectRoot(), 'docs/runbook.md'), 'utf8');
+    const runbook = readFileSync(join(projectRoot(), 'docs/separate-gateways.md'), 'utf8');
     const lines = [...runbook.matchAll(/^```sh\n(.*?)\n```/gms)].flatMap(([, block = '']) =>
       block.split('\n'),
     );

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { patientFlags } from '../../support/patience.ts';
@@ -11,6 +12,9 @@ const stepMsMax = 600_000;
 const report = (line: string): boolean => process.stderr.write(`${line}\n`);
 const commandsIn = (output: string): readonly string[] =>
   output.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
+/** The runbook has other names for machines and local files. */
+const isInRunbook = (line: string): boolean =>
+  readFileSync('docs/runbook.md', 'utf8').includes(line.replaceAll(/^ssh \S+ | < .*/g, ''));
 const isGateway = async ({ api }: SiteMachine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status !== 404;
 
@@ -130,6 +134,7 @@ function steps(kind: SiteKind): void {
   step('`finish` says how to turn Consul off, and no leader has changed', async () => {
     await type(must(printed.at(-2)));
     const last = commandsIn(await type(must(printed.at(-1))));
+    expect([...printed, ...last].filter((line) => !isInRunbook(line))).toEqual([]);
     for (const line of last) await type(line);
     for (const { system } of site.servers) await system.run('! grep -qx consul /proc/[0-9]*/comm');
     await programs.outlastSessions();
