@@ -158,12 +158,8 @@ zone.
 
 ## Accepted and ignored
 
-Grapevine does not use these keys; most are about Raft, the service mesh or licences. \`validate\` and the log name them.
-
-${keys
-  .filter(({ name, ignored }) => ignored && name !== 'tls.internal_rpc')
-  .map(({ name }) => `\`${name}\``)
-  .join(', ')}.
+Consul's other keys have no effect; most are about Raft, gRPC, the service mesh or licences. \`grapevine validate\` and the log name those
+that your files set.
 
 Gateways encrypt their own traffic with the gossip key. So \`tls.internal_rpc\` has an effect only on checks (\`enable_agent_tls_for_checks\`), and on
 light agents (\`verify_outgoing\`, \`verify_server_hostname\`).

@@ -19,7 +19,7 @@ export function registerSwap(program: Command): void {
       "Takes the flags and files of this machine's Consul, by default /etc/consul.d and /etc/grapevine-agent.hcl, and checks\n" +
         'everything first. Run it as the user that runs Consul; grapevine-agent.service does that.\n\n' +
         "On a host it takes over the services, ends Consul's agent, takes its ports, and keeps running as the light agent\n" +
-        '(docs/light-agents.md). On a server it runs a gateway beside Consul, which gets the ports by -take-ports (docs/in-place.md).',
+        '(docs/light-agents.md). On a server it runs a gateway beside Consul, which gets the ports by -take-ports (docs/runbook.md).',
     );
   for (const option of [
     boolFlag(

@@ -122,7 +122,12 @@ function afterTrial({ run, totals, verdict }: Report): readonly NextCommand[] {
     return [next(`assess -from=${from}`, 'names what the token cannot see, and what cannot be copied')];
   if (totals.compared === 0)
     return [next(`try -from=${from}`, 'and point a client at the address that it prints')];
-  return [next(`agent -migration-source=${from} …`, 'starts a gateway for the migration (docs/runbook.md)')];
+  return [
+    next(
+      `agent -migration-source=${from} …`,
+      'starts a gateway for the migration (docs/separate-gateways.md)',
+    ),
+  ];
 }
 
 function afterSweep({ run, coverage, verdict }: Report): readonly NextCommand[] {

@@ -33,9 +33,11 @@ function commandLines(page: string): readonly (readonly string[])[] {
     ...page.replaceAll(/^ *```[\s\S]*?^ *```/gm, '').matchAll(/`((?:grapevine|consul) [^`]+)`/g),
   ].map(([, text = '']) => text.replaceAll('\n', ' '));
   return [...blocks, ...inline].flatMap((line) =>
-    // Neither a comment nor a block of the configuration, which has the same name.
+    // Not a comment, and neither a file's group nor a block of the configuration, which have the same names.
     [
-      ...line.replace(/(^|\s)#.*/, '').matchAll(/(?:^|[\s;|&$(])(?:(?:grapevine|consul)\s+)+([^|;&>){]+)/g),
+      ...line
+        .replace(/(^|\s)#.*/, '')
+        .matchAll(/(?:^|[\s;|&$(])(?<! -g )(?:(?:grapevine|consul)\s+)+([^|;&>){]+)/g),
     ].map(([, rest = '']) => wordsOf(rest)),
   );
 }
