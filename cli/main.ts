@@ -8,6 +8,7 @@ import { reflow } from '../compat/client/help-text.ts';
 import { printLastHint } from '../compat/client/hints.ts';
 import { packageDirectory } from '../daemon/package-version.ts';
 import { calledAsConsul, programName } from '../compat/client/program-name.ts';
+import { groupCommands } from './help-groups.ts';
 
 type Register = (program: Command) => void;
 
@@ -149,6 +150,22 @@ Documents (docs/…) are in ${packageDirectory() ?? 'the package'}.`,
     );
   const named = Object.hasOwn(commands, name) ? commands[name] : undefined;
   for (const load of named === undefined ? Object.values(commands) : [named]) (await load())(program);
+  groupCommands(program, {
+    'Migrate from Consul:': ['assess', 'try', 'migrate', 'swap', 'status', 'report'],
+    'In an incident:': ['why', 'top', 'monitor', 'debug', 'snapshot', 'force-leave'],
+    'Run gateways:': [
+      'agent',
+      'validate',
+      'reload',
+      'members',
+      'join',
+      'leave',
+      'group',
+      'zone',
+      'share',
+      'follow',
+    ],
+  });
   return program;
 }
 

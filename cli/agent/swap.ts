@@ -11,6 +11,8 @@ type SwapFlags = Omit<SwapOptions, 'timeoutMs'> & { readonly timeout?: string };
 /** Those of grapevine-agent.service. */
 const usualPaths = ['/etc/consul.d', '/etc/grapevine-agent.hcl'];
 
+const shownAgentFlags = new Set(['config-dir', 'config-file', 'gateway']);
+
 export function registerSwap(program: Command): void {
   const command = program
     .command('swap')
@@ -49,11 +51,16 @@ export function registerSwap(program: Command): void {
     textFlag('token-file', 'path', 'File that holds that token. Default: $CONSUL_HTTP_TOKEN_FILE.'),
   ])
     command.addOption(option.helpGroup('The swap:'));
+  const ownCount = command.options.length;
   const loadConfig = addAgentFlags(command);
+  for (const option of command.options.slice(ownCount))
+    option.helpGroup('The agent:').hideHelp(!shownAgentFlags.has(option.name()));
   command
     .addHelpText(
       'after',
       `
+It also takes every other flag of \`grapevine help agent\`.
+
 Examples:
   $ grapevine swap -take-ports
   $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run

@@ -120,14 +120,14 @@ function registerPhase(migrate: Command): void {
         boolFlag(
           'override',
           'Skip most gates at once, also those that you did not expect to be red. Prefer -skip. Needs -reason.',
-        ),
+        ).hideHelp(),
       )
       .addOption(
         textFlag(
           'opens',
           'what',
           'Make the step though it opens this to everybody, as the gate access-control says. Needs -reason.',
-        ),
+        ).hideHelp(),
       )
       .addOption(
         textFlag(

@@ -3,6 +3,7 @@ import type { CompareFlags } from './once/compare-command.ts';
 import type { AclFlags } from './once/acl-command.ts';
 import type { CopyFlags } from './once/copy-command.ts';
 import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
+import { groupCommands } from '../help-groups.ts';
 import { addSourceFlags } from './source-flags.ts';
 import { registerFinish } from './finish.ts';
 import { registerMigrateLive } from './live.ts';
@@ -24,6 +25,10 @@ export function registerMigrate(program: Command): void {
   registerAcl(migrate);
   registerMigrateLive(migrate);
   registerFinish(migrate);
+  groupCommands(migrate, {
+    'The runbook (`grapevine swap` follows init):': ['init', 'plan', 'run', 'status', 'report', 'finish'],
+    'In an emergency:': ['panic', 'pause', 'resume', 'breaker', 'contested', 'repair', 'accept-source'],
+  });
 }
 
 function registerCopy(migrate: Command): void {
@@ -154,6 +159,7 @@ function addCommonFlags(command: Command): Command {
   ];
   addSourceFlags(command);
   for (const flag of gateway) command.addOption(flag.helpGroup('The gateway:'));
-  for (const flag of selection) command.addOption(flag.helpGroup('What:'));
+  // `migrate acl` ignores these, and accepts them because earlier releases did.
+  for (const flag of selection) command.addOption(flag.helpGroup('What:').hideHelp(command.name() === 'acl'));
   return command;
 }

@@ -2,7 +2,7 @@ import { count, plural } from '../../compat/text/format.ts';
 import type { Metric } from './judge-metric.ts';
 import { unservedTexts } from './subjects/subject-text.ts';
 import { usageInReport } from './usage/usage-text.ts';
-import { decisionReasons, decisionText, verdictWord } from './decision.ts';
+import { decisionOf, decisionReasons, decisionText, verdictWord } from './decision.ts';
 import { isPartial, unjudgedOf, type Comparison, type RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
 import {
@@ -29,8 +29,14 @@ const unjudgedShown = 8;
 export function reportText(report: Report): string {
   const { run, notes } = report;
   const differences = differenceLines(differencesOf(report));
+  // "Not yet" already says that the verdict is unknown.
+  const isWaiting = report.verdict.result === 'unknown' && decisionOf(report)?.answer === 'not-yet';
   return [
-    ...block(`${verdictWord(report)}: ${decisionText(report)}`, decisionReasons(report), true),
+    ...block(
+      isWaiting ? decisionText(report) : `${verdictWord(report)}: ${decisionText(report)}`,
+      decisionReasons(report),
+      true,
+    ),
     ...block('Who is not served', unservedTexts(report)),
     ...block('Contested keys', contestedTexts(report)),
     ...block('What clients would notice', findingsOf(report)),

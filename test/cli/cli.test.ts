@@ -66,7 +66,7 @@ describe('what is not understood exits with 2 and says what would be', () => {
   test('no command shows what there is', async () => {
     const ran = await grapevine();
     expect(ran.code).toBe(2);
-    expect(ran.err).toContain('Commands:');
+    expect(ran.err).toContain('Other commands:');
   });
 });
 
@@ -74,7 +74,7 @@ describe('help', () => {
   test.each([[['help']], [['-h']], [['--help']], [['-help']]])('%j lists the commands', async (args) => {
     const ran = await grapevine(...args);
     expect(ran).toMatchObject({ code: 0, err: '' });
-    expect(ran.out).toMatch(/Commands:\n[^]* +agent +Run a gateway/);
+    expect(ran.out).toMatch(/Run gateways:\n +agent +Run a gateway/);
   });
 
   test.each([[['help', 'agent']], [['agent', '-h']], [['agent', '-help']]])(
@@ -86,6 +86,32 @@ describe('help', () => {
       expect(ran.out).toContain('$ grapevine agent -dev');
     },
   );
+
+  test.each([
+    [[], /^Migrate assess try migrate swap status report In why .* Run agent .* Other acl catalog /],
+    [['migrate'], /^The init plan run status report finish In panic .* Other acl compare copy /],
+  ])('of %j lists the runbook first, then emergencies, then the rest', async (path, order) => {
+    const { out } = await grapevine('help', ...path);
+    const lists = out.split('\n\n').filter((block) => /^.*:\n {2}[a-z]/.test(block));
+    expect(
+      lists
+        .join('\n')
+        .match(/(?<=^ {0,2})[\w-]+/gm)
+        ?.join(' '),
+    ).toMatch(order);
+  });
+
+  test.each([
+    [['swap'], /-keep-node [^]*-gateway=<[^]*help agent/, ['-bootstrap', '-data-dir=x']],
+    [['migrate', 'phase'], /-skip=/, ['-override', '-opens=x']],
+    [['migrate', 'acl'], /-skip=/, ['-prefix=x', '-kv-only', '-catalog-only']],
+  ])('of %j hides rare flags, which are still accepted', async (path, shown, hidden) => {
+    const { out } = await grapevine('help', ...path);
+    expect(out).toMatch(shown);
+    for (const flag of hidden) expect(out).not.toContain(`\n  ${flag.replace('=x', '')}`);
+    // The first unknown flag is named, and the command does not run.
+    expect((await grapevine(...path, ...hidden, '-unknown')).err).toContain('not defined: -unknown.');
+  });
 
   test('of report diff gives the limits that it names with their defaults', async () => {
     const { diff } = defaultThresholds;

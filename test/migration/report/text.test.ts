@@ -86,7 +86,7 @@ describe('a report as text', () => {
     );
     const rules = known.rules.map((rule) => ({ ...rule, phase: 'local-reads' }));
     const report = buildReport(syntheticEvidence(process), { ...known, rules });
-    expect(reportText(report)).toMatch(/^UNKNOWN: Not yet: .* may go to cutover in about 20 h/);
+    expect(reportText(report)).toMatch(/^Not yet: .* may go to cutover in about 20 h/);
     expect(commandsOf(report)).toEqual([
       'grapevine migrate run app/ config/ locks/ -to cutover',
       'grapevine migrate run app/ config/ locks/ -to cutover -evidence 30m',
