@@ -123,10 +123,8 @@ const counts = z.object({
   sourceErrors: count,
   hereErrors: count,
 });
-export type Counts = z.infer<typeof counts>;
 
 const cluster = z.object({ key: text, transient: count, persistent: count });
-export type Cluster = z.infer<typeof cluster>;
 
 const cell = z.object({
   ...cellKey.shape,
