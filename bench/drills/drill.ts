@@ -24,6 +24,8 @@ export interface Drill {
   readonly hasNoConsulRow?: boolean;
   /** The phase of a migration in which the drill begins. Without it there is no migration. */
   readonly phase?: 'dual' | 'local-reads';
+  /** Whether that migration's hosts are swapped with -keep-node. */
+  readonly keepsNodes?: boolean;
   readonly fleet?: FleetOptions;
   /** What must be in place before the measurement begins. */
   setUp?(scene: Scene): Promise<void>;

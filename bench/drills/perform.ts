@@ -59,7 +59,9 @@ async function startFleet(drill: Drill): Promise<Pick<Scene, 'fleet' | 'hosts'>>
   await fleet.run(['migrate', 'run', `-to=${drill.phase}`]);
   for (const [n, host] of source.hosts.entries())
     for (const server of fleet.servers) if (server !== fleet.servers[n]) network.turnAway(server, host);
-  await Promise.all(source.hosts.map((host) => fleet.swap(host)));
+  // In turn, because each placeholder must start before Consul declares the killed agent dead.
+  if (drill.keepsNodes === true) for (const host of source.hosts) await fleet.swap(host, '-keep-node');
+  else await Promise.all(source.hosts.map((host) => fleet.swap(host)));
   network.heal();
   return { fleet, hosts: source.hosts };
 }

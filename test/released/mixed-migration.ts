@@ -8,13 +8,20 @@ import { startLightAgent } from '../support/light-agent-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 
-/** Defines the tests of a migration by a gateway of this commit and one of today. A shallow clone lacks the commit. */
-export function describeMixedMigration(commit: string): void {
-  const describeMigration = hasCommit(commit) ? describeRealConsul : describe.skip;
-  describeMigration(`a fleet with a gateway of ${commit} and one of today`, () => mixedMigration(commit));
+interface Release {
+  /** Whether it supports hosts that have their own name at Consul. */
+  readonly keepsNodes: boolean;
 }
 
-function mixedMigration(commit: string): void {
+/** Defines the tests of a migration by a gateway of this commit and one of today. A shallow clone lacks the commit. */
+export function describeMixedMigration(commit: string, release: Release): void {
+  const describeMigration = hasCommit(commit) ? describeRealConsul : describe.skip;
+  describeMigration(`a fleet with a gateway of ${commit} and one of today`, () =>
+    mixedMigration(commit, release),
+  );
+}
+
+function mixedMigration(commit: string, release: Release): void {
   const base = '/v1/grapevine/migration';
   let old: readonly string[];
   let consul: RealConsul;
@@ -82,14 +89,22 @@ function mixedMigration(commit: string): void {
         }
       }
       expect((await source.key('lock'))?.session).toBe(session);
-      // The old gateway would register a host that has its own name a second time.
+      // Before 0.6, a gateway would register a host that has its own name a second time.
       const today = fleet.gateway(leader === 'old' ? 'g2' : 'g1');
       expect(await today.json(`${base}/host`, { node: 'host' })).toMatchObject({
-        consul: { keeping: { problems: [expect.stringMatching(/not all gateways confirm.*upgrade g[12]/)] } },
+        consul: {
+          keeping: {
+            problems: release.keepsNodes
+              ? []
+              : [expect.stringMatching(/not all gateways confirm.*upgrade g[12]/)],
+          },
+        },
       });
       const host = await startLightAgent([today.agent.url], { config: { services: [{ name: 'light' }] } });
       await source
-        .untilAnswer('/v1/catalog/service/light', ({ text }) => text.includes('"grapevine-host'))
+        .untilAnswer('/v1/catalog/service/light', ({ text }) =>
+          text.includes(`"${release.keepsNodes ? '' : 'grapevine-'}host`),
+        )
         .finally(() => host.stop());
       for (const reader of [source, ...fleet.gateways])
         expect((await reader.keys('step-')).size).toBe(2 * phases.length);
