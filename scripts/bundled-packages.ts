@@ -19,7 +19,7 @@ interface Manifest {
 
 /** Packages that are published without their licence, and a package from the same repository that has it. */
 const licensedWith: readonly (readonly [names: RegExp, sibling: string])[] = [
-  [/^@aws-sdk\/(credential-provider-(http|login)|nested-clients)$/, 'node_modules/@aws-sdk/client-ec2'],
+  [/^@aws-sdk\/(credential-provider-(http|login)|nested-clients)$/, 'node_modules/@aws-sdk/core'],
   [/^@koromix\/koffi-/, 'node_modules/koffi'],
 ];
 
