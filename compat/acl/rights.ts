@@ -41,6 +41,7 @@ export function withCaller(request: ApiRequest, caller: Caller): ApiRequest {
     remoteAddress,
     token,
     caller,
+    isInProcess: request.isInProcess === true,
     header: (name) => request.header(name),
     callerNow: () => request.callerNow?.() ?? caller,
   };

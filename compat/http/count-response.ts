@@ -11,7 +11,7 @@ import {
 import type { Exchange } from './exchange.ts';
 import { failedConditionOf, isDeniedTxn, isEmptyCatalog, isFalse, queryResultOf } from './found-in-body.ts';
 import { readHeadOf } from './found-in-head.ts';
-import { clientHost } from '../wire/client-host.ts';
+import { clientHost } from '../incident/client-host.ts';
 import { isUnrestricted } from '../acl/access-control.ts';
 
 /** By the segment after `/v1/`. The route cannot tell: a refused request may have none, and a light agent knows few. */

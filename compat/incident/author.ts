@@ -3,7 +3,7 @@ import { flat } from '../../src/kernel/flat-text.ts';
 import type { AuthoredCommand } from '../../src/state/command.ts';
 import { authorCharsMax } from '../../src/wire/record.ts';
 import { isUnrestricted, type Caller } from '../acl/access-control.ts';
-import { clientHost, hostName, isNodeName } from '../wire/client-host.ts';
+import { clientHost, hostName, isNodeName } from './client-host.ts';
 import { nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
 import type { ShownAuthor } from './bodies.ts';
 import { shownKey } from '../text/format.ts';

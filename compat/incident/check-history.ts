@@ -2,7 +2,6 @@ import type { Steps } from '../../src/kernel/steps.ts';
 import { checkValue } from '../../src/state/catalog/catalog.ts';
 import { timeOf, type StatusChange } from '../../src/state/journal.ts';
 import type { Row } from '../../src/state/store.ts';
-import type { Visible } from '../acl/rights.ts';
 import { plural } from '../text/format.ts';
 import type { CheckHistoryBody, ShownCheck, StatusSince } from './bodies.ts';
 
@@ -50,7 +49,10 @@ export class CheckHistory {
   }
 
   /** What is known of these checks, as far as the caller may see them. */
-  *read(rows: Iterable<Row>, visible: Visible): Steps<Omit<CheckHistoryBody, 'Server'>> {
+  *read(
+    rows: Iterable<Row>,
+    visible: { seesCheck(service: string, node: string): boolean },
+  ): Steps<Omit<CheckHistoryBody, 'Server'>> {
     const [failing, changed]: [ShownCheck[], ShownCheck[]] = [[], []];
     let total = 0;
     for (const row of rows) {

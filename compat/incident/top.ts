@@ -1,7 +1,7 @@
 import * as z from 'zod/mini';
 import type { Caller } from '../acl/access-control.ts';
 import { plural } from '../text/format.ts';
-import { isNodeName } from '../wire/client-host.ts';
+import { isNodeName } from './client-host.ts';
 import type { Replies } from './all-gateways.ts';
 import { topTypes, type TopBody, type TopRow } from './bodies.ts';
 

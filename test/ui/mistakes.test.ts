@@ -5,6 +5,7 @@ import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { type GatewayProcess, startGateway } from '../support/gateway-process.ts';
+import { until } from '../support/until.ts';
 
 describeBrowser('the pages guard against slips of the hand', describe, () => {
   const root = randomUUID();
@@ -21,6 +22,8 @@ describeBrowser('the pages guard against slips of the hand', describe, () => {
     const config = { ui_config: { enabled: true }, acl, grapevine: { history: {} } };
     [gateway, browser] = await Promise.all([startGateway({ config }), startBrowser()]);
     api = new FleetClient(gateway.url, { token: root });
+    // With `allow` the gateway serves before it has created its first token.
+    await until(async () => (await api.get('/v1/acl/token/self')).status === 200);
     await api.putKey('app/config', 'v');
   });
   beforeEach(async () => {

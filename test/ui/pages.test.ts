@@ -59,7 +59,7 @@ describeBrowser('the pages of a gateway', describe, () => {
       await put('agent/check/fail/service:web?note=gone');
       await row.getByText('1 critical').waitFor();
       await page.getByRole('link', { name: 'web' }).click();
-      await page.getByText('gone').waitFor();
+      await page.getByText('gone', { exact: true }).waitFor();
       expect(page.url()).toBe(`${gateway.url}/ui/services/web`);
     },
     testMsMax,

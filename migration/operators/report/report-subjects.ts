@@ -1,4 +1,4 @@
-import { isNodeName } from '../../../compat/wire/client-host.ts';
+import { isNodeName } from '../../../compat/incident/client-host.ts';
 import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import { inTime } from '../../../src/kernel/clock.ts';

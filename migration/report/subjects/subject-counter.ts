@@ -17,7 +17,7 @@ import {
   type SubjectType,
 } from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
-import { hostName } from '../../../compat/wire/client-host.ts';
+import { hostName } from '../../../compat/incident/client-host.ts';
 
 const waitingMax = 20_000;
 
