@@ -3,6 +3,9 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 /** The arguments of one entry of `retry_join`, by name. */
 export type CloudArguments = Readonly<Record<string, string>>;
 
+/** Clouds and programs may take this long to answer. */
+export const answerMsMax = 30_000;
+
 /** Whether an entry asks a cloud or a program for addresses, instead of having them. */
 export function isDiscovery(entry: string): boolean {
   return /(^|\s)provider\s*=/.test(entry) || entry.startsWith('exec=');

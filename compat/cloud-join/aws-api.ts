@@ -41,7 +41,8 @@ export async function openAwsApi(service: 'ec2' | 'ecs', args: CloudArguments): 
       headers: { ...given, host },
       body,
     });
-    const response = await fetch(url, { method: 'POST', headers, body });
+    // A redirect would take the session token to another server.
+    const response = await fetch(url, { method: 'POST', headers, body, redirect: 'manual' });
     const text = await response.text();
     if (!response.ok) throw new Error(`${action}: ${response.status} ${text.slice(0, 500)}`);
     return text;
@@ -57,7 +58,12 @@ export async function endpointOf(service: 'ec2' | 'ecs', region: string): Promis
       file?.[`services.${profile['services']}`]?.[`${service}.endpoint_url`] ?? profile['endpoint_url'],
     default: '',
   })();
-  if (configured) return configured;
+  const ignore = await loadConfig({
+    environmentVariableSelector: (env) => env['AWS_IGNORE_CONFIGURED_ENDPOINT_URLS'],
+    configFileSelector: (profile) => profile['ignore_configured_endpoint_urls'],
+    default: 'false',
+  })();
+  if (configured && ignore !== 'true') return configured;
   const { name, dnsSuffix, dualStackDnsSuffix } = partition(region);
   const isFips = await loadConfig(NODE_USE_FIPS_ENDPOINT_CONFIG_OPTIONS)();
   const isDualStack = await loadConfig(NODE_USE_DUALSTACK_ENDPOINT_CONFIG_OPTIONS)();

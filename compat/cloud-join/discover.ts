@@ -1,7 +1,7 @@
 import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
-import { parseArguments, type CloudArguments } from './arguments.ts';
+import { answerMsMax, parseArguments, type CloudArguments } from './arguments.ts';
 
 type Provider = (args: CloudArguments) => Promise<readonly string[]>;
 
@@ -21,9 +21,6 @@ const argumentNames: Readonly<Record<string, string>> = {
   gce: 'project_name tag_value zone_pattern credentials_file',
   k8s: 'kubeconfig namespace label_selector field_selector host_network',
 };
-
-/** Clouds and programs may take this long to answer. */
-const answerMsMax = 30_000;
 
 /** Why an entry of `retry_join` that asks a cloud cannot be followed; undefined if it can. */
 export function discoveryProblem(entry: string): string | undefined {

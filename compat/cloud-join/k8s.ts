@@ -1,8 +1,9 @@
 import { get as getPlain, type IncomingMessage } from 'node:http';
 import { get, type RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
+import { createSecureContext } from 'node:tls';
 import { KubeConfig, type V1Pod } from '@kubernetes/client-node';
-import type { CloudArguments } from './arguments.ts';
+import { answerMsMax, type CloudArguments } from './arguments.ts';
 
 /** Names the port of a pod that others join, by its number or its name. */
 const portAnnotation = 'consul.hashicorp.com/auto-join-port';
@@ -32,8 +33,10 @@ export async function k8sAddresses(args: CloudArguments): Promise<readonly strin
 async function read(config: KubeConfig, path: string): Promise<unknown> {
   const server = config.getCurrentCluster()?.server;
   if (server === undefined) throw new Error('the kubeconfig has no current cluster');
-  const options: RequestOptions = {};
+  const options: RequestOptions = { signal: AbortSignal.timeout(answerMsMax) };
   await config.applyToHTTPSOptions(options);
+  // Throws for a malformed key. Behind a proxy that would happen in an event handler, and end the process.
+  createSecureContext(options);
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     (server.startsWith('https:') ? get : getPlain)(server + path, options, resolve).on('error', reject);
   });

@@ -60,6 +60,19 @@ async function aws(): Promise<unknown> {
   ];
 }
 
+/** The error, and whether the server to which the endpoint redirects was asked. */
+async function awsRedirect(): Promise<unknown> {
+  const location = `${await serve(() => '<DescribeInstancesResponse/>')}/redirected`;
+  const server = createHttp((_, res) => res.writeHead(307, { location }).end());
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const keys = 'access_key_id=a secret_access_key=b session_token=c region=eu-west-1';
+  const error = await discover(`provider=aws tag_key=a tag_value=b ${keys} endpoint=${endpoint}`).catch(
+    String,
+  );
+  return [error, asked.includes('POST /redirected')];
+}
+
 async function awsEndpoints(): Promise<unknown> {
   const found = [];
   for (const [region, env] of [
@@ -68,6 +81,7 @@ async function awsEndpoints(): Promise<unknown> {
     ['us-gov-west-1', { AWS_USE_FIPS_ENDPOINT: 'true' }],
     ['eu-west-1', { AWS_USE_DUALSTACK_ENDPOINT: 'true' }],
     ['eu-west-1', { AWS_ENDPOINT_URL_EC2: 'https://ec2.example' }],
+    ['eu-west-1', { AWS_ENDPOINT_URL: 'https://s3.example', AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: 'true' }],
   ] as const) {
     Object.assign(process.env, env);
     found.push(await endpointOf('ec2', region));
@@ -244,6 +258,7 @@ console.log(
   JSON.stringify({
     exec,
     aws: await aws(),
+    redirect: await awsRedirect(),
     endpoints: await awsEndpoints(),
     region: await awsRegion(),
     ecs: await ecs(),
