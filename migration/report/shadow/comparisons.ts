@@ -9,7 +9,7 @@ import { compareAnswers } from './answers/compare-answers.ts';
 import { withEntry, type NormalizedAnswer } from './answers/normalize.ts';
 import { isFoundAgain, lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
-import type { UntilScaned } from './scan-wait.ts';
+import type { UntilScanned } from './scan-wait.ts';
 import type { DifferenceWatch } from './difference-watch.ts';
 import { MissedWakes } from './guarantees/missed-wakes.ts';
 import { shadowLimits } from './limits.ts';
@@ -50,7 +50,7 @@ export interface ComparisonsOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly recheckDelaysMs: readonly number[];
-  readonly untilScaned: UntilScaned;
+  readonly untilScanned: UntilScanned;
   /** Share of comparisons for which Consul is also compared with itself. */
   readonly noisePercent: number;
 }
@@ -224,11 +224,11 @@ export class Comparisons {
   }
 
   async #whenDue(open: Open): Promise<void> {
-    const { recheckDelaysMs, untilScaned } = this.#options;
+    const { recheckDelaysMs, untilScanned } = this.#options;
     const { recheck } = open.difference;
     const { of, prefix } = open.client.at;
     const sinceMs = lastLookSinceMs(recheck, recheckDelaysMs);
-    if (sinceMs !== undefined) await untilScaned(of, prefix, sinceMs);
+    if (sinceMs !== undefined) await untilScanned(of, prefix, sinceMs);
     await this.#later(recheck.dueMs, () => this.#again(open));
   }
 

@@ -9,7 +9,7 @@ export interface RepeatOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly recheckDelaysMs: readonly number[];
-  readonly untilScaned: (sinceMs: number) => Promise<void>;
+  readonly untilScanned: (sinceMs: number) => Promise<void>;
   /** Compares both sides without counting it. Undefined: a side did not respond. */
   readonly look: (question: Question) => Promise<AnswerComparison | undefined>;
   readonly onCompared: (question: Question) => void;
@@ -56,13 +56,13 @@ export async function repeatReads(questions: readonly Question[], options: Repea
 async function recheck(
   question: Question,
   first: Extract<AnswerComparison, { kind: 'differs' }>,
-  { clock, signal, recheckDelaysMs, untilScaned, look, onLasting }: RepeatOptions,
+  { clock, signal, recheckDelaysMs, untilScanned, look, onLasting }: RepeatOptions,
 ): Promise<'transient' | 'persistent' | 'indeterminate'> {
   const atMs = clock.fleetMs();
   let open = openDifference(first, clock.monoMs(), recheckDelaysMs);
   for (;;) {
     const sinceMs = lastLookSinceMs(open.recheck, recheckDelaysMs);
-    if (sinceMs !== undefined) await untilScaned(sinceMs);
+    if (sinceMs !== undefined) await untilScanned(sinceMs);
     await clock.sleep(Math.max(0, open.recheck.dueMs - clock.monoMs()), signal);
     const verdict = signal.aborted ? undefined : await look(question);
     if (verdict === undefined) return 'indeterminate';

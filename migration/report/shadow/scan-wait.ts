@@ -5,7 +5,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 
 /** Resolves when replication has had its chance to find a change of this key or kind that Consul had at `sinceMs` (monotonic). */
-export type UntilScaned = (of: MigrationKind, key: string, sinceMs: number) => Promise<void>;
+export type UntilScanned = (of: MigrationKind, key: string, sinceMs: number) => Promise<void>;
 
 const pollMs = 1000;
 /** A scan of the longest list that replication reads takes about this long. */
@@ -17,7 +17,7 @@ const readMsMax = 10_000;
  * Some changes are found only by a scan, which in a large store comes more rarely than a difference is looked at again. The
  * wait ends early if replication has a problem, or if the copier does not tell the age of its scan.
  */
-export function openScanWait({ gateway, phases, copier }: PartContext, signal: AbortSignal): UntilScaned {
+export function openScanWait({ gateway, phases, copier }: PartContext, signal: AbortSignal): UntilScanned {
   const { clock } = gateway;
   /** By rule. Many differences wait at once, and share one call. */
   const told = new Map<

@@ -7,7 +7,7 @@ import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
 import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
-import type { UntilScaned } from './scan-wait.ts';
+import type { UntilScanned } from './scan-wait.ts';
 import { shadowLimits } from './limits.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import type { Consul } from '../../consul/consul.ts';
@@ -19,7 +19,7 @@ export interface VerifyOptions {
   readonly gatewayReader: GatewayReader;
   readonly queue: Pick<BackgroundQueue, 'signal'>;
   readonly recheckDelaysMs: readonly number[];
-  readonly untilScaned: UntilScaned;
+  readonly untilScanned: UntilScanned;
   /** In lower case. */
   readonly gatewayNodes: NodeNames;
   /** Called with all details once everything is compared. */
@@ -67,7 +67,7 @@ export async function verify(
       kv: of === 'kv',
       catalog: of === 'catalog',
       recheckDelaysMs,
-      untilScaned: (sinceMs) => options.untilScaned(of, prefix, sinceMs),
+      untilScanned: (sinceMs) => options.untilScanned(of, prefix, sinceMs),
       reveal: false,
       clock: gateway.clock,
       signal: queue.signal,
