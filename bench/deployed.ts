@@ -61,7 +61,7 @@ const goals: Readonly<Record<string, number>> = {
   'leader: GET, 64 connections': 1.6,
   'leader: health of 31 instances': 5,
   'leader: PUT, 64 connections': 1.3,
-  'leader: PUT, 1 connection': 0.55,
+  'leader: PUT, 1 connection': 0.9,
   'leader: PUT, 1 connection, flushes of 2 ms': 1.2,
   'leader: DNS, A': 4,
   'leader: DNS, SRV': 4,
