@@ -11,7 +11,8 @@ export function hasCommit(commit: string): boolean {
 
 /**
  * The command line that runs `grapevine` as of an earlier commit. That commit's own build makes the program, with the packages
- * that are installed at its first use. It is kept beside those packages, until `npm ci` removes it.
+ * that are installed at its first use. It is kept beside those packages, until `npm ci` removes it. `@aws-sdk/client-ec2`
+ * is installed only for these builds: releases up to 0.6 import it.
  */
 export function releasedProgram(commit: string): readonly string[] {
   const cache = join(projectRoot(), 'node_modules/.cache/releases');
