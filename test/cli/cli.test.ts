@@ -176,7 +176,7 @@ describe('all commands', () => {
 describe('a shell that completes', () => {
   test.each([
     ['grapevine sn', 'snapshot'],
-    ['grapevine kv ', 'delete export get import put undo'],
+    ['grapevine kv ', 'delete export get history import put undo'],
     ['grapevine kv put -ac', '-acquire'],
     ['grapevine kv put --ac', '--acquire'],
     ['grapevine help zone t', 'takeover'],

@@ -31,7 +31,7 @@ const needs: readonly (readonly [RegExp, string])[] = [
   [/^keyring$/, '-list'],
   [/^keyring (install|use|remove)/, gossipKey],
   [/^kv import/, '[{"key":"x"}]'],
-  [/^kv (get|put|delete)|^force-leave|^join|^rtt/, 'x'],
+  [/^kv (get|put|delete|history)|^force-leave|^join|^rtt|^why/, 'x'],
   [/^kv undo/, `x -from=${file('saved')}`],
   [/^lock/, 'x true'],
   [/^login/, `-method=x -bearer-token-file=${file('input')} -token-sink-file=${file('sink')}`],
