@@ -119,7 +119,11 @@ describe('a zone that is taken over from an owner that cannot be reached', () =>
     const refused = await g3.put(`/v1/kv/${prefix}both`, 'nobody');
     expect([refused.status, refused.text]).toEqual([500, expect.stringMatching(/^No cluster leader: zone/)]);
     const { code, stdout, stderr } = await g1.cli('zone', 'takeover', prefix, '-reason=g2 is out of reach');
-    expect([code, stderr, stdout]).toEqual([0, '', expect.stringContaining('owned by g1')]);
+    expect([code, stderr, stdout]).toEqual([
+      0,
+      expect.stringMatching(/^Warning: a lost server rejoins by itself.*\n$/),
+      expect.stringContaining('owned by g1'),
+    ]);
     await fleet.untilOwner(prefix, 'g1', [g1, g3]);
     await g3.putKey(`${prefix}both`, 'new owner');
     await g1.putKey(`${prefix}new`, 'new owner');
