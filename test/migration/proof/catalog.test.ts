@@ -213,6 +213,15 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
           return true;
         });
       }
+      // The crashed agent had a service that is in no file. The cutover is refused until the gateway has it too.
+      const body = { prefix: '', kind: 'catalog', phase: 'cutover', dryRun: true };
+      const { gates } = await g1.json<StepReport>(`${base}/step`, body);
+      expect(gates.find(({ name }) => name === 'node-names')).toMatchObject({
+        state: 'red',
+        detail: expect.stringContaining('"legacy on web1"'),
+      });
+      const legacy = JSON.stringify({ Name: 'legacy', Port: 1 });
+      expect((await web1.put('/v1/agent/service/register', legacy)).status).toBe(200);
       await step('cutover', short);
       await registrars.atLeast(50);
       await step('final');
