@@ -2,12 +2,17 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
 import { shellWord } from '../../compat/text/format.ts';
 import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
-import { findConsulProcess } from '../../migration/swap/consul-process.ts';
+import { consulFilesMax, findConsulProcess } from '../../migration/swap/consul-process.ts';
 import { blocks, note, type Finding } from '../../migration/swap/findings.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import type { Api } from '../../migration/swap/server/api.ts';
 import { idleMs, type Place } from '../../migration/swap/server/client-ports.ts';
-import { hasUnits, inspectUnits, restartConsul } from '../../migration/swap/server/consul-units.ts';
+import {
+  hasFailed,
+  hasUnits,
+  inspectUnits,
+  restartConsul,
+} from '../../migration/swap/server/consul-units.ts';
 import {
   fleetProblem,
   quorumProblem,
@@ -70,7 +75,7 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     await handOverLeadership(consul);
     await delay(2 * idleMs);
   }
-  if (hasUnits()) await restartConsul(undo ? undefined : behindHcl(files));
+  if (hasUnits()) await restartConsul(undo ? undefined : flagOf(files));
   else if (place !== goal) return done(byHandText(files, undo));
   await untilMoved(files, goal, options.timeoutMs, !undo && place === 'front');
   return done(
@@ -93,7 +98,7 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
     );
   if (!passes((await inspectUnits()).findings, false)) return refusedCode;
   if (dryRun) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
-  await restartConsul(behindHcl(files));
+  await restartConsul(flagOf(files));
   return done('The gateway takes the ports. Now run "sudo systemctl disable --now grapevine-consul".');
 }
 
@@ -148,7 +153,8 @@ async function handOverLeadership(consul: Api): Promise<void> {
   say(
     answer.kind === 'answer' && answer.status === 200
       ? "This server has handed Consul's leadership to another one."
-      : 'Warning: this server leads Consul, and cannot hand that over. Writes wait for an election, for about 10 s.',
+      : 'Warning: this server leads Consul, and cannot hand that over. Writes wait for an election, for about 10 s. ' +
+          'If this server wins it, Consul may respond "ACL not found" for a moment, until it has read its log.',
   );
 }
 
@@ -161,11 +167,14 @@ async function untilMoved(
 ): Promise<void> {
   const record = new SwapRecord(files.gateway);
   const unit = goal === 'behind' ? 'grapevine-consul' : 'consul';
-  const absent = await lasting(
-    async () => ((await findConsul(files)) === goal ? undefined : 'Consul does not listen yet'),
+  const hasMoved = async (): Promise<boolean> => (await findConsul(files)) === goal;
+  // A failed start ends the wait: in a few seconds, the other servers would end this machine's sessions.
+  await lasting(
+    async () =>
+      (await hasMoved()) || (returns && (await hasFailed(unit))) ? undefined : 'Consul does not listen yet',
     timeoutMs,
   );
-  if (absent !== undefined) {
+  if (!(await hasMoved())) {
     if (returns) {
       record.write('to-consul');
       await restartConsul(undefined);
@@ -188,11 +197,15 @@ async function untilMoved(
     );
 }
 
+function flagOf(files: ServerFiles): string {
+  return behindHcl(files, consulFilesMax(files.consul));
+}
+
 function byHandText(files: ServerFiles, isUndo: boolean): string {
   const found = findConsulProcess(files.consul);
   return [
     `The gateway is ready. Change the command that starts Consul, so that it ${isUndo ? 'no longer ends' : 'ends'} with this flag:`,
-    `  ${shellWord(`-hcl=${behindHcl(files)}`)}`,
+    `  ${shellWord(`-hcl=${flagOf(files)}`)}`,
     'Then end Consul by this signal, with which it stays a voter, and start it again at once:',
     `  kill -KILL ${found.ok ? found.value.pid : 'PID'}`,
     'Run this command again afterwards. It waits until this server is healthy.',

@@ -37,6 +37,13 @@ export function findConsulProcess(config: AgentConfig): Result<ConsulProcess, st
     : err(`the program of Consul's agent (process ${pid}) cannot be read: start it by an absolute path`);
 }
 
+/** The agent's limit of open files, or Linux's default if the agent does not run. */
+export function consulFilesMax(config: AgentConfig): number {
+  const found = findConsulProcess(config);
+  const limits = found.ok ? textOf(`/proc/${found.value.pid}/limits`) : '';
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? 1024);
+}
+
 function gossipSockets({
   bindAddr,
   advertiseAddr,

@@ -65,6 +65,12 @@ export async function restartConsul(hcl: string | undefined): Promise<void> {
     );
 }
 
+/** Whether the last start of the unit has ended with an error. */
+export async function hasFailed(unit: string): Promise<boolean> {
+  const result = await asRoot('systemctl', 'show', '--value', '--property=Result', unit);
+  return result.ok && result.value.trim() !== 'success';
+}
+
 function script(): string {
   return join(dirname(realpathSync(process.argv[1] ?? '')), 'consul-unit.sh');
 }

@@ -34,7 +34,7 @@ export interface ServerFiles {
 export const gossipPortOffset = 10;
 /** `StateDirectory` of grapevine-agent.service. */
 const stateDirectory = '/var/lib/grapevine-agent';
-const connectionsMin = 4096;
+const connectionsWanted = 4096;
 
 /** Keys about Consul's own cluster and process. */
 const notInherited = [
@@ -71,14 +71,18 @@ export function socketOf({ gateway }: ServerFiles): string {
   return resolve(join(gateway.dataDir ?? '', 'api.sock'));
 }
 
-/** The value of the flag `-hcl` that moves Consul behind the gateway. It wins over files and other flags. */
-export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFiles): string {
+/**
+ * The value of the flag `-hcl` that moves Consul behind the gateway. It wins over files and other flags.
+ * `filesMax`: Consul's limit of open files. Consul does not start if one client may have as many connections.
+ */
+export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFiles, filesMax: number): string {
   const limit = consul.limits.httpConnsPerClientMax;
+  const raised = Math.min(connectionsWanted, Math.floor(filesMax / 2));
   return [
     `ports { ${scheme} = ${port}, ${scheme === 'http' ? 'https' : 'http'} = -1, dns = -1 }`,
     `addresses { ${scheme} = "${host}" }`,
     // All clients now come from one address.
-    `limits { http_max_conns_per_client = ${limit > 0 ? Math.max(limit, connectionsMin) : 0} }`,
+    `limits { http_max_conns_per_client = ${limit > 0 ? Math.max(limit, raised) : 0} }`,
     'leave_on_terminate = false',
   ].join(' ');
 }

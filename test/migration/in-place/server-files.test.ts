@@ -67,14 +67,20 @@ test("the gateway has the server's settings, but not those of Consul's cluster a
 });
 
 test.each([
-  [200, 4096],
-  [9000, 9000],
-  [0, 0],
-])('behind the gateway, a limit of %i connections becomes %i', async (given, limit) => {
-  expect(behindHcl(await filesOf({ limits: { http_max_conns_per_client: given } }))).toContain(
-    `per_client = ${limit} }`,
-  );
-});
+  [200, 65_536, 4096],
+  [200, 4096, 2048],
+  [200, 1024, 512],
+  [900, 1024, 900],
+  [9000, 65_536, 9000],
+  [0, 1024, 0],
+])(
+  'behind the gateway, a limit of %i connections with %i open files becomes %i',
+  async (given, files, limit) => {
+    expect(behindHcl(await filesOf({ limits: { http_max_conns_per_client: given } }), files)).toContain(
+      `per_client = ${limit} }`,
+    );
+  },
+);
 
 test('an API only on a Unix socket is refused', async () => {
   await expect(filesOf({ addresses: { http: 'unix:///run/consul.sock' } })).rejects.toThrow(

@@ -10,6 +10,7 @@ jest.setTimeout(300_000);
 // These tests share their processes, and each goes on from the one before.
 describeRealConsul('a migration in place of three servers that run the applications', () => {
   let site: InPlaceSite;
+  const takeErrors = (): readonly string[] => site.servers.flatMap(({ clients }) => clients.errors.splice(0));
 
   beforeAll(async () => void (site = await InPlaceSite.start()));
   afterAll(() => site?.close());
@@ -51,6 +52,10 @@ describeRealConsul('a migration in place of three servers that run the applicati
     await third.move('-take-ports');
     for (const server of site.servers) expect(await server.isGateway()).toBe(true);
     await site.expectUnharmed();
+    // Only an election of Consul may have failed a write. A restarted server that wins it knows no token until it has read its log.
+    const hadElection = site.servers.some(({ hasCausedElection }) => hasCausedElection);
+    const ofElection = hadElection ? /^500|^403 .*ACL not found/ : /^500/;
+    expect(takeErrors().filter((each) => !ofElection.test(each))).toEqual([]);
   });
 
   test('after the cutover, backups are complete, an undo is refused, and a registration survives the rollback', async () => {
@@ -80,8 +85,6 @@ describeRealConsul('a migration in place of three servers that run the applicati
     await second.api.put('/v1/agent/check/fail/service:db');
     await eventually(async () => !(await second.clients.holdsLock(first.api)));
     // Only an election of Consul may have failed a write.
-    expect(
-      site.servers.flatMap(({ clients }) => clients.errors).filter((each) => !each.startsWith('500')),
-    ).toEqual([]);
+    expect(takeErrors().filter((each) => !each.startsWith('500'))).toEqual([]);
   });
 });

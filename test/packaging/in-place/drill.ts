@@ -100,6 +100,24 @@ function steps(kind: SiteKind): void {
     expect(await fingerprints()).toEqual(untouched);
   });
 
+  step(
+    'a Consul that does not start behind the gateway gets its ports back, and no lock is lost',
+    async () => {
+      const first = must(site.servers[0]);
+      const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
+      await first.system.run(
+        `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`,
+      );
+      await expect(type(`ssh ${first.address} sudo grapevine swap -take-ports`)).rejects.toThrow(
+        'The swap was undone',
+      );
+      await first.system.run(`rm -r ${dropIns}`);
+      await eventually(async () => (await first.api.put('/v1/kv/up')).status === 200);
+      expect(await isGateway(first)).toBe(false);
+      await programs.expectUnharmed();
+    },
+  );
+
   if (kind === 'small') {
     step(
       "a server that crashes before or after Consul's new unit is written serves again by itself",

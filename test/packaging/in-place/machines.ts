@@ -115,6 +115,8 @@ export class Machines {
     const Rules = ['key', 'node', 'service', 'session', 'agent']
       .map((each) => `${each}_prefix "" { policy = "write" }`)
       .join('\n');
+    // Consul 1.8 starts with its legacy ACLs.
+    await eventually(async () => (await api.get('/v1/acl/policies')).status === 200);
     await api.json('/v1/acl/policy', { Name: 'app', Rules });
     await api.json('/v1/acl/token', { SecretID: this.tokens.app, Policies: [{ Name: 'app' }] });
     await Promise.all(this.hosts.map((each) => this.#install(each)));
