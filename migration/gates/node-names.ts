@@ -46,6 +46,6 @@ export function judgeNodeNames(hidden: HiddenServices | undefined): GateFinding 
     namesCatalog: true,
     detail:
       `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.map((name) => JSON.stringify(name)).join(', ')}. Restart that gateway with ` +
-      'another node_name, and remove its old name with "grapevine force-leave -prune"',
+      'another node_name, and remove its old name with "grapevine force-leave -prune". If the gateway replaces the agent of that node, register each service at the gateway instead',
   };
 }

@@ -218,7 +218,7 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
       const { gates } = await g1.json<StepReport>(`${base}/step`, body);
       expect(gates.find(({ name }) => name === 'node-names')).toMatchObject({
         state: 'red',
-        detail: expect.stringContaining('"legacy on web1"'),
+        detail: expect.stringMatching(/"legacy on web1".*register each service at the gateway/),
       });
       const legacy = JSON.stringify({ Name: 'legacy', Port: 1 });
       expect((await web1.put('/v1/agent/service/register', legacy)).status).toBe(200);
