@@ -8,7 +8,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { DayLeaders } from '../../migration/proof/day-leaders.ts';
 import { isInstalled } from '../../migration/proof/day-tasks.ts';
-import { runCommand } from '../../support/agent-process.ts';
+import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import type { Machines } from './machines.ts';
@@ -83,7 +83,7 @@ export class Programs {
 
   /** No leader has changed, no acknowledged write is lost, a backup succeeds, and DNS and Prometheus see what is registered now. */
   async expectUnharmed(): Promise<void> {
-    const { servers, place } = this.#site;
+    const { servers } = this.#site;
     const { api, address } = must(servers[0]);
     expect(await this.#leaders.noticed(api)).toEqual([]);
     expect([...this.#children].filter(([, child]) => child.exitCode !== null).map(([name]) => name)).toEqual(
@@ -94,10 +94,7 @@ export class Programs {
     ]);
     for (const each of this.clients)
       expect([await each.holdsLock(api), await each.lostWrites(api)]).toEqual([true, []]);
-    const backup = await runCommand(consulBinary(), ['snapshot', 'save', join(place, 'backup.snap')], {
-      env: this.#site.env(),
-    });
-    expect(backup).toMatchObject({ code: 0, stderr: '' });
+    expect(await this.#backUp()).toMatchObject({ code: 0, stderr: '' });
     const ID = `probe-${++this.#rounds}`;
     await api.put('/v1/agent/service/register', JSON.stringify({ ID, Name: 'probe', Port: this.#rounds }));
     if (this.#children.has('dnsmasq')) await eventually(() => this.#resolves());
@@ -115,6 +112,14 @@ export class Programs {
     this.#isOver = true;
     for (const child of this.#children.values()) child.kill();
     await Promise.all([this.#leaders.close(), ...this.clients.map((each) => each.stop())]);
+  }
+
+  /** Consul 1.8 resets about one in 200 snapshots on the TLS connection between two of its servers. Only that failure is repeated. */
+  async #backUp(): Promise<CommandResult> {
+    const words = ['snapshot', 'save', join(this.#site.place, 'backup.snap')];
+    const save = (): Promise<CommandResult> => runCommand(consulBinary(), words, { env: this.#site.env() });
+    const first = await save();
+    return first.stderr.includes(':8300: read: connection reset by peer') ? save() : first;
   }
 
   #launch(name: string, program: string, ...args: readonly string[]): void {
