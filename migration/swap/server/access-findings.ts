@@ -3,6 +3,7 @@ import type { AgentConfig, Listener } from '../../../compat/config/agent-config.
 import { inNetworks } from '../../../compat/config/ip-address.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
 import { textOf } from '../processes.ts';
+import type { Self } from '../running-agent.ts';
 import type { ServerFiles } from './server-files.ts';
 
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
@@ -58,6 +59,20 @@ export function openingFindings(
   return gateway.checks.enableScriptChecks && !denies(consul)
     ? [loses(`${opens}, which can then run programs here because of enable_script_checks`)]
     : [note(opens)];
+}
+
+/** Before Consul had `ports.grpc_tls`, it used TLS for gRPC only while it served HTTPS. */
+export function grpcFindings(
+  { consul, behind }: ServerFiles,
+  { GRPCPort = -1, GRPCTLSPort }: Pick<Self['DebugConfig'], 'GRPCPort' | 'GRPCTLSPort'>,
+): readonly Finding[] {
+  const losesHttps = behind.scheme === 'http' && consul.httpsListeners.length > 0;
+  if (!losesHttps || GRPCPort <= 0 || GRPCTLSPort !== undefined) return [];
+  return [
+    blocks(
+      `behind the gateway, this version of Consul may serve its gRPC port ${GRPCPort} without TLS. Only the service mesh uses that port: set ports { grpc = -1 }, and restart Consul`,
+    ),
+  ];
 }
 
 /** Consul's agents use its RPC port. Light agents use the API. */

@@ -19,7 +19,7 @@ import { nodeIdOf, nodeToken, userFindings } from '../inspect.ts';
 import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
 import { textOf } from '../processes.ts';
 import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../running-agent.ts';
-import { attachFindings, openingFindings, writeFindings } from './access-findings.ts';
+import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
 import { readSite } from './site.ts';
@@ -79,6 +79,7 @@ export async function inspectServer(
       blocks(`${urlOf(behind)} is in use, and Consul needs it behind the gateway`),
     ...(await processFindings(files)),
     ...writeFindings(files, site.hosts),
+    ...grpcFindings(files, self.DebugConfig),
     ...(site.hosts.length > 0 ? attachFindings(files) : []),
     ...(await tokenFindings(files, host.services.length + host.checks.length > 0)),
     ...differenceFindings(consul, self.DebugConfig, settings),

@@ -7,6 +7,7 @@ import { noOptions } from '../../../compat/config/load-options.ts';
 import { migrationRules } from '../../../migration/init/migration-token.ts';
 import {
   attachFindings,
+  grpcFindings,
   openingFindings,
   ownFileFindings,
   writeFindings,
@@ -134,6 +135,18 @@ test.each([
       .map((each) => `${each.level} ${each.text}`)
       .join('\n'),
   ).toMatch(text);
+});
+
+test.each([
+  [{ https: 8501 }, { GRPCPort: 8502 }, ['blocks']],
+  [{ https: 8501 }, { GRPCPort: -1 }, []],
+  [{ https: 8501 }, { GRPCPort: 8502, GRPCTLSPort: -1 }, []],
+  [{ https: 8501, http: -1 }, { GRPCPort: 8502 }, []],
+  [{}, { GRPCPort: 8502 }, []],
+])('a swap is refused only if gRPC would lose its TLS: %j with %j', async (ports, running, levels) => {
+  expect(grpcFindings(await filesOf({ ...mutual, ports }), running).map(({ level }) => level)).toEqual(
+    levels,
+  );
 });
 
 test('the token of `migrate init` has the policy of deploy/fleet', () => {
