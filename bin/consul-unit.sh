@@ -293,6 +293,7 @@ take_ports() {
   has_stand_in || install_stand_in
   [ "$(consul MainPID)" = 0 ] || stand_in_runs || systemctl kill --kill-who=main --signal=KILL consul.service
   until_consul_ends
+  systemctl reset-failed $behind 2>/dev/null || true
   systemctl --no-block start $behind
   start_dependents
   save_files || true

@@ -77,7 +77,8 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   }
   if (hasUnits()) await restartConsul(undo ? undefined : flagOf(files));
   else if (place !== goal) return done(byHandText(files, undo));
-  await untilMoved(files, goal, options.timeoutMs, !undo && place === 'front');
+  const returns = !undo && hasUnits() && (place === 'front' || before !== 'swapped');
+  await untilMoved(files, goal, options.timeoutMs, returns);
   return done(
     undo
       ? undoneText
@@ -167,21 +168,9 @@ async function untilMoved(
 ): Promise<void> {
   const record = new SwapRecord(files.gateway);
   const unit = goal === 'behind' ? 'grapevine-consul' : 'consul';
-  const hasMoved = async (): Promise<boolean> => (await findConsul(files)) === goal;
-  // A failed start ends the wait: in a few seconds, the other servers would end this machine's sessions.
-  await lasting(
-    async () =>
-      (await hasMoved()) || (returns && (await hasFailed(unit))) ? undefined : 'Consul does not listen yet',
-    timeoutMs,
-  );
-  if (!(await hasMoved())) {
-    if (returns) {
-      record.write('to-consul');
-      await restartConsul(undefined);
-    }
-    throw new StartupError(
-      `Consul did not start, and "journalctl -u ${unit}" says why${returns ? '. The swap was undone' : ''}`,
-    );
+  if (!(await startsAt(files, goal, timeoutMs))) {
+    const outcome = returns ? `. ${await returnPorts(files, timeoutMs)}` : '';
+    throw new StartupError(`Consul did not start, and "journalctl -u ${unit}" says why${outcome}`);
   }
   // The gateway may be down.
   if (goal === 'front') record.write('joined');
@@ -195,6 +184,27 @@ async function untilMoved(
     throw new StartupError(
       `${problem}: see "journalctl -u ${unit} -u grapevine-agent", and repeat this command`,
     );
+}
+
+/** A failed start behind the gateway ends the wait: in a few seconds, the other servers would end this machine's sessions. */
+async function startsAt(files: ServerFiles, place: Place, timeoutMs: number): Promise<boolean> {
+  const listens = async (): Promise<boolean> => (await findConsul(files)) === place;
+  await lasting(async () => {
+    const isOver = (await listens()) || (place === 'behind' && (await hasFailed('grapevine-consul')));
+    return isOver ? undefined : 'Consul does not listen yet';
+  }, timeoutMs);
+  return listens();
+}
+
+/** Returns the outcome as a sentence. */
+async function returnPorts(files: ServerFiles, timeoutMs: number): Promise<string> {
+  const record = new SwapRecord(files.gateway);
+  record.write('to-consul');
+  await restartConsul(undefined);
+  if (!(await startsAt(files, 'front', timeoutMs)))
+    return 'It does not start with its own unit either: see "journalctl -u consul"';
+  record.write('joined');
+  return 'The swap was undone';
 }
 
 function flagOf(files: ServerFiles): string {

@@ -9,6 +9,8 @@ import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
 import { Programs } from './programs.ts';
 
 const stepMsMax = 600_000;
+const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
+const preventStart = `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`;
 const report = (line: string): boolean => process.stderr.write(`${line}\n`);
 const commandsIn = (output: string): readonly string[] =>
   output.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
@@ -104,10 +106,7 @@ function steps(kind: SiteKind): void {
     'a Consul that does not start behind the gateway gets its ports back, and no lock is lost',
     async () => {
       const first = must(site.servers[0]);
-      const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
-      await first.system.run(
-        `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`,
-      );
+      await first.system.run(preventStart);
       await expect(type(`ssh ${first.address} sudo grapevine swap -take-ports`)).rejects.toThrow(
         'The swap was undone',
       );
@@ -119,6 +118,16 @@ function steps(kind: SiteKind): void {
   );
 
   if (kind === 'small') {
+    step('if the command ends early, its repetition gives such a Consul its ports back', async () => {
+      const last = must(site.servers[2]);
+      const wrapper = '/usr/sbin/systemd-run';
+      await last.system.run(`${preventStart}
+        printf '#!/bin/sh\\n/usr/bin/systemd-run "$@"\\nexit 1\\n' >${wrapper}; chmod +x ${wrapper}
+        grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm ${wrapper}
+        grapevine swap -take-ports 2>&1 | grep 'The swap was undone'; rm -r ${dropIns}`);
+      expect(await isGateway(last)).toBe(false);
+    });
+
     step(
       "a server that crashes before or after Consul's new unit is written serves again by itself",
       async () => {
