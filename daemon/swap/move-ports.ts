@@ -36,6 +36,8 @@ export interface MoveOptions {
 
 /** How long the command waits for the gateways to join, and for the server before this one to be healthy. */
 const turnMsMax = 30_000;
+/** Autopilot asks the servers every 2 s, and waits 1 s for them. For so long it can show a server's health from before a restart. */
+const autopilotLagMs = 3000;
 
 /**
  * `swap -take-ports`, and `swap -undo` on a server. It records the move and has Consul restarted; the gateway does the rest
@@ -67,7 +69,10 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
 
   if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {
-    const problem = await obstacle(files, consul, undo);
+    // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
+    const problem =
+      (await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, turnMsMax))) ??
+      (await gatewaysProblem(files, undo));
     if (problem !== undefined) {
       record.write(before);
       return refusal(problem);
@@ -124,7 +129,10 @@ async function inspectMove(
     ? undoFindings(await readStatus(apiOf(files, 'gateway')).catch(() => undefined), files.gateway.nodeName)
     : [];
   if (consul === undefined) return [...units.findings, ...ofUndo];
-  const problem = await lasting(() => obstacle(files, consul, undo), Math.min(timeoutMs, turnMsMax));
+  const problem = await lasting(
+    async () => (await gatewaysProblem(files, undo)) ?? quorumProblem(consul),
+    Math.min(timeoutMs, turnMsMax),
+  );
   return [
     ...units.findings,
     ...(undo ? ofUndo : (await inspectServer(files, settings)).findings),
@@ -134,16 +142,15 @@ async function inspectMove(
   ];
 }
 
-/** Why Consul must not be restarted here now. An undo must work without the gateways. */
-async function obstacle(files: ServerFiles, consul: Api, isUndo: boolean): Promise<string | undefined> {
+/** Why the gateways allow no restart of Consul here now. An undo must work without them. */
+function gatewaysProblem(files: ServerFiles, isUndo: boolean): Promise<string | undefined> {
   const gateway = apiOf(files, 'gateway');
-  const ofGateways = isUndo
-    ? await readStatus(gateway).then(
+  return isUndo
+    ? readStatus(gateway).then(
         (status) => turnProblem(status, files.gateway.nodeName),
         () => undefined,
       )
-    : await fleetProblem(files, gateway);
-  return ofGateways ?? quorumProblem(consul);
+    : fleetProblem(files, gateway);
 }
 
 const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
@@ -174,6 +181,7 @@ async function untilMoved(
   }
   // The gateway may be down.
   if (goal === 'front') record.write('joined');
+  await delay(autopilotLagMs);
   const settled: SwapState = goal === 'front' ? 'joined' : 'swapped';
   const problem = await lasting(
     async () =>
