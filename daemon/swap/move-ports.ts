@@ -70,9 +70,8 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {
     // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
-    const problem =
-      (await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, turnMsMax))) ??
-      (await gatewaysProblem(files, undo));
+    await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, turnMsMax));
+    const problem = (await gatewaysProblem(files, undo)) ?? (await quorumProblem(consul));
     if (problem !== undefined) {
       record.write(before);
       return refusal(problem);
