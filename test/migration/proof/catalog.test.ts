@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
@@ -203,6 +204,8 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
   test(
     'has a gateway in place of an agent that crashed, and is the fleet’s alone once it is final',
     async () => {
+      // A restarted agent registers its services one after another.
+      await source.untilAnswer('/v1/catalog/service/legacy', ({ text }) => text.includes('"web1"'));
       await host.kill();
       await web1.restart();
       await web1.untilAnswer('/v1/health/service/web?passing', ({ text }) => text !== '[]');
@@ -214,6 +217,11 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
         });
       }
       // The crashed agent had a service that is in no file. The cutover is refused until the gateway has it too.
+      // The gate notices that only when the gateway has removed the copy of the service.
+      await fleet.until(
+        'the copy is gone',
+        async () => (await g1.get('/v1/catalog/service/legacy?stale')).text === '[]',
+      );
       const body = { prefix: '', kind: 'catalog', phase: 'cutover', dryRun: true };
       const { gates } = await g1.json<StepReport>(`${base}/step`, body);
       expect(gates.find(({ name }) => name === 'node-names')).toMatchObject({
@@ -224,6 +232,8 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
       expect((await web1.put('/v1/agent/service/register', legacy)).status).toBe(200);
       await step('cutover', short);
       await registrars.atLeast(50);
+      // This file has read at Consul, and the gate `consul-servers` sees that for two intervals of Consul's metrics.
+      await delay(20_000);
       await step('final');
       await registrars.atLeast(50);
       await judge({ g1, g2, web1 });
