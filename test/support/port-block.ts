@@ -41,7 +41,8 @@ export async function takePortBlock(): Promise<PortBlock> {
 
 function listen(port: number): Promise<Server | undefined> {
   return new Promise((resolve) => {
-    const server = createServer();
+    // A gateway may dial this port from stored data, and an open connection would keep `close` waiting.
+    const server = createServer((socket) => socket.destroy());
     server.once('error', () => resolve(undefined));
     server.listen({ port, host: '127.0.0.1', exclusive: true }, () => resolve(server));
   });
