@@ -13,8 +13,9 @@ import {
 } from '../../src/state/catalog/catalog.ts';
 import { coordinateSet, type Coordinate } from '../../src/state/catalog/coordinates.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import type { ReadView } from '../../src/state/store.ts';
+import type { ReadView, Row } from '../../src/state/store.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
+import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { encodeValue, type CheckValue, type NodeValue, type ServiceValue } from '../../src/state/values.ts';
 import { aliveHealth } from './own-catalog-entries.ts';
 
@@ -27,6 +28,8 @@ export interface WantedCatalog {
   readonly checks: readonly CheckValue[];
   /** The coordinate to write if the node has none; undefined if coordinates are disabled. */
   readonly coordinate: Coordinate | undefined;
+  /** False for a light agent, whose store has no other writer. */
+  readonly isGateway: boolean;
 }
 
 /**
@@ -36,13 +39,13 @@ export interface WantedCatalog {
 export function catalogDiff(view: ReadView, wanted: WantedCatalog): readonly CatalogCommand[] {
   const { node } = wanted;
   return [
-    ...nodeCommands(view, node),
+    ...nodeCommands(view, wanted),
     ...unknownEntryCommands(view, wanted),
     ...wanted.services
-      .filter((service) => !holds(getService(view, node.node, service.id)?.value, service))
+      .filter((service) => !isPublished(getService(view, node.node, service.id), service, wanted))
       .map((service) => registerCommand(node, service, [])),
     ...wanted.checks
-      .filter((check) => !holds(getCheck(view, node.node, check.checkId)?.value, check))
+      .filter((check) => !isPublished(getCheck(view, node.node, check.checkId), check, wanted))
       .map((check) => registerCommand(node, undefined, [check])),
     ...coordinateCommands(view, wanted),
   ];
@@ -61,16 +64,22 @@ function holds(bytes: Uint8Array | null | undefined, value: object): boolean {
   return bytes !== null && bytes !== undefined && bytesEqual(bytes, encodeValue(value));
 }
 
+/** A copy from Consul is written again even if it is equal. Only the version tells other gateways that this one has the entry. */
+function isPublished(row: Row | undefined, value: object, { isGateway }: WantedCatalog): boolean {
+  return row !== undefined && holds(row.value, value) && (!isGateway || isGatewayVersion(row));
+}
+
 const serfHealthId = 'serfHealth';
 
 /**
  * Registers the node and its serfHealth. If the name or the id is still taken by an earlier registration, that one
  * loses its serfHealth first: the catalog would otherwise protect it as a live node.
  */
-function nodeCommands(view: ReadView, node: NodeValue): readonly CatalogCommand[] {
+function nodeCommands(view: ReadView, wanted: WantedCatalog): readonly CatalogCommand[] {
+  const { node } = wanted;
   const commands: CatalogCommand[] = [];
   const sameName = getNode(view, node.node);
-  if (sameName === undefined || !holds(sameName.value, node)) {
+  if (!isPublished(sameName, node, wanted)) {
     if (sameName !== undefined && nodeValue(sameName).id.toLowerCase() !== node.id.toLowerCase()) {
       commands.push({ kind: 'member-health', node: node.node, check: undefined });
       // A copied Consul agent of this name may still have a passing check.

@@ -3,6 +3,8 @@ import type { CommitListener } from '../../src/runtime/drive-loop.ts';
 import { getNode, type CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { Propose } from '../../src/state/command.ts';
 import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
+import { Kind } from '../../src/state/kinds.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { sourceTimelineOf } from '../../src/state/catalog/own-node-version.ts';
@@ -58,8 +60,8 @@ export interface LocalAgentOptions extends PublishingOptions {
 /** How often the catalog's entries of this node are compared with the agent's state (Consul's anti-entropy). */
 export const syncIntervalMs = 60_000;
 
-/** The same while it is not known what the token of a registration may do. Guess. */
-const unknownRightsMs = 2000;
+/** The same while it is not known what the token of a registration may do, and while copies from Consul arrive. Guess. */
+const earlySyncMs = 2000;
 
 const done: AgentOutcome = { kind: 'done' };
 
@@ -138,6 +140,7 @@ export class LocalAgent implements LocalPort {
     const { deletes } = this.#held.applyDefinitions(definitions.value);
     if (outageMs !== undefined) this.#held.forgetResults(outageMs);
     this.#held.adoptTags();
+    const wasCopiedOver = this.#isCopiedOver();
     const outcome = await this.#propose(
       [],
       [...orphans.map(({ register }) => register), ...deletes],
@@ -147,7 +150,8 @@ export class LocalAgent implements LocalPort {
       throw new StartupError(`This node cannot be registered: ${outcome.message}`);
     }
     this.#alignRunner();
-    this.#armSync(this.#rights.awaitsRights ? unknownRightsMs : syncIntervalMs);
+    const isSettled = !this.#rights.awaitsRights && !wasCopiedOver && !this.#isCopiedOver();
+    this.#armSync(isSettled ? syncIntervalMs : earlySyncMs);
     this.#endWatch = this.#options.onCommit((touched) => this.#onCommit(touched));
   }
 
@@ -335,7 +339,7 @@ export class LocalAgent implements LocalPort {
     if (this.#options.leaving?.() === true) return done;
     this.#held.adoptTags();
     const commands = await this.#diff();
-    if (this.#rights.awaitsRights) this.#armSync(unknownRightsMs);
+    if (this.#rights.awaitsRights) this.#armSync(earlySyncMs);
     if (commands.length > 0)
       this.#options.log.info({ changes: String(commands.length) }, 'Catalog of this node put right');
     return this.#propose([], [], commands);
@@ -345,22 +349,30 @@ export class LocalAgent implements LocalPort {
     return this.#held.counts();
   }
 
-  #armSync(waitMs = syncIntervalMs): void {
+  /** After a short wait, each further one is twice as long, up to the usual interval. */
+  #armSync(waitMs: number): void {
     this.#cancelSync();
     this.#cancelSync = this.#ports.setTimer(waitMs, () => {
-      this.#armSync();
+      this.#armSync(Math.min(2 * waitMs, syncIntervalMs));
       void this.sync();
     });
   }
 
   /**
    * Publishes the node again at once if it was deregistered, or if the migration copied a Consul agent of the same
-   * name over it.
+   * name over it. The copies of that agent's services and checks may arrive after that of its node.
    */
   #onCommit(touched: ReadonlySet<string>): void {
     if (!touched.has(topic.node(this.#node.node))) return;
-    const held = getNode(this.#options.view, this.#node.node);
-    if (held === undefined || sourceTimelineOf(held) !== undefined) void this.sync();
+    const isCopiedOver = this.#isCopiedOver();
+    if (isCopiedOver) this.#armSync(earlySyncMs);
+    if (isCopiedOver || getNode(this.#options.view, this.#node.node) === undefined) void this.sync();
+  }
+
+  /** Whether the node's row is Consul's. It is a tombstone if Consul's agent of this name has left. */
+  #isCopiedOver(): boolean {
+    const row = this.#options.view.get(Kind.node, catalogKey(this.#node.node));
+    return row !== undefined && sourceTimelineOf(row) !== undefined;
   }
 
   /** The commands that put the catalog right, without those that a registration's token may not give (any more). */
@@ -374,6 +386,7 @@ export class LocalAgent implements LocalPort {
         ],
         checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
         coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
+        isGateway: this.#options.isClient !== true,
       }),
     );
   }
@@ -433,7 +446,7 @@ export class LocalAgent implements LocalPort {
     // It was deregistered meanwhile.
     if (check === undefined) return Promise.resolve(done);
     if (!this.#rights.mayPublish(check, standing)) {
-      if (standing === 'unknown') this.#armSync(unknownRightsMs);
+      if (standing === 'unknown') this.#armSync(earlySyncMs);
       return Promise.resolve(done);
     }
     const value = this.#held.publishedValue(check);

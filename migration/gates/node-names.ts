@@ -1,15 +1,22 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { getService } from '../../src/state/catalog/catalog.ts';
+import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { decodeObject } from '../consul/read/decode.ts';
 import { hiddenServiceIds } from '../consul/rules/hidden-services.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import type { GateFinding } from '../gate.ts';
-import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
+import { isSharedNode, type OwnNodeFacts } from '../consul/rules/gateway-nodes.ts';
 
 /** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */
 export type HiddenServices = Result<readonly string[], string>;
 
-export async function readHiddenServices({ gateway, consul }: ConsulContext): Promise<HiddenServices> {
+export async function readHiddenServices({
+  gateway,
+  consul,
+}: {
+  readonly gateway: OwnNodeFacts;
+  readonly consul: Pick<ConsulContext['consul'], 'ask'>;
+}): Promise<HiddenServices> {
   const hidden: string[] = [];
   for (const { nodeName } of gateway.gateways()) {
     if (isSharedNode(gateway.view, nodeName)) continue;
@@ -21,8 +28,11 @@ export async function readHiddenServices({ gateway, consul }: ConsulContext): Pr
     const node =
       answer.status === 200 ? decodeObject(answer.body.toString()) : err(`Consul responds ${answer.status}`);
     if (!node.ok) return node;
-    for (const id of hiddenServiceIds(node.value))
-      if (getService(gateway.view, nodeName, id) === undefined) hidden.push(`${id} on ${nodeName}`);
+    for (const id of hiddenServiceIds(node.value)) {
+      const row = getService(gateway.view, nodeName, id);
+      // A copy from before the gateway's start does not count: the gateway is about to remove it.
+      if (row === undefined || !isGatewayVersion(row)) hidden.push(`${id} on ${nodeName}`);
+    }
   }
   return ok(hidden);
 }

@@ -152,7 +152,8 @@ export const gateTable: readonly Row[] = [
     passedBy: 'skip',
     judge: ({ hiddenServices }) => judgeNodeNames(hiddenServices),
     requires: 'No gateway has the name of a node with services at Consul, because it would hide them.',
-    remedy: 'Restart that gateway with another `node_name`, and `force-leave -prune` its old name.',
+    remedy:
+      'Restart that gateway with another `node_name`, and `force-leave -prune` its old name. If it replaces the agent there, register the services at the gateway instead.',
   },
   {
     name: 'servers-swapped',

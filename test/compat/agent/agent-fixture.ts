@@ -84,6 +84,7 @@ export class AgentFixture {
       store,
       origin: '0123456789abcdef0123456789abcdef' as OriginId,
       nodeId: this.gateway.nodeId,
+      nodeName: this.gateway.nodeName,
     });
     let nowUs = replica.highestIndex + 1_700_000_000_000_000;
     const tick = (): number => (nowUs += 1000);

@@ -217,11 +217,6 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
         });
       }
       // The crashed agent had a service that is in no file. The cutover is refused until the gateway has it too.
-      // The gate notices that only when the gateway has removed the copy of the service.
-      await fleet.until(
-        'the copy is gone',
-        async () => (await g1.get('/v1/catalog/service/legacy?stale')).text === '[]',
-      );
       const body = { prefix: '', kind: 'catalog', phase: 'cutover', dryRun: true };
       const { gates } = await g1.json<StepReport>(`${base}/step`, body);
       expect(gates.find(({ name }) => name === 'node-names')).toMatchObject({

@@ -1,0 +1,86 @@
+import { expect, test } from '@jest/globals';
+import { readHiddenServices } from '../../../migration/gates/node-names.ts';
+import { ok } from '../../../src/kernel/result.ts';
+import { rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { isGatewayVersion, sourceVersionOver } from '../../../src/state/catalog/own-node-version.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import type { Row } from '../../../src/state/store.ts';
+import { AgentFixture } from '../../compat/agent/agent-fixture.ts';
+
+// A gateway starts where a Consul agent of its name has crashed. Gossip brings the copies of that agent's entries in any order.
+// These tests fix the order; proof/catalog.test.ts has the same case with real processes.
+
+const web = { name: 'web', check: { ttl: '1h' } };
+const own = { services: [web] };
+
+/** The gateway has `web`. The rows are those of an agent that also had `legacy`. */
+async function start(): Promise<{ fixture: AgentFixture; node: Row[]; parts: Row[] }> {
+  const fixture = await AgentFixture.start({ services: [web, { name: 'legacy', check: { ttl: '1h' } }] });
+  const rows = rowsOfNode(fixture.store, 'n1');
+  await fixture.reload(own);
+  return {
+    fixture,
+    node: rows.filter(({ kind }) => kind === Kind.node),
+    parts: rows.filter(({ kind }) => kind === Kind.service || kind === Kind.check),
+  };
+}
+
+/** Stores the rows with the versions that copies get after a gateway has left. */
+function copy({ store }: AgentFixture, rows: readonly Row[]): void {
+  store.transact(() => {
+    for (const row of rows)
+      store.put({
+        ...row,
+        ...sourceVersionOver({ ...row, value: null }, { term: 2, timeline: 0, stamp: 9 }),
+      });
+  });
+}
+
+function hidden({ store }: AgentFixture) {
+  const body = Buffer.from(JSON.stringify({ Node: { Node: 'n1' }, Services: { legacy: {}, web: {} } }));
+  return readHiddenServices({
+    gateway: { view: store, gateways: () => [{ nodeName: 'n1' }] },
+    consul: {
+      ask: () => Promise.resolve({ kind: 'answer', status: 200, header: () => undefined, body }),
+    },
+  });
+}
+
+test("node-names does not take the copy of a service for the gateway's own", async () => {
+  const { fixture, parts } = await start();
+  copy(fixture, parts);
+  expect(await hidden(fixture)).toEqual(ok(['legacy on n1', 'web on n1']));
+  await fixture.agent.sync();
+  expect(await hidden(fixture)).toEqual(ok(['legacy on n1']));
+});
+
+test('equal copies of the node, a service and a check are written again, once', async () => {
+  const { fixture, node, parts } = await start();
+  copy(fixture, [...node, ...parts]);
+  await fixture.agent.sync();
+  expect(rowsOfNode(fixture.store, 'n1').filter((row) => !isGatewayVersion(row))).toEqual([]);
+  fixture.proposed.length = 0;
+  await fixture.agent.sync();
+  expect(fixture.proposed).toEqual([]);
+});
+
+test.each([
+  ['copies', 'before'],
+  ['copies', 'after'],
+  ['deletions', 'before'],
+  ['deletions', 'after'],
+])('late %s are corrected within seconds, if that of the node came %s the start', async (what, when) => {
+  const started = await start();
+  const asSent = (rows: Row[]) => rows.map((row) => (what === 'copies' ? row : { ...row, value: null }));
+  let { fixture } = started;
+  copy(fixture, asSent(started.node));
+  if (when === 'before') fixture = await fixture.restart(own);
+  // `copy` tells no listener, so another change of the node does.
+  else await fixture.commit({ kind: 'member-health', node: 'n1', check: undefined });
+  await fixture.advance(0);
+  await fixture.advance(3000);
+  copy(fixture, asSent(started.parts));
+  await fixture.advance(3000);
+  expect(fixture.catalogIds()).toEqual(['consul', 'web', 'service:web']);
+  expect(await hidden(fixture)).toEqual(ok(['legacy on n1']));
+});
