@@ -5,6 +5,7 @@ import { followsConsul, type SwapState } from '../../migration/ports/swapped-ser
 import { consulFilesMax, findConsulProcess } from '../../migration/swap/consul-process.ts';
 import { blocks, note, type Finding } from '../../migration/swap/findings.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
+import { connectionFindings } from '../../migration/swap/server/access-findings.ts';
 import type { Api } from '../../migration/swap/server/api.ts';
 import { idleMs, type Place } from '../../migration/swap/server/client-ports.ts';
 import {
@@ -124,17 +125,18 @@ async function inspectMove(
   { undo = false, timeoutMs }: MoveOptions,
 ): Promise<readonly Finding[]> {
   const units = hasUnits() ? await inspectUnits() : { findings: [], bound: [] };
-  const ofUndo = undo
+  const ofDirection = undo
     ? undoFindings(await readStatus(apiOf(files, 'gateway')).catch(() => undefined), files.gateway.nodeName)
-    : [];
-  if (consul === undefined) return [...units.findings, ...ofUndo];
+    : connectionFindings(files, consulFilesMax(files.consul));
+  if (consul === undefined) return [...units.findings, ...ofDirection];
   const problem = await lasting(
     async () => (await gatewaysProblem(files, undo)) ?? quorumProblem(consul),
     Math.min(timeoutMs, turnMsMax),
   );
   return [
     ...units.findings,
-    ...(undo ? ofUndo : (await inspectServer(files, settings)).findings),
+    ...ofDirection,
+    ...(undo ? [] : (await inspectServer(files, settings)).findings),
     ...(problem === undefined ? [] : [blocks(problem)]),
     ...(await restartFindings(files, consul, units.bound)),
     note(reconnectText),

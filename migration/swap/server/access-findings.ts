@@ -4,7 +4,7 @@ import { inNetworks } from '../../../compat/config/ip-address.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
 import { textOf } from '../processes.ts';
 import type { Self } from '../running-agent.ts';
-import type { ServerFiles } from './server-files.ts';
+import { connectionsBehind, connectionsWanted, type ServerFiles } from './server-files.ts';
 
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
 
@@ -71,6 +71,18 @@ export function grpcFindings(
   return [
     blocks(
       `behind the gateway, this version of Consul may serve its gRPC port ${GRPCPort} without TLS. Only the service mesh uses that port: set ports { grpc = -1 }, and restart Consul`,
+    ),
+  ];
+}
+
+/** Over plain HTTP, each blocking query that the gateway forwards needs a connection. `filesMax`: see `connectionsBehind`. */
+export function connectionFindings({ consul, behind }: ServerFiles, filesMax: number): readonly Finding[] {
+  const limit = connectionsBehind(consul, filesMax);
+  if (behind.scheme === 'https' || limit === 0 || limit >= connectionsWanted) return [];
+  return [
+    note(
+      `Consul will allow the gateway only ${limit} connections, because its limit of open files (LimitNOFILE) is below ${2 * connectionsWanted} or cannot be read. ` +
+        'If clients have too many different watches for that, changes reach them seconds late, and "grapevine status" says so',
     ),
   ];
 }

@@ -34,7 +34,7 @@ export interface ServerFiles {
 export const gossipPortOffset = 10;
 /** `StateDirectory` of grapevine-agent.service. */
 const stateDirectory = '/var/lib/grapevine-agent';
-const connectionsWanted = 4096;
+export const connectionsWanted = 4096;
 
 /** Keys about Consul's own cluster and process. */
 const notInherited = [
@@ -72,17 +72,21 @@ export function socketOf({ gateway }: ServerFiles): string {
 }
 
 /**
- * The value of the flag `-hcl` that moves Consul behind the gateway. It wins over files and other flags.
+ * How many connections Consul allows the gateway; 0: any number.
  * `filesMax`: Consul's limit of open files. Consul does not start if one client may have as many connections.
  */
+export function connectionsBehind({ limits }: AgentConfig, filesMax: number): number {
+  const given = limits.httpConnsPerClientMax;
+  return given > 0 ? Math.max(given, Math.min(connectionsWanted, Math.floor(filesMax / 2))) : 0;
+}
+
+/** The value of the flag `-hcl` that moves Consul behind the gateway. It wins over files and other flags. */
 export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFiles, filesMax: number): string {
-  const limit = consul.limits.httpConnsPerClientMax;
-  const raised = Math.min(connectionsWanted, Math.floor(filesMax / 2));
   return [
     `ports { ${scheme} = ${port}, ${scheme === 'http' ? 'https' : 'http'} = -1, dns = -1 }`,
     `addresses { ${scheme} = "${host}" }`,
     // All clients now come from one address.
-    `limits { http_max_conns_per_client = ${limit > 0 ? Math.max(limit, raised) : 0} }`,
+    `limits { http_max_conns_per_client = ${connectionsBehind(consul, filesMax)} }`,
     'leave_on_terminate = false',
   ].join(' ');
 }

@@ -7,6 +7,7 @@ import { noOptions } from '../../../compat/config/load-options.ts';
 import { migrationRules } from '../../../migration/init/migration-token.ts';
 import {
   attachFindings,
+  connectionFindings,
   grpcFindings,
   openingFindings,
   ownFileFindings,
@@ -82,6 +83,16 @@ test.each([
     );
   },
 );
+
+test('a low limit of connections is named, unless HTTP/2 carries the queries', async () => {
+  const plain = await filesOf({});
+  expect(connectionFindings(plain, 1024)).toEqual([
+    { level: 'note', text: expect.stringContaining('only 512 connections') },
+  ]);
+  expect(connectionFindings(plain, 8192)).toEqual([]);
+  expect(connectionFindings(await filesOf({ limits: { http_max_conns_per_client: 0 } }), 1024)).toEqual([]);
+  expect(connectionFindings(await filesOf(mutual), 1024)).toEqual([]);
+});
 
 test('an API only on a Unix socket is refused', async () => {
   await expect(filesOf({ addresses: { http: 'unix:///run/consul.sock' } })).rejects.toThrow(
