@@ -1,6 +1,7 @@
 import { Kind } from '../kinds.ts';
 import type { RowView } from '../store.ts';
 import { catalogKey } from './key.ts';
+import { isGatewayVersion } from './own-node-version.ts';
 import { decodeValue, type CheckValue } from '../values.ts';
 
 /**
@@ -18,4 +19,16 @@ export function findCheck(view: RowView, node: string, checkId: string): CheckVa
 /** serfHealth of a node: from membership for a gateway, else as it was registered. */
 export function serfHealth(view: RowView, node: string): CheckValue | undefined {
   return findCheck(view, node, 'serfHealth');
+}
+
+/**
+ * Whether a registered check is the serfHealth of a Consul agent that a live gateway has replaced, or its tombstone.
+ * It says nothing about the gateway's health.
+ */
+export function isReplacedHealth(view: RowView, node: string, checkId: string): boolean {
+  const key = catalogKey(node, checkId);
+  const member = view.get(Kind.memberHealth, key);
+  if (!member?.value || decodeValue<CheckValue>(member.value).status === 'critical') return false;
+  const row = view.get(Kind.check, key);
+  return row !== undefined && (row.value === null || !isGatewayVersion(row));
 }

@@ -4,7 +4,7 @@ import { releaseHoldings } from './end.ts';
 import { canonicalSessionId } from './id.ts';
 import { deleteIntents } from './intents.ts';
 import { sessionCheckIds, sessionValue } from './health.ts';
-import { findCheck } from '../catalog/find-check.ts';
+import { findCheck, isReplacedHealth } from '../catalog/find-check.ts';
 import type { ReadView, Row } from '../store.ts';
 import { catalogKey, keySeparator } from '../catalog/key.ts';
 import { decodeValue, encodeValue, type CheckValue, type SessionValue } from '../values.ts';
@@ -107,6 +107,7 @@ export function sessionsOfNode(view: ReadView, node: string): readonly Row[] {
  * gateways are destroyed there: until then their clients can renew them, so they keep their locks.
  */
 export function invalidateSessionsOfCheck(scope: WriteScope, node: string, checkId: string): void {
+  if (isReplacedHealth(scope.view, node, checkId)) return;
   const name = checkId.toLowerCase();
   for (const row of sessionsOfNode(scope.view, node)) {
     if (!scope.isOwn(row)) continue;

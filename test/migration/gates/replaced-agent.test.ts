@@ -1,10 +1,15 @@
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
+import { registerCommand } from '../../../compat/agent/catalog-diff.ts';
+import { aliveHealth, ownNode } from '../../../compat/agent/own-catalog-entries.ts';
 import { readHiddenServices } from '../../../migration/gates/node-names.ts';
 import { ok } from '../../../src/kernel/result.ts';
 import { rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
+import { catalogKey } from '../../../src/state/catalog/key.ts';
 import { isGatewayVersion, sourceVersionOver } from '../../../src/state/catalog/own-node-version.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { Row } from '../../../src/state/store.ts';
+import { encodeValue } from '../../../src/state/values.ts';
 import { AgentFixture } from '../../compat/agent/agent-fixture.ts';
 
 // A gateway starts where a Consul agent of its name has crashed. Gossip brings the copies of that agent's entries in any order.
@@ -83,4 +88,48 @@ test.each([
   await fixture.advance(3000);
   expect(fixture.catalogIds()).toEqual(['consul', 'web', 'service:web']);
   expect(await hidden(fixture)).toEqual(ok(['legacy on n1']));
+});
+
+describe("a session on the gateway's node, when the agent's serfHealth is copied late", () => {
+  const id = '11111111-1111-1111-1111-111111111111';
+  const passing = aliveHealth('n1');
+  const critical = { ...passing, status: 'critical' } as const;
+
+  async function withSession(copied: object | null): Promise<AgentFixture> {
+    const fixture = await AgentFixture.start();
+    const session = { id, name: '', node: 'n1', lockDelayNs: 0, behavior: 'release', ttl: '' } as const;
+    await fixture.commit({
+      kind: 'session-create',
+      session: { ...session, nodeChecks: ['serfHealth'], serviceChecks: null },
+    });
+    const [key, value] = [catalogKey('n1', 'serfHealth'), copied && encodeValue(copied)];
+    const records = [{ kind: Kind.check, key, stamp: 9, born: 9, value, ix: null }];
+    expect(
+      await fixture.commit({ kind: 'mirror-apply', source: 'consul', timeline: 0, records, cursors: {} }),
+    ).toMatchObject({ applied: 1 });
+    return fixture;
+  }
+
+  test.each([
+    ['passing', passing],
+    ['critical', critical],
+    ['deleted', null],
+  ])('outlives a copy that is %s, and its removal', async (_, copied) => {
+    const fixture = await withSession(copied);
+    await fixture.agent.sync();
+    expect(fixture.catalogChecks()).toEqual([]);
+    expect(getSession(fixture.store, id)).toBeDefined();
+  });
+
+  test('ends when the gateway fails', async () => {
+    const fixture = await withSession(passing);
+    await fixture.commit({ kind: 'member-health', node: 'n1', check: critical });
+    expect(getSession(fixture.store, id)).toBeUndefined();
+  });
+
+  test('ends when a client registers the check as critical', async () => {
+    const fixture = await withSession(passing);
+    await fixture.commit(registerCommand(ownNode(fixture.gateway), undefined, [critical]));
+    expect(getSession(fixture.store, id)).toBeUndefined();
+  });
 });
