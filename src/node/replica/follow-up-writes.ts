@@ -6,6 +6,7 @@ import { sessionValue } from '../../state/sessions/health.ts';
 import {
   invalidateIfFailed,
   invalidateSessionsOfCheck,
+  invalidateSessionsOfMember,
   invalidateSessionsOfNode,
   updateSessionChecks,
 } from '../../state/sessions/sessions.ts';
@@ -213,8 +214,10 @@ function followChange(scope: WriteScope, { before, after }: Change): void {
       invalidateSessionsOfNode(scope, node);
       return;
     case Kind.check:
-    case Kind.memberHealth:
       invalidateSessionsOfCheck(scope, node, part);
+      return;
+    case Kind.memberHealth:
+      invalidateSessionsOfMember(scope, node);
       return;
     default:
       return;

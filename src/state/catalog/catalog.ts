@@ -1,7 +1,11 @@
 import { serviceMetaProblem } from './meta.ts';
 import { Kind } from '../kinds.ts';
 import { refused, type Refusal } from '../refusal.ts';
-import { invalidateSessionsOfCheck, invalidateSessionsOfNode } from '../sessions/sessions.ts';
+import {
+  invalidateSessionsOfCheck,
+  invalidateSessionsOfMember,
+  invalidateSessionsOfNode,
+} from '../sessions/sessions.ts';
 import type { KeyRange, NodePart, Row, RowView } from '../store.ts';
 import { catalogKey, keySeparator } from './key.ts';
 import { decodeValue, encodeValue } from '../values.ts';
@@ -66,7 +70,7 @@ export function applyCatalog(scope: WriteScope, command: CatalogCommand): Catalo
       if (command.check === undefined) scope.delete(Kind.memberHealth, key);
       else scope.put(Kind.memberHealth, key, encodeValue(command.check));
       if (command.check === undefined || command.check.status === 'critical') {
-        invalidateSessionsOfCheck(scope, command.node, 'serfHealth');
+        invalidateSessionsOfMember(scope, command.node);
       }
       return done;
     }

@@ -22,13 +22,15 @@ export function serfHealth(view: RowView, node: string): CheckValue | undefined 
 }
 
 /**
- * Whether a registered check is the serfHealth of a Consul agent that a live gateway has replaced, or its tombstone.
- * It says nothing about the gateway's health.
+ * For the serfHealth of an agent that a gateway has replaced, and for its tombstone: the index at which the gateway registered
+ * the node. Undefined for all other checks.
  */
-export function isReplacedHealth(view: RowView, node: string, checkId: string): boolean {
+export function replacedAtIndex(view: RowView, node: string, checkId: string): number | undefined {
   const key = catalogKey(node, checkId);
-  const member = view.get(Kind.memberHealth, key);
-  if (!member?.value || decodeValue<CheckValue>(member.value).status === 'critical') return false;
-  const row = view.get(Kind.check, key);
-  return row !== undefined && (row.value === null || !isGatewayVersion(row));
+  if (!view.get(Kind.memberHealth, key)?.value) return undefined;
+  const check = view.get(Kind.check, key);
+  // A client has registered it at the gateway.
+  if (check?.value && isGatewayVersion(check)) return undefined;
+  const row = view.get(Kind.node, catalogKey(node));
+  return row?.value && isGatewayVersion(row) ? row.modifyIndex : undefined;
 }

@@ -4,7 +4,7 @@ import { releaseHoldings } from './end.ts';
 import { canonicalSessionId } from './id.ts';
 import { deleteIntents } from './intents.ts';
 import { sessionCheckIds, sessionValue } from './health.ts';
-import { findCheck, isReplacedHealth } from '../catalog/find-check.ts';
+import { findCheck, replacedAtIndex } from '../catalog/find-check.ts';
 import type { ReadView, Row } from '../store.ts';
 import { catalogKey, keySeparator } from '../catalog/key.ts';
 import { decodeValue, encodeValue, type CheckValue, type SessionValue } from '../values.ts';
@@ -107,10 +107,19 @@ export function sessionsOfNode(view: ReadView, node: string): readonly Row[] {
  * gateways are destroyed there: until then their clients can renew them, so they keep their locks.
  */
 export function invalidateSessionsOfCheck(scope: WriteScope, node: string, checkId: string): void {
-  if (isReplacedHealth(scope.view, node, checkId)) return;
+  // The serfHealth of a replaced agent says nothing about the sessions that were created at its successor.
+  destroyDependents(scope, node, checkId, replacedAtIndex(scope.view, node, checkId));
+}
+
+/** As `invalidateSessionsOfCheck`, for the serfHealth that comes from membership. */
+export function invalidateSessionsOfMember(scope: WriteScope, node: string): void {
+  destroyDependents(scope, node, 'serfHealth');
+}
+
+function destroyDependents(scope: WriteScope, node: string, checkId: string, createdUpTo = Infinity): void {
   const name = checkId.toLowerCase();
   for (const row of sessionsOfNode(scope.view, node)) {
-    if (!scope.isOwn(row)) continue;
+    if (!scope.isOwn(row) || row.createIndex > createdUpTo) continue;
     if (sessionCheckIds(sessionValue(row)).some((id) => id.toLowerCase() === name))
       destroySession(scope, row.key);
   }

@@ -121,6 +121,16 @@ describe("a session on the gateway's node, when the agent's serfHealth is copied
     expect(getSession(fixture.store, id)).toBeDefined();
   });
 
+  test("ends with that copy if it is older than the gateway's node, because its client was the agent's", async () => {
+    const fixture = await withSession(passing);
+    copy(
+      fixture,
+      rowsOfNode(fixture.store, 'n1').filter(({ kind }) => kind === Kind.node),
+    );
+    await fixture.agent.sync();
+    expect(getSession(fixture.store, id)).toBeUndefined();
+  });
+
   test('ends when the gateway fails', async () => {
     const fixture = await withSession(passing);
     await fixture.commit({ kind: 'member-health', node: 'n1', check: critical });
