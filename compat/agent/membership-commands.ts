@@ -4,6 +4,7 @@ import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { catalogKey, keySeparator } from '../../src/state/catalog/key.ts';
+import { isWrittenOverGateway } from '../../src/state/catalog/own-node-version.ts';
 import { encodeValue, type CheckValue } from '../../src/state/values.ts';
 import { isLive } from '../fleet/member-status.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
@@ -53,10 +54,10 @@ export function membershipCommands(view: ReadView, seen: MembershipView): readon
     } else if (ownsCatalog && isItsNode && isGone(member)) {
       // The owner of the zone may deregister the node only after it has become critical.
       commands.push(...healthCommands(view, node, deadHealth(node)), deregisterCommand(node, '', ''));
-    } else if (isItsNode || memberId === undefined) {
+    } else if (isItsNode || (memberId === undefined && !isWrittenOverGateway(row))) {
       commands.push(...healthCommands(view, node, deadHealth(node)));
     } else {
-      // The name now belongs to another node.
+      // The name now belongs to another node. A gateway that was away has never seen the old node's removal.
       commands.push(...healthCommands(view, node, undefined));
     }
   }

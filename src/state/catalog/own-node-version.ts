@@ -29,6 +29,11 @@ export function isGatewayVersion(version: Version): boolean {
   return isOf(version, 'gateway');
 }
 
+/** Whether the name went back to Consul's agent after a gateway or light agent had it. */
+export function isWrittenOverGateway(version: Version): boolean {
+  return isOf(version, 'source') || isOf(version, 'zone');
+}
+
 /**
  * The source's own timeline of a version that the source decided after a gateway had the name; undefined for other
  * versions.

@@ -1,11 +1,14 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { MembershipCatalog } from '../../../compat/agent/membership-catalog.ts';
+import { deadHealth } from '../../../compat/agent/own-catalog-entries.ts';
 import { movedNoticeably, OwnCoordinate } from '../../../compat/agent/own-coordinate.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { getNode } from '../../../src/state/catalog/catalog.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import type { Command, CommandOutcome, Propose } from '../../../src/state/command.ts';
 import { coordinateOrigin, coordinateSet } from '../../../src/state/catalog/coordinates.ts';
-import { Kind } from '../../../src/state/kinds.ts';
+import { nextOwnNodeTimeline, sourceVersionOver } from '../../../src/state/catalog/own-node-version.ts';
+import { Kind, ownNodeTerm } from '../../../src/state/kinds.ts';
 import { FakeFleet, nodeIdOf, zoneView } from '../../support/fleet.ts';
 import { StateFixture } from '../../support/state.ts';
 import { FakePorts } from '../checks/fake-ports.ts';
@@ -202,6 +205,24 @@ describe('the node of a gateway that is gone', () => {
     expect(getNode(fixture.store, 'b')).toBeDefined();
     expect(healthOf('b')).toBeUndefined();
   });
+
+  const ofGateway = { term: ownNodeTerm, timeline: 0, stamp: 1, value: null };
+  const ofConsul = sourceVersionOver(ofGateway, { term: 2, timeline: 0, stamp: 9 });
+  test.each([
+    ["Consul's agent", undefined, ofConsul.timeline],
+    ['a client', undefined, nextOwnNodeTimeline(ofConsul, 'zone')],
+    ['a gateway', 'critical', ofGateway.timeline],
+  ])(
+    'if its removal was missed and %s wrote the node last, its own verdict is %s',
+    (_, verdict, timeline) => {
+      const { store } = fixture;
+      register('host');
+      commit({ kind: 'member-health', node: 'host', check: deadHealth('host') });
+      store.transact(() => store.put({ ...must(getNode(store, 'host')), term: ownNodeTerm, timeline }));
+      catalog.start();
+      expect(healthOf('host')).toBe(verdict);
+    },
+  );
 
   test('a node is kept after a restart while its member is not yet known', async () => {
     catalog.start();
