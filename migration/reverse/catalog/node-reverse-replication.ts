@@ -137,7 +137,8 @@ export class NodeReverseReplication {
     this.#failed.delete(name);
     if (!this.#hasFailed(name)) return;
     this.#failed.add(name);
-    if (isChanged === undefined) await yieldToAgent(this.#context, name);
+    if (isChanged === undefined)
+      await yieldToAgent(this.#context.gateway, name, () => this.#entries.readUnmarking(name));
   }
 
   /** Returns whether Consul has taken everything. */

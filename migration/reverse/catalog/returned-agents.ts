@@ -6,10 +6,13 @@ import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { generationOf } from '../../../src/state/catalog/own-node-version.ts';
 import { askAll, liveGateways, olderAmong } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
+import type { Consul } from '../../consul/consul.ts';
+import type { NodeReading } from '../../consul/read/consul-reader.ts';
+import { decodeInSlices } from '../../consul/read/decode-in-slices.ts';
+import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
-import type { ConsulContext } from '../../ports/parts.ts';
-import { hasLiveAgent } from '../rules/kept-node.ts';
+import { hasLiveAgent, isOldAgentWithAcls } from '../rules/kept-node.ts';
 
 /** Whether some gateway gets the heartbeats of a light agent. One of release 0.6 cannot tell, and is taken to get them. */
 export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
@@ -22,12 +25,26 @@ export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
   });
 }
 
+/** The names of the members that `isOldAgentWithAcls`, in lower case. A proxy that refuses the list must not stop the export. */
+export async function readOldAgents(consul: Pick<Consul, 'ask'>): Promise<ReadonlySet<string>> {
+  const answer = await consul.ask({ method: 'GET', path: '/v1/agent/members' });
+  if (answer.kind !== 'answer') throw new Error(answer.why);
+  const members = answer.status === 200 ? await decodeInSlices(answer.body, decodeObjects) : undefined;
+  const agents = members?.ok === true ? members.value.filter(isOldAgentWithAcls) : [];
+  return new Set(agents.map((member) => stringOf(member, 'Name').toLowerCase()));
+}
+
 /** Removes the node of a failed light agent if Consul has a live agent of that name. Replication then copies Consul's node. */
-export async function yieldToAgent({ gateway, consul }: ConsulContext, node: string): Promise<void> {
+export async function yieldToAgent(
+  gateway: GatewayPort,
+  node: string,
+  read: () => Promise<NodeReading | undefined>,
+): Promise<void> {
   const { view, log } = gateway;
   const health = attachedHealth(view, node);
   if (health === undefined || !isNodeNameMirrored(node)) return;
-  if (!hasLiveAgent(await consul.reader.node(node)) || serfHealth(view, node)?.status !== 'critical') return;
+  const found = await read();
+  if (found === undefined || !hasLiveAgent(found) || serfHealth(view, node)?.status !== 'critical') return;
   log.info({ node }, "Consul's agent runs on the host of a failed light agent, and has its node again");
   await gateway.propose({ kind: 'attached-node', op: 'remove', node, generation: generationOf(health) });
 }

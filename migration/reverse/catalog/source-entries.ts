@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { renderJson, type JsonObject } from '../../../compat/wire/go-json.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import { hasLiveAgent, keptWrite, type KeptWrite } from '../rules/kept-node.ts';
+import { hasLiveAgent, isLiveAndMarked, keptWrite, type KeptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isFleetReading, nodeCreation, nodeRemoval } from '../rules/own-name.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
@@ -15,7 +15,7 @@ import { mirrorDigest } from '../../consul/rules/digest.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
-import { isHeard } from './returned-agents.ts';
+import { isHeard, readOldAgents } from './returned-agents.ts';
 import { isNodeNameMirrored, spellingsOf } from '../../consul/rules/key-rules.ts';
 
 /** In place of a version: Consul lacks the entry. */
@@ -48,6 +48,8 @@ export class SourceEntries {
   /** The names of the entries that this round was about. */
   #visited = new Set<string>();
   #sent = 0;
+  /** Read at most once in a round. */
+  #oldAgents: Promise<ReadonlySet<string>> | undefined;
 
   constructor({ gateway, openGateways }: Pick<PartContext, 'gateway' | 'openGateways'>, consul: Consul) {
     this.#openGateways = openGateways;
@@ -67,6 +69,7 @@ export class SourceEntries {
   /** Runs one round, in which `tellAll` tries every refused entry that is still wanted. Other refusals are forgotten. */
   async round(tellAll: () => Promise<void>): Promise<void> {
     this.#visited = new Set();
+    this.#oldAgents = undefined;
     await tellAll();
     this.refusals.keepOnly(this.#visited);
   }
@@ -173,13 +176,27 @@ export class SourceEntries {
     return isDone;
   }
 
+  /** Reads the node of a host. If Consul's agent is back and may be unable to remove `grapevine-health`, that is done first. */
+  async readUnmarking(node: string): Promise<NodeReading | undefined> {
+    const found = await this.#readIfShown(node);
+    if (!found?.node || !isLiveAndMarked(found)) return found;
+    const agents = await (this.#oldAgents ??= readOldAgents(this.#consul));
+    // During a swap, Consul's agent runs beside the light agent.
+    if (!agents.has(node.toLowerCase()) || (await isHeard(this.#gateway, node))) return found;
+    await this.#remove(stringOf(found.node.raw, 'Node'), 'check', gatewayHealthCheck);
+    return this.#readIfShown(node);
+  }
+
   async #readAndWrite(host: WantedNode, removesExtras: boolean): Promise<boolean> {
     const name = `${host.name.toLowerCase()} kept`;
     const text = registrationsOf(host)
       .map(({ version }) => version)
       .join();
     this.#visited.add(name);
-    let found = await this.#readIfShown(host.name);
+    // The list of members is too long to be read for each change of a running host.
+    const mayHaveAgent =
+      host.kept !== undefined && !(host.kept.isAlive && this.#known.has(host.name.toLowerCase()));
+    let found = await (mayHaveAgent ? this.readUnmarking(host.name) : this.#readIfShown(host.name));
     if (host.hasOwnName && found?.node === null) {
       const body = nodeCreation(host.name, stringOf(host.node, 'Address'));
       await this.tell({ ...entryOf(host.name, 'node', ''), text: body }, () => this.#consul.txn(body));

@@ -8,7 +8,8 @@ import type { WantedNode } from './wanted-nodes.ts';
 // The node of a host that was swapped with -keep-node is a member of Consul, and others can have its name or take it over. So it is
 // read before every write, and no gateway creates it. Only force-leave removes it.
 //
-// `grapevine-health` marks the node as the light agent's. Consul's own agent removes that check when it is back.
+// `grapevine-health` marks the node as the light agent's. Consul's own agent removes that check when it is back, if its
+// ACLs let it.
 
 /** By this text a gateway tells its own verdict from that of Consul's leader. */
 const deadOutput = 'The light agent is not live or unreachable';
@@ -34,6 +35,19 @@ export function hasLiveAgent({ node, checks }: NodeReading): boolean {
     isJsonObject(addresses) &&
     Object.keys(addresses).length > 0
   );
+}
+
+/** Whether the node is a live member, and is still marked as a light agent's. */
+export function isLiveAndMarked({ checks }: NodeReading): boolean {
+  return checks.get('serfHealth')?.raw['Status'] === 'passing' && checks.has(gatewayHealthCheck);
+}
+
+/**
+ * Whether an entry of `/v1/agent/members` is a live agent of an old Consul with ACLs. Consul 1.8 removes an unknown check with the
+ * default token, which seldom may. A placeholder has `acls=0`. Consul 1.21 uses the agent token, and its clients have no such tag.
+ */
+export function isOldAgentWithAcls({ Status, Tags }: JsonObject): boolean {
+  return Status === 1 && isJsonObject(Tags) && Tags['role'] === 'node' && (Tags['acls'] ?? '0') !== '0';
 }
 
 export interface KeptWrite {

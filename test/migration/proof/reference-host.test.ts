@@ -3,6 +3,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { patientConsulConfig } from '../../support/patience.ts';
+import { killPlaceholders } from '../../support/placeholder.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
@@ -120,27 +121,69 @@ describeRealConsul('a kept host at a group of three gateways, with TLS and ACLs'
     expect(await events(web.api)).toBe('direct,later,old,server');
   });
 
-  test('can be undone while the gateways are down, and keeps its node and a new session when they return', async () => {
-    await migrateTo('local-reads');
-    await Promise.all(fleet.servers.map((each) => each.kill()));
+  /** Undoes the swap, starts Consul's agent, and registers a service there. */
+  async function returnToConsul(service: string): Promise<void> {
     expect(await swap('-undo', `-token=${consul.tokens.dns}`)).toMatchObject({ code: 0 });
     await web.start(agentCommand);
     // Consul's agent cannot resolve a token until it has joined again.
     await eventually(
-      async () => (await web.api.put('/v1/agent/service/register', '{"Name":"since"}')).status === 200,
+      async () =>
+        (await web.api.put('/v1/agent/service/register', JSON.stringify({ Name: service }))).status === 200,
     );
+  }
+
+  async function untilPassing(service: string): Promise<void> {
+    for (const { api } of fleet.servers)
+      await eventually(async () => {
+        if ((await api.get(`/v1/health/service/${service}?passing&stale`)).text.includes('serfHealth'))
+          return true;
+        throw new Error(`Consul has ${(await atConsul.get('/v1/health/node/web-1')).text}`);
+      });
+  }
+
+  /** The placeholder does not leave, so the node keeps `grapevine-health`. An agent of Consul 1.8 may not remove that. */
+  async function crash(): Promise<void> {
+    await web.kill();
+    killPlaceholders(web.dataDir);
+  }
+
+  /** Returns the node's checks and sessions at Consul: the agent's own before the gateways return, and all afterwards. */
+  async function undoWhileGatewaysAreDown(service: string, hasCrashed: boolean) {
+    await Promise.all(fleet.servers.map((each) => each.kill()));
+    if (hasCrashed) await crash();
+    await returnToConsul(service);
     await eventually(
       async () =>
         (await web.api.put('/v1/session/create', '{"Checks":["serfHealth","service:web"]}')).status === 200,
     );
-    const node = (): Promise<unknown> =>
-      Promise.all(['health', 'session'].map((part) => atConsul.json(`/v1/${part}/node/web-1`)));
+    const read = (part: string) => atConsul.json<{ CheckID?: string }[]>(`/v1/${part}/node/web-1`);
+    const node = async () => [...(await read('health')), ...(await read('session'))];
     const before = await node();
     await Promise.all(fleet.servers.map((each) => each.restart()));
-    for (const { api } of fleet.servers)
-      await eventually(async () =>
-        (await api.get('/v1/health/service/since?passing&stale')).text.includes('serfHealth'),
-      );
-    expect(await node()).toEqual(before);
+    await untilPassing(service);
+    return { before: before.filter(({ CheckID }) => CheckID !== 'grapevine-health'), after: await node() };
+  }
+
+  test('can be undone while the gateways are down, and keeps its node and a new session when they return', async () => {
+    await migrateTo('local-reads');
+    const { before, after } = await undoWhileGatewaysAreDown('since', false);
+    expect(after).toEqual(before);
+  }, 300_000);
+
+  test('can be undone in the same way after a crash', async () => {
+    await fleet.swap(web, '-keep-node');
+    const { before, after } = await undoWhileGatewaysAreDown('after-crash', true);
+    expect(after).toEqual(before);
+  }, 300_000);
+
+  test("passes again if Consul's agent returns after the gateways have seen the crash", async () => {
+    await fleet.swap(web, '-keep-node');
+    await crash();
+    await eventually(async () =>
+      (await atConsul.get('/v1/health/state/critical')).text.includes('grapevine-health'),
+    );
+    await returnToConsul('after-failure');
+    await untilPassing('after-failure');
+    expect((await atConsul.get('/v1/health/node/web-1')).text).not.toContain('grapevine-health');
   }, 300_000);
 });
