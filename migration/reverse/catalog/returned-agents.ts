@@ -29,6 +29,8 @@ export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
 export async function readOldAgents(consul: Pick<Consul, 'ask'>): Promise<ReadonlySet<string>> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/agent/members' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
+  if (answer.status === 429 || answer.status >= 500)
+    throw new Error(`Consul responds ${answer.status} to the request for its members`);
   const members = answer.status === 200 ? await decodeInSlices(answer.body, decodeObjects) : undefined;
   const agents = members?.ok === true ? members.value.filter(isOldAgentWithAcls) : [];
   return new Set(agents.map((member) => stringOf(member, 'Name').toLowerCase()));

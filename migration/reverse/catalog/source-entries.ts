@@ -179,11 +179,11 @@ export class SourceEntries {
   /** Reads the node of a host. If Consul's agent is back and may be unable to remove `grapevine-health`, that is done first. */
   async readUnmarking(node: string): Promise<NodeReading | undefined> {
     const found = await this.#readIfShown(node);
-    if (!found?.node || !isLiveAndMarked(found)) return found;
-    const agents = await (this.#oldAgents ??= readOldAgents(this.#consul));
     // During a swap, Consul's agent runs beside the light agent.
-    if (!agents.has(node.toLowerCase()) || (await isHeard(this.#gateway, node))) return found;
-    await this.#remove(stringOf(found.node.raw, 'Node'), 'check', gatewayHealthCheck);
+    if (!found?.node || !isLiveAndMarked(found) || (await isHeard(this.#gateway, node))) return found;
+    const agents = await (this.#oldAgents ??= readOldAgents(this.#consul));
+    if (agents.has(node.toLowerCase()))
+      await this.#remove(stringOf(found.node.raw, 'Node'), 'check', gatewayHealthCheck);
     return this.#readIfShown(node);
   }
 
@@ -193,7 +193,7 @@ export class SourceEntries {
       .map(({ version }) => version)
       .join();
     this.#visited.add(name);
-    // The list of members is too long to be read for each change of a running host.
+    // The other gateways are not asked at each change of a running host.
     const mayHaveAgent =
       host.kept !== undefined && !(host.kept.isAlive && this.#known.has(host.name.toLowerCase()));
     let found = await (mayHaveAgent ? this.readUnmarking(host.name) : this.#readIfShown(host.name));
