@@ -285,7 +285,9 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
     return {
       state: 'unknown',
       observed,
-      why: `${msText(max ?? 0)} is allowed, and writes that bypass the gateways cannot be timed more exactly`,
+      why:
+        `${msText(max ?? 0)} is allowed, and writes that bypass the gateways cannot be timed more exactly. ` +
+        'Once all writers use a gateway, begin a new window with `grapevine migrate report -restart -reason TEXT`',
     };
   });
 }

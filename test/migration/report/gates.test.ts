@@ -188,3 +188,7 @@ function iso(ms: number): string {
 function never(): never {
   throw new Error('the report lacks a block');
 }
+
+test('a staleness that could not be timed names the way on, because waiting may take a whole window', () => {
+  expect(gateOf(stale(10, 4000), 'staleness').why).toContain('migrate report -restart');
+});

@@ -28,7 +28,7 @@ const versionsPerKeyMax = 16;
 export class SourceVersions {
   readonly #keys = new LruMap<SeenVersion[]>(keysMax);
   readonly #writeTimes = new WriteTimes();
-  readonly #sinceMs: number;
+  #sinceMs: number;
 
   /** `sinceMs`: when watching began. */
   constructor(sinceMs: number) {
@@ -84,8 +84,9 @@ export class SourceVersions {
     return { lowMs, highMs: Math.max(lowMs, readMs - Math.min(notBeforeMs, first.firstMs)), versionsBehind };
   }
 
-  /** Forgets all versions: those of another history, or of another authority, do not compare. */
-  clear(): void {
+  /** Forgets all versions: those of another history, or of another authority, do not compare. Watching begins again at `nowMs`. */
+  clear(nowMs: number): void {
+    this.#sinceMs = nowMs;
     this.#keys.clear();
     this.#writeTimes.clear();
   }

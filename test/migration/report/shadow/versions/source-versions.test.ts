@@ -18,6 +18,13 @@ describe('the staleness of a read', () => {
     expect(seen.staleness('k', 5, 400)).toEqual({ lowMs: 0, highMs: 100, versionsBehind: 0 });
   });
 
+  test("counts from a rollback, and not from the gateway's start", () => {
+    const seen = new SourceVersions(0);
+    seen.clear(74_000);
+    seen.saw('k', 8, 74_250, 74_260, false);
+    expect(seen.staleness('k', 5, 74_200)).toEqual({ lowMs: 0, highMs: 200, versionsBehind: 0 });
+  });
+
   test('is exact for acknowledged writes, and counts the versions between', () => {
     const seen = new SourceVersions(0);
     seen.saw('k', 5, 100, 100, true);
