@@ -76,6 +76,7 @@ export class SourceEntries {
 
   forget(): void {
     this.#known.clear();
+    this.#oldAgents = undefined;
     this.refusals.keepOnly(new Set());
   }
 
