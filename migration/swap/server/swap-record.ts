@@ -31,7 +31,8 @@ export class SwapRecord {
     const isRoot = process.geteuid?.() === 0;
     if (isRoot) process.seteuid?.(statSync(this.#directory).uid);
     try {
-      replaceFile(this.#file, `${state}\n`);
+      // The command and the gateway both record that Consul has its ports again, at about the same time.
+      replaceFile(this.#file, `${state}\n`, `${this.#file}.${process.pid}.new`);
       this.#last = state;
     } finally {
       if (isRoot) process.seteuid?.(0);

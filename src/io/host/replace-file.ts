@@ -4,13 +4,13 @@ import { StartupError } from '../../kernel/startup-error.ts';
 
 /**
  * Replaces a file of the data directory as a whole: after a crash it has the old text or the new one, and when this
- * returns the new one is on disk. Only its owner may read it.
+ * returns the new one is on disk. Only its owner may read it. `fresh`: the temporary file. With the default, the next write
+ * removes what a crash has left, but only one process may write at a time.
  * @throws StartupError when it cannot be written
  */
-export function replaceFile(file: string, text: string): void {
+export function replaceFile(file: string, text: string, fresh = `${file}.new`): void {
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
-    const fresh = `${file}.new`;
     writeFileSync(fresh, text, { mode: 0o600, flush: true });
     renameSync(fresh, file);
     flushDirectory(dirname(file));
