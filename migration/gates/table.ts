@@ -312,7 +312,8 @@ export const gateTable: readonly Row[] = [
     outlivesSkip: true,
     requires:
       "Consul's servers have had no DNS query for a minute, and no read of discovery but the gateways' for `max_query_time`.",
-    remedy: 'Point name servers, proxies and monitors at the gateways.',
+    remedy:
+      'Point name servers, proxies and monitors at the gateways. The last watches of a restarted gateway count too, until the gate clears.',
   },
   {
     name: 'acl-write-pause',

@@ -1,5 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from '@jest/globals';
 import type { StatusBody } from '../../../migration/status.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -18,6 +19,11 @@ const names = ['dc1', 'dc2', 'dc3'];
 const prometheusBin =
   process.env['PROMETHEUS_BIN'] ?? 'a Prometheus with consul_sd_configs in PROMETHEUS_BIN';
 const stepMsMax = 900_000;
+/**
+ * The watches of replication go on at Consul for up to 48 s after the cutover. If their gateway restarts, the gate `consul-servers`
+ * cannot tell them from a client's. It sees them within an interval of Consul's metrics, and clears a minute later.
+ */
+const lastWatchesMs = 125_000;
 
 const serversOf = ({ servers }: ReferenceFleet, name: string): readonly Machine[] =>
   servers.filter(({ datacenter }) => datacenter === name);
@@ -93,6 +99,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
       await untilStatus('dc2', /^dc2 +local-reads .* 1 +no\s+dc1 +local-reads .* 1 +no\s+dc3 +local-reads /m);
       await Promise.all(names.map((name) => fleet.swap(hostOf(name))));
       await Promise.all(names.map((name) => migrate(name, 'run', '-to=cutover', '-evidence=2s', '-yes')));
+      const cutoverMs = performance.now();
       for (const name of names) {
         const { api } = hostOf(name);
         const { ID } = await api.json<{ ID: string }>('/v1/session/create', {});
@@ -100,6 +107,7 @@ describeRealConsul('a federation with a group and a light agent in each of three
         sessions.set(name, ID);
       }
       for (const name of names) {
+        if (name === 'dc3') await delay(Math.max(0, cutoverMs + lastWatchesMs - performance.now()));
         advice = await migrate(name, 'finish', '-yes', `-from=${firstOf(consul, name).url}`);
         expect(advice).toContain(
           name === 'dc3' ? 'Delete the migration token now' : 'Keep the migration token',
