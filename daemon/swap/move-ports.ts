@@ -163,7 +163,7 @@ async function handOverLeadership(consul: Api): Promise<void> {
     answer.kind === 'answer' && answer.status === 200
       ? "This server has handed Consul's leadership to another one."
       : 'Warning: this server leads Consul, and cannot hand that over. Writes wait for an election, for about 10 s. ' +
-          'If this server wins it, Consul may respond "ACL not found" for a moment, until it has read its log.',
+          'If this server wins it, Consul may respond "ACL not found" for a moment, until it has read its log. A program such as Vault then gives up its lock.',
   );
 }
 
