@@ -143,6 +143,11 @@ describeRealConsul('a kept host at a group of three gateways, with TLS and ACLs'
 
   /** The placeholder does not leave, so the node keeps `grapevine-health`. An agent of Consul 1.8 may not remove that. */
   async function crash(): Promise<void> {
+    // Until the placeholder has joined, the member is still the swapped agent, and Consul itself declares that failed.
+    await eventually(async () => {
+      const members = await atConsul.json<{ Name: string; Tags: { acls?: string } }[]>('/v1/agent/members');
+      return members.some(({ Name, Tags }) => Name === 'web-1' && (Tags.acls ?? '0') === '0');
+    });
     await web.kill();
     killPlaceholders(web.dataDir);
   }
