@@ -134,10 +134,14 @@ describe('a connection', () => {
   test('reads a long answer over many turns of the event loop', async () => {
     const mib = 1024 * 1024;
     const connection = connect(await serve(reply(200, 'x'.repeat(16 * mib), consul)));
+    // A slice ends by the clock, so the number of turns would depend on the speed of the machine.
+    let nowMs = performance.now();
+    const slowMachine = jest.spyOn(performance, 'now').mockImplementation(() => (nowMs += 3));
     const nextTurn = jest.spyOn(globalThis, 'setImmediate');
     const answer = await connection.request({ ...request, bytesMax: 16 * mib });
     const turns = nextTurn.mock.calls.length;
     nextTurn.mockRestore();
+    slowMachine.mockRestore();
     expect([answer.kind === 'answer' && answer.body.length, turns > 40]).toEqual([16 * mib, true]);
     connection.close();
   });
