@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { z } from 'zod';
 import { shellWord } from '../../compat/text/format.ts';
 import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
 import { consulFilesMax, findConsulProcess } from '../../migration/swap/consul-process.ts';
@@ -27,6 +26,7 @@ import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { reconnectText } from '../../migration/swap/swap-order.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
+import { prepareLeader } from './leadership.ts';
 
 export interface MoveOptions {
   readonly dryRun?: boolean;
@@ -77,7 +77,10 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
       record.write(before);
       return refusal(problem);
     }
-    await handOverLeadership(consul);
+    if (!passes(await prepareLeader(files, undo ? 'behind' : 'front'), force)) {
+      record.write(before);
+      return refusedCode;
+    }
     await delay(2 * idleMs);
   }
   if (hasUnits()) await restartConsul(undo ? undefined : flagOf(files));
@@ -152,19 +155,6 @@ function gatewaysProblem(files: ServerFiles, isUndo: boolean): Promise<string | 
         () => undefined,
       )
     : fleetProblem(files, gateway);
-}
-
-const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
-
-async function handOverLeadership(consul: Api): Promise<void> {
-  if ((await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader !== 'true') return;
-  const answer = await consul.ask({ method: 'POST', path: '/v1/operator/raft/transfer-leader' });
-  say(
-    answer.kind === 'answer' && answer.status === 200
-      ? "This server has handed Consul's leadership to another one."
-      : 'Warning: this server leads Consul, and cannot hand that over. Writes wait for an election, for about 10 s. ' +
-          'If this server wins it, Consul may respond "ACL not found" for a moment, until it has read its log. A program such as Vault then gives up its lock.',
-  );
 }
 
 /** Resolves when Consul is a healthy voter at its new place. `returns`: if it does not start, it gets its ports back. */

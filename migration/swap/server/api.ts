@@ -24,6 +24,20 @@ export class Api implements Pick<Consul, 'ask'> {
     return { kind: 'answer', ...answer.value, header: (name) => answer.value.headers[name]?.toString() };
   };
 
+  /** Has Consul's leader write a Raft snapshot into its own data directory. Returns Consul's status, or the error, as text. */
+  async requestSnapshot(): Promise<string> {
+    const answer = await this.#client.open(
+      'GET',
+      '/v1/snapshot',
+      undefined,
+      AbortSignal.timeout(answerMsMax),
+    );
+    if (!answer.ok) return answer.error;
+    // The snapshot is on disk before the response begins. Its copy can be large, and has all secrets.
+    answer.value.destroy();
+    return `Consul responds ${answer.value.statusCode} ${answer.value.statusMessage}`;
+  }
+
   /** A GET, or with `content` a PUT. @throws StartupError */
   async json<T>(path: string, form: Pick<z.ZodType<T>, 'parse'>, content?: object): Promise<T> {
     const answer = await this.ask(

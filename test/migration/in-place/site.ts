@@ -15,8 +15,6 @@ export class Server {
   readonly consul: AgentProcess;
   readonly clients: MachineClients;
   gateway: AgentProcess | undefined;
-  /** A move has warned that Consul cannot hand over its leadership. */
-  hasCausedElection = false;
   readonly #swap: readonly string[];
   readonly #consulCommand: readonly string[];
   #flag: readonly string[] = [];
@@ -61,7 +59,6 @@ export class Server {
   async beginMove(flag: '-take-ports' | '-undo'): Promise<void> {
     const told = await this.swap(flag);
     expect(told.stdout + told.stderr).toContain(`kill -KILL ${this.consul.pid}`);
-    this.hasCausedElection ||= (told.stdout + told.stderr).includes('cannot hand that over');
     this.#flag = flag === '-undo' ? [] : [must(/^ {2}'(-hcl=.*)'$/m.exec(told.stdout)?.[1])];
   }
 

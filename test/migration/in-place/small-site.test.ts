@@ -52,11 +52,8 @@ describeRealConsul('a migration in place of three servers that run the applicati
     await third.move('-take-ports');
     for (const server of site.servers) expect(await server.isGateway()).toBe(true);
     await site.expectUnharmed();
-    // Only an election of Consul may have failed a write. A restarted server that wins it knows no token until it has read its log.
-    const elections = site.servers.filter(({ hasCausedElection }) => hasCausedElection).length;
-    const refusals = takeErrors().filter((each) => !each.startsWith('500'));
-    expect(refusals.filter((each) => !/^403 .*ACL not found/.test(each))).toEqual([]);
-    expect(refusals.length).toBeLessThanOrEqual(elections * site.servers.length);
+    // Only an election of Consul may have failed a write.
+    expect(takeErrors().filter((each) => !each.startsWith('500'))).toEqual([]);
   });
 
   test('after the cutover, backups are complete, an undo is refused, and a registration survives the rollback', async () => {
