@@ -26,14 +26,15 @@ export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
   });
 }
 
-/** The names of the members that `isOldAgentWithAcls`, in lower case. A proxy that refuses the list must not stop the export. */
-export async function readOldAgents(consul: Pick<Consul, 'ask'>): Promise<ReadonlySet<string>> {
+/** The names of the members that `isOldAgentWithAcls`, in lower case. Undefined: a proxy refuses the list, which must not stop the export. */
+export async function readOldAgents(consul: Pick<Consul, 'ask'>): Promise<ReadonlySet<string> | undefined> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/agent/members' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
   if (answer.status !== 200 && isPassingTrouble(answer.status, answer.body.toString()))
     throw new Error(`Consul responds ${answer.status} to the request for its members`);
   const members = answer.status === 200 ? await decodeInSlices(answer.body, decodeObjects) : undefined;
-  const agents = members?.ok === true ? members.value.filter(isOldAgentWithAcls) : [];
+  if (members?.ok !== true) return undefined;
+  const agents = members.value.filter(isOldAgentWithAcls);
   return new Set(agents.map((member) => stringOf(member, 'Name').toLowerCase()));
 }
 

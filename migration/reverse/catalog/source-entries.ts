@@ -49,7 +49,8 @@ export class SourceEntries {
   #visited = new Set<string>();
   #sent = 0;
   /** Read at most once in a round. */
-  #oldAgents: Promise<ReadonlySet<string>> | undefined;
+  #oldAgents: ReturnType<typeof readOldAgents> | undefined;
+  #lacksMembers = false;
 
   constructor({ gateway, openGateways }: Pick<PartContext, 'gateway' | 'openGateways'>, consul: Consul) {
     this.#openGateways = openGateways;
@@ -183,7 +184,13 @@ export class SourceEntries {
     // During a swap, Consul's agent runs beside the light agent.
     if (!found?.node || !isLiveAndMarked(found) || (await isHeard(this.#gateway, node))) return found;
     const agents = await (this.#oldAgents ??= readOldAgents(this.#consul));
-    if (agents.has(node.toLowerCase()))
+    if (agents === undefined && !this.#lacksMembers)
+      this.#gateway.log.warn(
+        { node },
+        "cannot read Consul's members, so a host on which an old Consul agent runs again may stay critical: allow GET /v1/agent/members",
+      );
+    this.#lacksMembers = agents === undefined;
+    if (agents?.has(node.toLowerCase()) === true)
       await this.#remove(stringOf(found.node.raw, 'Node'), 'check', gatewayHealthCheck);
     return this.#readIfShown(node);
   }

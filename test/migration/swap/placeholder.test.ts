@@ -168,6 +168,32 @@ describeRealConsul('a placeholder', () => {
     return entries.refusals.problem;
   }
 
+  test('whose member list a proxy refuses keeps its check, and the log says so once', async () => {
+    const Checks = ['serfHealth', 'grapevine-health'].map((Name) => ({ Name, Status: 'passing' }));
+    await register({ Node: 'unlisted', ID: '', Checks });
+    const gateway = new LiveGateway();
+    serve(gateway, calls.hearsHost, () => false);
+    const context = contextOf(gateway);
+    const refused = {
+      kind: 'answer',
+      status: 403,
+      body: Buffer.from('Forbidden'),
+      headers: {},
+      header: () => undefined,
+    } as const;
+    const entries = new SourceEntries(
+      context,
+      consulOver({
+        ask: (request) =>
+          request.path === '/v1/agent/members' ? Promise.resolve(refused) : context.proxy.ask(request),
+      }),
+    );
+    for (let n = 0; n < 2; n += 1)
+      await entries.round(async () => expect(await entries.readUnmarking('unlisted')).toBeDefined());
+    expect(gateway.complaints).toEqual([expect.stringContaining('/v1/agent/members')]);
+    expect(await checksOf('unlisted')).toHaveProperty('grapevine-health');
+  });
+
   test('that cannot run leaves no file', async () => {
     expect(await placeholder.prepare('/bin/false', id)).toContain('cannot run');
     expect(existsSync(file(''))).toBe(false);
