@@ -1,56 +1,89 @@
-import { existsSync, readdirSync } from 'node:fs';
+// A leader of Consul that cannot hand over its leadership often wins the election after its restart. It then responds from its
+// last snapshot until it has replayed its log. For a newer token that is 403 "ACL not found", at which Vault and `consul lock`
+// give up their locks. So such a leader needs a fresh snapshot, and that needs acl:write, which the migration token lacks.
+
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
-import { blocks, loses, type Finding } from '../../migration/swap/findings.ts';
+import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
+import type { Api } from '../../migration/swap/server/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
-import { quorumProblem } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
-import type { ServerFiles } from '../../migration/swap/server/server-files.ts';
+import { urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { say } from './findings-text.ts';
 
 const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
+const transferPath = '/v1/operator/raft/transfer-leader';
 /** Enough for the operator to take a backup and repeat the command. */
 const snapshotMinutesMax = 5;
 
-/**
- * Prepares Consul's leader for its restart, and returns what speaks against that.
- *
- * A server that cannot hand over its leadership often wins the next election. It then responds from its last snapshot until it
- * has replayed its log. For a newer token that is 403 "ACL not found", at which Vault and `consul lock` give up their locks.
- */
-export async function prepareLeader(files: ServerFiles, place: Place): Promise<readonly Finding[]> {
+/** The loss that `prepareLeader` would find, as far as that is known without changing anything. */
+export async function leaderFindings(files: ServerFiles, place: Place): Promise<readonly Finding[]> {
+  const { enabled, initialManagementToken } = files.consul.fleetAcl;
   const consul = apiOf(files, place);
-  if ((await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader !== 'true') return [];
-  const answer = await consul.ask({ method: 'POST', path: '/v1/operator/raft/transfer-leader' });
+  if (!enabled || initialManagementToken !== '' || !(await leads(consul))) return [];
+  // A Consul that has the endpoint responds 405.
+  const answer = await consul.ask({ method: 'GET', path: transferPath });
+  const keepsLeading = files.gateway.bootstrap || (answer.kind === 'answer' && answer.status === 404);
+  return keepsLeading && !(await hasRecentSnapshot(files))
+    ? [lacksSnapshot(files, place, "Consul's files have no management token")]
+    : [];
+}
+
+/** Hands over the leadership, or takes a snapshot. That can take some seconds, so `findProblem` is asked after it. */
+export async function prepareLeader(
+  files: ServerFiles,
+  place: Place,
+  findProblem: () => Promise<string | undefined>,
+): Promise<readonly Finding[]> {
+  const consul = apiOf(files, place);
+  if (!(await leads(consul))) return [];
+  const answer = await consul.ask({ method: 'POST', path: transferPath });
   if (answer.kind === 'answer' && answer.status === 200) {
     say("This server has handed Consul's leadership to another one.");
     return [];
   }
-  say(
-    'Warning: this server leads Consul, and cannot hand that over. After its restart, writes wait for an election, for about 10 s.',
-  );
-  // A snapshot needs acl:write, which the token of `migrate init` lacks.
-  const token = files.consul.fleetAcl.initialManagementToken || undefined;
-  say(
-    `Asking Consul for a snapshot to restart from${token ? ', with the management token in its files' : ''}.`,
-  );
-  const outcome = await apiOf(files, place, token).requestSnapshot();
-  // A snapshot can take some seconds.
-  const problem = await quorumProblem(consul);
+  const snapshot = await takeSnapshot(files, place);
+  const problem = await findProblem();
   return [
-    problem !== undefined && blocks(problem),
-    !hasRecentSnapshot(files) &&
-      loses(
-        `this server has no recent snapshot (${outcome}). After its restart it may for a moment not find tokens and sessions, and clients such as Vault ` +
-          `then give up their locks: run "consul snapshot save FILE" with a management token, and repeat this command within ${snapshotMinutesMax} minutes`,
-      ),
-  ].filter((each) => each !== false);
+    note(
+      'this server leads Consul, and cannot hand that over. After its restart, writes wait for an election, for about 10 s',
+    ),
+    snapshot,
+    ...(problem === undefined ? [] : [blocks(problem)]),
+  ];
+}
+
+async function leads(consul: Api): Promise<boolean> {
+  return (await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader === 'true';
+}
+
+async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
+  const token = files.consul.fleetAcl.initialManagementToken || undefined;
+  const failure = await apiOf(files, place, token).requestSnapshot();
+  if (failure === undefined)
+    return note(
+      `Consul restarts from a snapshot that this command took${token ? " with the management token in Consul's files" : ''}`,
+    );
+  return (await hasRecentSnapshot(files))
+    ? note(
+        `this command could take no snapshot (${failure}). Consul restarts from one of the last ${snapshotMinutesMax} minutes, and may for a moment not find newer tokens and sessions`,
+      )
+    : lacksSnapshot(files, place, failure);
+}
+
+function lacksSnapshot(files: ServerFiles, place: Place, why: string): Finding {
+  // The gateway may be down during an undo.
+  const command = `consul snapshot save${place === 'behind' ? ` -http-addr=${urlOf(files.behind)}` : ''} FILE`;
+  return loses(
+    `Consul's leader has no recent snapshot (${why}). After its restart it may for a moment not find tokens and sessions, and clients such as Vault ` +
+      `then give up their locks: run "${command}" on this server${files.consul.fleetAcl.enabled ? ', with a management token' : ''}, and repeat this command within ${snapshotMinutesMax} minutes`,
+  );
 }
 
 /** Raft names a snapshot TERM-INDEX-MILLISECONDS, and adds `.tmp` while it writes. */
-function hasRecentSnapshot({ consul: { dataDir = '' } }: ServerFiles): boolean {
-  const directory = join(dataDir, 'raft/snapshots');
-  const names = existsSync(directory) ? readdirSync(directory) : [];
+async function hasRecentSnapshot({ consul: { dataDir = '' } }: ServerFiles): Promise<boolean> {
+  const names = await readdir(join(dataDir, 'raft/snapshots')).catch(() => []);
   return names.some(
     (name) => Math.abs(Date.now() - Number(name.split('-')[2])) < snapshotMinutesMax * 60_000,
   );

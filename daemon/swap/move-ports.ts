@@ -26,7 +26,7 @@ import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { reconnectText } from '../../migration/swap/swap-order.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
-import { prepareLeader } from './leadership.ts';
+import { leaderFindings, prepareLeader } from './leadership.ts';
 
 export interface MoveOptions {
   readonly dryRun?: boolean;
@@ -72,12 +72,14 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (consul !== undefined) {
     // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
     await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, turnMsMax));
-    const problem = (await gatewaysProblem(files, undo)) ?? (await quorumProblem(consul));
-    if (problem !== undefined) {
-      record.write(before);
-      return refusal(problem);
-    }
-    if (!passes(await prepareLeader(files, undo ? 'behind' : 'front'), force)) {
+    const findProblem = async (): Promise<string | undefined> =>
+      (await gatewaysProblem(files, undo)) ?? quorumProblem(consul);
+    const problem = await findProblem();
+    const findings =
+      problem === undefined
+        ? await prepareLeader(files, undo ? 'behind' : 'front', findProblem)
+        : [blocks(problem)];
+    if (!passes(findings, force)) {
       record.write(before);
       return refusedCode;
     }
@@ -142,6 +144,7 @@ async function inspectMove(
     ...(undo ? [] : (await inspectServer(files, settings)).findings),
     ...(problem === undefined ? [] : [blocks(problem)]),
     ...(await restartFindings(files, consul, units.bound)),
+    ...(await leaderFindings(files, undo ? 'behind' : 'front')),
     note(reconnectText),
   ];
 }

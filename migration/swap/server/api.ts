@@ -24,18 +24,19 @@ export class Api implements Pick<Consul, 'ask'> {
     return { kind: 'answer', ...answer.value, header: (name) => answer.value.headers[name]?.toString() };
   };
 
-  /** Has Consul's leader write a Raft snapshot into its own data directory. Returns Consul's status, or the error, as text. */
-  async requestSnapshot(): Promise<string> {
+  /** Has this server of Consul write a Raft snapshot into its own data directory. Returns the failure, if there is one. */
+  async requestSnapshot(): Promise<string | undefined> {
     const answer = await this.#client.open(
       'GET',
-      '/v1/snapshot',
+      '/v1/snapshot?stale',
       undefined,
       AbortSignal.timeout(answerMsMax),
     );
     if (!answer.ok) return answer.error;
     // The snapshot is on disk before the response begins. Its copy can be large, and has all secrets.
     answer.value.destroy();
-    return `Consul responds ${answer.value.statusCode} ${answer.value.statusMessage}`;
+    const { statusCode, statusMessage } = answer.value;
+    return statusCode === 200 ? undefined : `Consul responds ${statusCode} ${statusMessage}`;
   }
 
   /** A GET, or with `content` a PUT. @throws StartupError */

@@ -13,8 +13,14 @@ jest.setTimeout(300_000);
 describeRealConsul('the swap of a server that cannot hand over its leadership', () => {
   let site: InPlaceSite;
   let leader: Server;
-  let withDeletedToken: string;
   const snapshots = (): readonly string[] => readdirSync(join(leader.machine.dataDir, 'raft/snapshots'));
+
+  /** A flag that replaces the management token in Consul's files. */
+  function withToken(master: string): string {
+    const file = join(site.out, 'token.json');
+    writeFileSync(file, JSON.stringify({ acl: { tokens: { master } } }));
+    return `-config-file=${file}`;
+  }
 
   beforeAll(async () => {
     site = await InPlaceSite.start();
@@ -27,14 +33,20 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
     await Promise.all(site.servers.map((server) => server.startGateway()));
     const address = await api.json<string>('/v1/status/leader');
     leader = must(site.servers.find(({ machine }) => address.startsWith(`${machine.address}:`)));
-    const file = join(site.out, 'deleted-token.json');
-    writeFileSync(file, JSON.stringify({ acl: { tokens: { master: randomUUID() } } }));
-    withDeletedToken = `-config-file=${file}`;
   });
   afterAll(() => site?.close());
 
+  test('asks for a backup in a dry run, exactly if Consul is too old to hand over and its files have no management token', async () => {
+    const { Config } = await leader.api.json<{ Config: { Version: string } }>('/v1/agent/self');
+    const isOld = /^1\.(\d|1[0-4])\./.test(Config.Version);
+    const { code, stderr } = await leader.swap('-take-ports', '-dry-run', withToken(''));
+    expect([code, stderr.includes('consul snapshot save')]).toEqual([isOld ? 3 : 0, isOld]);
+    expect((await leader.swap('-take-ports', '-dry-run')).code).toBe(0);
+    expect(snapshots()).toEqual([]);
+  });
+
   test('is refused if no token may take a snapshot, and leaves no move behind', async () => {
-    expect(await leader.swap('-take-ports', withDeletedToken)).toMatchObject({
+    expect(await leader.swap('-take-ports', withToken(randomUUID()))).toMatchObject({
       code: 3,
       stderr: expect.stringMatching(/no recent snapshot \(Consul responds 403.*consul snapshot save/),
     });
@@ -44,7 +56,10 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
 
   test('goes on after the backup that it asks for', async () => {
     expect((await leader.api.get('/v1/snapshot')).status).toBe(200);
-    expect((await leader.swap('-take-ports', withDeletedToken)).stdout).toContain('kill -KILL');
+    expect(await leader.swap('-take-ports', withToken(''))).toMatchObject({
+      stdout: expect.stringContaining('kill -KILL'),
+      stderr: expect.stringContaining('could take no snapshot'),
+    });
   });
 
   test("takes a snapshot with the management token in Consul's files, and no client is refused after the restart", async () => {
