@@ -8,26 +8,28 @@ import { z } from 'zod';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
 import type { Api } from '../../migration/swap/server/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
+import { lacksTransfer, slowElectionText, transferPath } from '../../migration/swap/server/election.ts';
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
 import { urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { say } from './findings-text.ts';
 
 const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
-const transferPath = '/v1/operator/raft/transfer-leader';
 /** Enough for the operator to take a backup and repeat the command. */
 const snapshotMinutesMax = 5;
 
-/** The loss that `prepareLeader` would find, as far as that is known without changing anything. */
+/** What the restart of a leader would cost, as far as that is known without changing anything. */
 export async function leaderFindings(files: ServerFiles, place: Place): Promise<readonly Finding[]> {
-  const { enabled, initialManagementToken } = files.consul.fleetAcl;
   const consul = apiOf(files, place);
-  if (!enabled || initialManagementToken !== '' || !(await leads(consul))) return [];
-  // A Consul that has the endpoint responds 405.
-  const answer = await consul.ask({ method: 'GET', path: transferPath });
-  const keepsLeading = files.gateway.bootstrap || (answer.kind === 'answer' && answer.status === 404);
-  return keepsLeading && !(await hasRecentSnapshot(files))
-    ? [lacksSnapshot(files, place, "Consul's files have no management token")]
-    : [];
+  if (!(await leads(consul)) || !(files.gateway.bootstrap || (await lacksTransfer(consul)))) return [];
+  const { fleetAcl, given } = files.consul;
+  const slow = slowElectionText(given.performance?.raft_multiplier);
+  const lacksToken = fleetAcl.enabled && fleetAcl.initialManagementToken === '';
+  return [
+    slow !== undefined && note(slow),
+    lacksToken &&
+      !(await hasRecentSnapshot(files)) &&
+      lacksSnapshot(files, place, "Consul's files have no management token"),
+  ].filter((each) => each !== false);
 }
 
 /** Hands over the leadership, or takes a snapshot. That can take some seconds, so `findProblem` is asked after it. */
@@ -47,7 +49,7 @@ export async function prepareLeader(
   const problem = await findProblem();
   return [
     note(
-      'this server leads Consul, and cannot hand that over. After its restart, writes wait for an election, for about 10 s',
+      'this server leads Consul, and cannot hand that over. After its restart, writes wait for an election, usually for up to 10 s',
     ),
     snapshot,
     ...(problem === undefined ? [] : [blocks(problem)]),

@@ -9,6 +9,7 @@ import { plural, shellWord } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import { Api } from '../swap/server/api.ts';
+import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
 import { readSite, type Site } from '../swap/server/site.ts';
 import { inPlace } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
@@ -72,6 +73,10 @@ export async function init(
         });
   for (const [path, lines] of files) say(writeOnce(path, `${lines.join('\n')}\n`));
   for (const caution of cautionsOf(reached ? self.departures : [])) say(`Warning: ${caution}.`);
+  // That timeout is one second times `raft_multiplier`.
+  const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
+  if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))
+    say(`Warning: ${slow}.`);
   if (against.some((text) => text.includes('federation')))
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',

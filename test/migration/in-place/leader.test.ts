@@ -36,12 +36,21 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
   });
   afterAll(() => site?.close());
 
-  test('asks for a backup in a dry run, exactly if Consul is too old to hand over and its files have no management token', async () => {
+  test('names a missing backup and a slow election in a dry run, if Consul is too old to hand over', async () => {
     const { Config } = await leader.api.json<{ Config: { Version: string } }>('/v1/agent/self');
     const isOld = /^1\.(\d|1[0-4])\./.test(Config.Version);
-    const { code, stderr } = await leader.swap('-take-ports', '-dry-run', withToken(''));
+    const { code, stderr } = await leader.swap(
+      '-take-ports',
+      '-dry-run',
+      withToken(''),
+      '-hcl=performance { raft_multiplier = 5 }',
+    );
     expect([code, stderr.includes('consul snapshot save')]).toEqual([isOld ? 3 : 0, isOld]);
-    expect((await leader.swap('-take-ports', '-dry-run')).code).toBe(0);
+    expect(stderr.includes('raft_multiplier = 2')).toBe(isOld);
+    expect(await leader.swap('-take-ports', '-dry-run')).toMatchObject({
+      code: 0,
+      stderr: expect.not.stringContaining('raft_multiplier'),
+    });
     expect(snapshots()).toEqual([]);
   });
 

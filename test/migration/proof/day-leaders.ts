@@ -54,7 +54,7 @@ export class DayLeaders {
       const now = await holding(client, lockKey);
       if (now !== held)
         this.#wrong.add(
-          `the lock of ${name} had ${held}, and has ${now}. Its leader printed:\n${leader.output().slice(-2000)}`,
+          `the lock of ${name} had ${held}, and has ${now}. Its leader printed:\n${leader.output().slice(-6000)}`,
         );
     }
     return [...this.#wrong];

@@ -81,7 +81,18 @@ function steps(kind: SiteKind): void {
   }, stepMsMax);
 
   step('the commands of `migrate init` lead to the cutover', async () => {
-    printed = commandsIn(await type('grapevine migrate init'));
+    const said = await type('grapevine migrate init');
+    printed = commandsIn(said);
+    // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
+    const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
+    const { status } = await must(site.servers[0]).api.get('/v1/operator/raft/transfer-leader');
+    expect(setting !== undefined).toBe(status === 404);
+    if (setting !== undefined) {
+      report(`written by hand on each server, as the command advises: ${setting}`);
+      for (const { system } of site.servers)
+        await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
+      untouched = await fingerprints();
+    }
     for (const line of printed.slice(0, -1)) {
       pauses();
       await type(line);
