@@ -25,7 +25,7 @@ export async function leaderFindings(files: ServerFiles, place: Place): Promise<
   const slow = slowElectionText(given.performance?.raft_multiplier);
   const lacksToken = fleetAcl.enabled && fleetAcl.initialManagementToken === '';
   return [
-    slow !== undefined && note(slow),
+    slow !== undefined && ((await hasExpiringSessions(consul)) ? loses : note)(slow),
     lacksToken &&
       !(await hasRecentSnapshot(files)) &&
       lacksSnapshot(files, place, "Consul's files have no management token"),
@@ -58,6 +58,15 @@ export async function prepareLeader(
 
 async function leads(consul: Api): Promise<boolean> {
   return (await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader === 'true';
+}
+
+/** The gateways' own sessions do not count. */
+async function hasExpiringSessions(consul: Api): Promise<boolean> {
+  const sessions = await consul.json(
+    '/v1/session/list',
+    z.array(z.object({ Name: z.string(), TTL: z.string() })),
+  );
+  return sessions.some(({ Name, TTL }) => TTL !== '' && !Name.startsWith('grapevine'));
 }
 
 async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {

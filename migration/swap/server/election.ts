@@ -15,6 +15,7 @@ export async function lacksTransfer(consul: Api): Promise<boolean> {
 export function slowElectionText(multiplier = 5): string | undefined {
   return multiplier > 2
     ? "Consul's leader cannot hand over before its restart, and the election can take so long that Vault and other clients give up their locks. " +
-        'To shorten it, first set "performance { raft_multiplier = 2 }" in the files of each server. Do not restart Consul for that'
+        'To shorten it, first set "performance { raft_multiplier = 2 }" in the files of each server. Do not restart Consul for that. ' +
+        'Remove it after "migrate finish", because the gateways read it too, and their default is quicker'
     : undefined;
 }

@@ -39,6 +39,7 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
   test('names a missing backup and a slow election in a dry run, if Consul is too old to hand over', async () => {
     const { Config } = await leader.api.json<{ Config: { Version: string } }>('/v1/agent/self');
     const isOld = /^1\.(\d|1[0-4])\./.test(Config.Version);
+    await leader.api.json('/v1/session/create', { Name: 'Vault Lock', TTL: '1m' });
     const { code, stderr } = await leader.swap(
       '-take-ports',
       '-dry-run',
@@ -46,7 +47,7 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
       '-hcl=performance { raft_multiplier = 5 }',
     );
     expect([code, stderr.includes('consul snapshot save')]).toEqual([isOld ? 3 : 0, isOld]);
-    expect(stderr.includes('raft_multiplier = 2')).toBe(isOld);
+    expect(/^Loss: .*raft_multiplier = 2/m.test(stderr)).toBe(isOld);
     expect(await leader.swap('-take-ports', '-dry-run')).toMatchObject({
       code: 0,
       stderr: expect.not.stringContaining('raft_multiplier'),
