@@ -46,6 +46,11 @@ describe('a Consul that is migrated under load and all kinds of faults, there an
     expect(others.join('\n')).toMatch(/^3 seeds, 0 failed.*\n$/);
   }, 900_000);
 
+  test.concurrent('passes when a takeover ends a session that also has a lock in another zone', async () => {
+    const { output } = await simulate('--lent', '--gateways', '3', '--seconds', '15', '--seed', '241644246');
+    expect(output).toMatch(/^seed \d+: ok.* takeover \d/);
+  }, 900_000);
+
   test.concurrent('stands faults that aim at each stage of its moves', async () => {
     const { output } = await simulate('--moves', '--gateways', '3', '--seeds', '25', '--keep-going');
     const others = output.split('\n').filter((line) => !/^seed \d+: ok/.test(line));

@@ -45,6 +45,7 @@ export interface WorkloadOptions {
   /** Whether clients send each request to another gateway, as through a load balancer. */
   readonly roams: boolean;
   readonly mayRead: (gateway: SimGateway) => boolean;
+  readonly wasTakenOver: (key: string) => boolean;
   /** See `ServerReads`. */
   readonly written: (gateway: SimGateway, key: string, value: string) => void;
   readonly defaultRead: (gateway: SimGateway, key: string) => void;
@@ -120,10 +121,28 @@ export class Clients {
   /** From now on some gateway may take the sessions of this one for dead. */
   suspected(nodeId: string): void {
     for (const session of this.#sessions.values()) {
-      if (session.gateway.nodeId !== nodeId) continue;
-      session.suspected = true;
-      for (const key of session.keys) this.#invalidate(session.id, key, false);
+      if (session.gateway.nodeId === nodeId) this.#suspect(session);
     }
+  }
+
+  /**
+   * A session that loses a lock through a takeover ends, and so releases its locks in other zones too. This records that for each
+   * session that was used in a zone that was taken over, and that a gateway has deleted.
+   */
+  #noteTakenOver(): void {
+    for (const session of this.#sessions.values()) {
+      const { id, keys } = session;
+      if (session.suspected || ![...keys].some(this.#options.wasTakenOver)) continue;
+      if (
+        this.#options.gateways.some((each) => each.isUp && each.store.get(Kind.session, id)?.value === null)
+      )
+        this.#suspect(session);
+    }
+  }
+
+  #suspect(session: Session): void {
+    session.suspected = true;
+    for (const key of session.keys) this.#invalidate(session.id, key, false);
   }
 
   /** Sends a gateway an input that is answered by an effect with its token. */
@@ -392,6 +411,7 @@ export class Clients {
     const id = this.locks.invoke(gateway.name, key, { kind, session: session.id }, this.#now);
     const command = this.#kvPut(key, this.#value(), { kind, session: session.id });
     return this.command(gateway, command, (outcome) => {
+      this.#noteTakenOver();
       if (outcome.kind === 'kv') this.locks.complete(id, { applied: outcome.applied }, this.#now);
       else if (isCertainRefusal(outcome)) this.locks.refused(id);
       next();
@@ -401,6 +421,7 @@ export class Clients {
   #holder(gateway: SimGateway, key: string, next: () => void): void {
     const id = this.locks.invoke(gateway.name, key, { kind: 'holder' }, this.#now);
     this.#confirm(gateway, key, (isConfirmed) => {
+      this.#noteTakenOver();
       if (isConfirmed) {
         const row = gateway.store.get(Kind.kv, key);
         const entry = row === undefined ? undefined : kvEntry(row);

@@ -104,6 +104,7 @@ export class Fleet {
       mix: plan.mix,
       valueBytes: plan.valueBytes,
       roams: plan.roams,
+      wasTakenOver: (key) => this.excuses.wasTakenOver(key),
       mayRead: (gateway) => this.observer.mayRead(gateway),
       written: (gateway, key, value) => this.serverReads.written(gateway, key, value),
       defaultRead: (gateway, key) => this.serverReads.read(gateway, key),
