@@ -49,6 +49,9 @@ export function stepsWithRights(ns: string, { policies, sent }: Sequence): reado
     Description,
     Rules: lines.join('\n').replaceAll('%', ns),
   });
+  // When Consul merges two rules for one service, it changes its cached copy of a policy, and so the rights of other tokens. So
+  // the two tokens share no policy, and a change gives each policy a new description, with which Consul parses it again.
+  const allWith = (lines: readonly string[]): readonly (readonly string[])[] => [lines, policies[1], lines];
   const Policies = [{ Name: `${ns}-0` }];
   const composed = { Policies, Roles: [{ Name: ns }], ServiceIdentities: [{ ServiceName: `${ns}-web` }] };
   const adapt = (steps: readonly Step[], i: number): readonly Step[] => {
@@ -59,16 +62,18 @@ export function stepsWithRights(ns: string, { policies, sent }: Sequence): reado
     return [
       ...(newRules === null
         ? []
-        : [put('/v1/acl/policy/<<policy0>>', policy(0, newRules, `step ${i}`), made)]),
+        : allWith(newRules).map((lines, n) =>
+            put(`/v1/acl/policy/<<policy${n}>>`, policy(n, lines, `step ${i}`), made),
+          )),
       ...(keepsAllRights ? steps : steps.map((step) => ({ captureElse: noSession, ...step, ...limited }))),
     ];
   };
   return [
-    ...policies.map((lines, i) =>
+    ...allWith(policies[0]).map((lines, i) =>
       put('/v1/acl/policy', policy(i, lines), { ...made, capture: { [`policy${i}`]: '$.ID' } }),
     ),
     put('/v1/acl/role', { Name: ns, Policies: [{ Name: `${ns}-1` }] }, made),
-    put('/v1/acl/token', { Policies }, { ...made, capture: { plain: '$.SecretID' } }),
+    put('/v1/acl/token', { Policies: [{ Name: `${ns}-2` }] }, { ...made, capture: { plain: '$.SecretID' } }),
     put('/v1/acl/token', composed, { ...made, capture: { composed: '$.SecretID' } }),
     ...stepsOf(
       ns,
