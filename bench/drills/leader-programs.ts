@@ -58,7 +58,10 @@ async function launch(
   cleanUps.push(async () => {
     // Patroni stops its PostgreSQL at this signal.
     child.kill('SIGTERM');
+    // After that, Patroni sometimes waits for its own logging thread for ever.
+    const timer = setTimeout(() => child.kill('SIGKILL'), 60_000);
     await exited;
+    clearTimeout(timer);
     await rm(place, { recursive: true, force: true });
   });
   return { child, output: () => output, leaderUrl: `http://${address(0)}${leaderPath}` };
