@@ -144,7 +144,10 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     );
     await after('local-reads');
     // The counter below us/ is read with ?consistent, which Consul serves. A tenth of these keys is sampled for comparison.
-    for (let n = 0; n < 50; n++) await balanced.get(`/v1/kv/us/absent-${n}`);
+    const readBelowUs = async (): Promise<void> => {
+      for (let n = 0; n < 50; n++) await balanced.get(`/v1/kv/us/absent-${n}`);
+    };
+    await readBelowUs();
 
     // Patroni's standby holds a key of its own, so in the drill a plain swap is refused there too.
     expect(await dryRun(standby)).toMatchObject({
@@ -160,8 +163,16 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       await clients.during(leader, () => fleet.swap(leader));
     }
     await after('the swaps');
-    const beforeCutover = await saveReport('before-cutover');
+    let beforeCutover = await saveReport('before-cutover');
     if (beforeSwaps !== undefined) await expectNobodyHarmed(beforeSwaps, beforeCutover);
+    // Patroni's standby may have written at Consul just before its swap. The gate then waits ten minutes, or for a new window.
+    if (!isPatient) {
+      await fleet.run(['migrate', 'report', '-restart', '-reason=all hosts are swapped']);
+      await delay(15_000);
+      await readBelowUs();
+      await after('the new window');
+      beforeCutover = await saveReport('before-cutover');
+    }
 
     const backUp = async (): Promise<void> => {
       await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);
