@@ -15,6 +15,7 @@ export interface Attachment {
   readonly readsDigests: boolean;
   readonly violatesTls: boolean;
   readonly reconnect: CheckValue['reconnect'];
+  readonly home: string;
   readonly keepsNode: boolean;
   readonly hasOwnName: boolean;
   /** What the agent has sent, blocked entries included. */
@@ -45,11 +46,12 @@ export function publishing(
   entries: HostEntries,
   standing: Pick<
     Attachment,
-    'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect' | 'keepsNode' | 'hasOwnName'
+    'digest' | 'tokenProblem' | 'isBySecret' | 'reconnect' | 'home' | 'keepsNode' | 'hasOwnName'
   >,
 ) {
   const health = {
     ...aliveHealth(entries.node.node),
+    home: standing.home,
     ...(standing.digest !== undefined && { secretDigest: standing.digest }),
     ...(standing.tokenProblem !== undefined && { lacksToken: true as const }),
     ...(standing.reconnect !== undefined && { reconnect: standing.reconnect }),

@@ -6,6 +6,7 @@ import {
   attachedHealth,
   attachProblem,
   highestGeneration,
+  homeRegion,
   rowsOfNode,
   type AttachedNodeCommand,
 } from '../../src/state/catalog/attached-nodes.ts';
@@ -208,6 +209,11 @@ export class Attachments {
     if (hasOwnName === undefined) return nameUnknown;
     const standing = {
       reconnect,
+      // An agent of release 0.7 does not say whether it only takes refuge here.
+      home:
+        request.home === undefined
+          ? (homeRegion(view, node) ?? this.#peers.region)
+          : request.home || this.#peers.region,
       keepsNode: request.keepsNode === true,
       hasOwnName,
       digest: secret && secretDigest(secret),

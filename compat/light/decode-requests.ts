@@ -86,6 +86,7 @@ const attach = z.object({
   readsDigests: z.optional(z.boolean()),
   violatesTls: z.optional(z.boolean()),
   keepsNode: z.optional(z.boolean()),
+  home: z.optional(text.check(z.maxLength(128))),
   reconnect: z.optional(z.object({ ms: count, region: z.optional(text.check(z.maxLength(128))) })),
 });
 

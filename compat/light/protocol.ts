@@ -92,6 +92,8 @@ export interface AttachRequest {
   readonly violatesTls?: boolean | undefined;
   /** The host has kept its node at Consul. */
   readonly keepsNode?: boolean | undefined;
+  /** The region where the host belongs; '' for that of this gateway. Agents of release 0.7 leave it out. */
+  readonly home?: string | undefined;
   /** `advertise_reconnect_timeout`. Without `region`, the host's region is that of this gateway. */
   readonly reconnect?: { readonly ms: number; readonly region?: string | undefined } | undefined;
 }

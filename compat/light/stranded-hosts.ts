@@ -236,11 +236,12 @@ export class StrandedHosts {
 
 /** The critical form of a host's serfHealth. The host keeps its secret. */
 export function failedHealth(health: Row): CheckValue {
-  const { node, secretDigest, reconnect, keepsNode, hasOwnName } = checkValue(health);
+  const { node, secretDigest, reconnect, home, keepsNode, hasOwnName } = checkValue(health);
   return {
     ...deadHealth(node),
     ...(secretDigest !== undefined && { secretDigest }),
     ...(reconnect && { reconnect }),
+    ...(home !== undefined && { home }),
     ...(keepsNode && { keepsNode }),
     ...(hasOwnName && { hasOwnName }),
   };
