@@ -20,7 +20,7 @@ import { Kind } from '../src/state/kinds.ts';
 import { topic } from '../src/state/topics.ts';
 import { sourceIndexOf } from '../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
-import { readerOf } from '../src/state/migration/phases.ts';
+import { authorityOf, readerOf } from '../src/state/migration/phases.ts';
 import { watchConsulOff } from './fleet/consul-off.ts';
 import { openCatalogReverseReplication } from './reverse/catalog/catalog-reverse-replication.ts';
 import { openKeyReverseReplication } from './reverse/keys/key-reverse-replication.ts';
@@ -302,7 +302,11 @@ export function openMigrator(
     },
     datacentersElsewhere: federated,
     isConsulOff: watchConsulOff(context, () => someoneHasSource(peers) !== false),
-    obstacle: () => (peers.isBypassed(gateway.nodeId) ? 'the Consul on its machine is down' : undefined),
+    obstacle: () => {
+      if (peers.isBypassed(gateway.nodeId)) return 'the Consul on its machine is down';
+      const lacksSource = !hasSource && phases.rules.some(({ phase }) => authorityOf(phase) === 'source');
+      return lacksSource ? 'it has no migration.source, and Consul still owns data' : undefined;
+    },
     claimName: openNewHosts(context, peers),
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(

@@ -16,6 +16,11 @@ export interface Attachment {
   readonly violatesTls: boolean;
   readonly reconnect: CheckValue['reconnect'];
   readonly home: string;
+  /** False for an agent of release 0.7. */
+  readonly choosesRegion: boolean;
+  /** These two are from the last heartbeat. */
+  regions?: number | undefined;
+  roundTripMs?: number | undefined;
   readonly keepsNode: boolean;
   readonly hasOwnName: boolean;
   /** What the agent has sent, blocked entries included. */

@@ -50,6 +50,7 @@ import {
   tokenProblem,
   type Attachment,
 } from './attachment.ts';
+import { displacement, type DisplacedHost } from './displaced-host.ts';
 import { changedState, withKeptOutputs } from './received-state.ts';
 
 export interface AttachmentsOptions {
@@ -144,6 +145,16 @@ export class Attachments {
     return [...this.#byId.values()].flatMap(({ violatesTls, entries }) =>
       violatesTls ? entries.node.node : [],
     );
+  }
+
+  get region(): string {
+    return this.#peers.region;
+  }
+
+  /** The hosts that may not be in their nearest region yet, or are far from this gateway. */
+  get displaced(): readonly DisplacedHost[] {
+    const regions = 1 + (this.#peers.others?.length ?? 0);
+    return [...this.#byId.values()].flatMap((each) => displacement(each, this.region, regions) ?? []);
   }
 
   /** See `AskingHost`. */
@@ -241,6 +252,7 @@ export class Attachments {
       token,
       readsDigests,
       violatesTls,
+      choosesRegion: request.home !== undefined,
       state,
       entries,
       received: 0,
@@ -334,7 +346,8 @@ export class Attachments {
   }
 
   /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
-  heartbeat({ id, token, state: whole, changes }: HeartbeatRequest): Answer | Promise<Answer> {
+  heartbeat(request: HeartbeatRequest): Answer | Promise<Answer> {
+    const { id, token, state: whole, changes } = request;
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return detached;
     const { view } = this.#options;
@@ -343,6 +356,8 @@ export class Attachments {
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);
     attachment.heardMs = [attachment.heardMs[1], this.#options.ports.monoMs()];
+    attachment.regions = request.regions;
+    attachment.roundTripMs = request.roundTripMs;
     void this.#checkToken(attachment);
     // A token that was refused, or could not be resolved, may be accepted by now.
     if (attachment.isIncomplete) this.#compare(attachment);
@@ -405,7 +420,7 @@ export class Attachments {
     const { view, ports, log } = this.#options;
     const wasMassFailure = this.inMassFailure > 0;
     const peers = this.#options.peers();
-    if (peers.urls.join() !== this.#peers.urls.join()) this.#peers = peers;
+    if (JSON.stringify(peers) !== JSON.stringify(this.#peers)) this.#peers = peers;
     for (const key of this.#silent.tick(ports.monoMs(), this.#fitness.isCutOff)) {
       if (this.#failing.has(key)) continue;
       this.#drop(this.#byNode.get(key));

@@ -105,6 +105,8 @@ const heartbeat = z.object({
   token: z.optional(text),
   state: z.optional(state),
   changes: z.optional(changes),
+  regions: z.optional(count),
+  roundTripMs: z.optional(count),
   // Counts with names of a later release must not cost the host its heartbeat.
   // oxlint-disable-next-line promise/valid-params -- this is no promise
   responses: z.catch(z.optional(listOf(responses)), undefined),

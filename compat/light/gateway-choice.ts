@@ -1,5 +1,6 @@
 import type { RunnerPorts } from '../checks/runner-ports.ts';
 import type { GatewayList } from './gateway-list.ts';
+import { NearestRegion } from './nearest-region.ts';
 import type { Readiness } from './protocol.ts';
 
 /** `responds`: the gateway serves clients, though it takes no agents. */
@@ -21,21 +22,44 @@ const equallyNearMs = 10;
 const penaltyMs = 500;
 /** Once a hindered gateway would take it, an agent without a gateway waits this long for a sound one. Its host is about to turn critical. */
 const soundMsMax = 1000;
-/** An agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
+/** Gateways of other regions are asked this much later. It is longer than `soundMsMax`, so an election at home drives no host away. */
+const abroadMs = 1500;
+/** Before a host changes its home, it measures both regions so many times more. */
+const confirmations = 4;
+/** Within its region, an agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
 const nearerMs = 50;
 /** An agent moves to a gateway that has less than this share of the hosts of its own. */
 const emptierShare = 0.8;
 
-/** Chooses among an agent's gateways. It asks all at once, so that silent gateways cost no time. */
+interface Sound {
+  readonly url: string;
+  readonly ms: number;
+  readonly hosts: number;
+}
+
+/**
+ * Chooses among an agent's gateways. It asks all at once, so that silent gateways cost no time.
+ *
+ * A host uses the gateways of its home region. It takes refuge in another region while none of them can serve, and then returns. Its
+ * home changes only for a region that is clearly nearer, and never for load.
+ */
 export class GatewayChoice {
   readonly #list: GatewayList;
   readonly #ready: (gateway: string) => Promise<Ready | Trouble>;
   readonly #ports: RunnerPorts;
+  readonly #distances = new NearestRegion();
 
   constructor(list: GatewayList, ready: (gateway: string) => Promise<Ready | Trouble>, ports: RunnerPorts) {
     this.#list = list;
     this.#ready = ready;
     this.#ports = ports;
+  }
+
+  /** Whether the host has compared all regions that it knows, and found none nearer than its home. */
+  get hasChosenRegion(): boolean {
+    const { isPinned, regions } = this.#list;
+    if (isPinned || regions.length < 2) return true;
+    return regions.every((region) => this.#distances.isMeasured(region)) && this.#nearerRegion === undefined;
   }
 
   /** The nearest sound gateway; else any that takes agents; else, with the problem, one that responds. */
@@ -64,20 +88,27 @@ export class GatewayChoice {
     );
   }
 
-  /** A gateway that is clearly nearer than the present one, or as near and with clearly fewer hosts. `isComplete`: all were sound. */
+  /**
+   * A gateway of the host's home, if the present one is a refuge. Else one of a nearer region, which becomes the home. Else one that
+   * is clearly nearer than the present one, or as near and with clearly fewer hosts. `isComplete`: all at home were sound.
+   */
   async better(
     present: string,
   ): Promise<{ readonly gateway: string | undefined; readonly isComplete: boolean }> {
-    const startMs = this.#ports.monoMs();
-    const ask = async (url: string) => {
-      const answer = await this.#ready(url);
-      const ms = this.#ports.monoMs() - startMs;
-      return answer.kind === 'ready' && answer.isSound !== false
-        ? [{ url, ms, hosts: answer.hosts ?? NaN }]
-        : [];
-    };
-    const asked = this.#list.all.filter((url) => url === present || !this.#list.isOutdated(url));
-    const all = (await Promise.all(asked.map(ask))).flat();
+    const list = this.#list;
+    if (list.isAbroad(present))
+      return { gateway: (await this.#askRegion(list.home))?.url, isComplete: false };
+    const asked = list.all.filter((url) => url === present || !(list.isOutdated(url) || list.isAbroad(url)));
+    const others = list.isPinned ? [] : list.regions.filter((region) => region !== list.home);
+    const [answers] = await Promise.all([
+      Promise.all(asked.map((url) => this.#ask(url))),
+      Promise.all(others.map((region) => this.#askRegion(region))),
+    ]);
+    const newHome = await this.#changeHome(present);
+    if (newHome !== undefined) return { gateway: newHome, isComplete: false };
+    const sound = answers.filter((each) => each !== undefined);
+    // A seed may have turned out to be in another region.
+    const all = sound.filter(({ url }) => !list.isAbroad(url));
     const own = all.find(({ url }) => url === present);
     if (own === undefined) return { gateway: undefined, isComplete: false };
     const nearer = all.filter(({ ms }) => ms < own.ms - nearerMs).toSorted((a, b) => a.ms - b.ms);
@@ -87,7 +118,53 @@ export class GatewayChoice {
           ms < own.ms + nearerMs / 2 && hosts < Math.min(own.hosts - 1, own.hosts * emptierShare),
       )
       .toSorted((a, b) => a.hosts - b.hosts);
-    return { gateway: (nearer[0] ?? emptier[0])?.url, isComplete: all.length === asked.length };
+    return { gateway: (nearer[0] ?? emptier[0])?.url, isComplete: sound.length === asked.length };
+  }
+
+  get #nearerRegion(): string | undefined {
+    const { isPinned, home, regions } = this.#list;
+    return isPinned || home === undefined ? undefined : this.#distances.nearerThan(home, regions);
+  }
+
+  /** Returns a sound gateway of the new home. */
+  async #changeHome(present: string): Promise<string | undefined> {
+    for (let round = 1; ; round++) {
+      const region = this.#nearerRegion;
+      if (region === undefined) return undefined;
+      await this.#ask(present);
+      const there = await this.#askRegion(region);
+      if (round < confirmations) continue;
+      if (there === undefined || this.#nearerRegion !== region) return undefined;
+      this.#list.settle(region);
+      return there.url;
+    }
+  }
+
+  /** Asks one gateway of a region, by chance. */
+  #askRegion(region: string | undefined): Promise<Sound | undefined> {
+    const list = this.#list;
+    const urls = list.all.filter((url) => list.regionOf(url) === region && !list.isOutdated(url));
+    const url = urls[Math.floor(this.#ports.random() * urls.length)];
+    return url === undefined ? Promise.resolve(undefined) : this.#ask(url);
+  }
+
+  async #ask(url: string): Promise<Sound | undefined> {
+    const { answer, ms } = await this.#measure(url);
+    return answer.kind === 'ready' && answer.isSound !== false
+      ? { url, ms, hosts: answer.hosts ?? NaN }
+      : undefined;
+  }
+
+  async #measure(url: string): Promise<{ readonly answer: Ready | Trouble; readonly ms: number }> {
+    const startMs = this.#ports.monoMs();
+    const answer = await this.#ready(url);
+    const ms = this.#ports.monoMs() - startMs;
+    if (answer.kind === 'ready' && !this.#list.isOutdated(url)) {
+      if (answer.region !== undefined) this.#list.tell(url, answer.region);
+      const region = this.#list.regionOf(url);
+      if (region !== undefined) this.#distances.measured(region, ms);
+    }
+    return { answer, ms };
   }
 
   /** Collects the other answers in `answers`, in the order of their arrival. Gives up `waitMs` after a hindered gateway's answer. */
@@ -100,18 +177,21 @@ export class GatewayChoice {
     return new Promise((resolve) => {
       if (gateways.length === 0) resolve(undefined);
       const ask = async (gateway: string): Promise<void> => {
-        const answer = await this.#ready(gateway);
+        const { answer } = await this.#measure(gateway);
         answers.set(gateway, answer);
         const isSound = answer.kind === 'ready' && answer.isSound !== false;
         if (answer.kind === 'ready' && !isSound && waitMs !== undefined)
-          cancels.push(this.#ports.setTimer(waitMs, () => resolve(undefined)));
-        if (!isSound && answers.size < gateways.length) return;
+          cancels.push(this.#ports.setTimer(waitMs, () => end(undefined)));
+        if (isSound || answers.size === gateways.length) end(isSound ? gateway : undefined);
+      };
+      const end = (gateway: string | undefined): void => {
         for (const cancel of cancels) cancel();
-        resolve(isSound ? gateway : undefined);
+        resolve(gateway);
       };
       const cancels = gateways.map((gateway) => {
         const lateMs = gateway === failed || this.#list.isOutdated(gateway) ? penaltyMs : 0;
-        const afterMs = gateways.length === 1 ? 0 : lateMs + this.#ports.random() * equallyNearMs;
+        const abroad = this.#list.isAbroad(gateway) ? abroadMs : 0;
+        const afterMs = gateways.length === 1 ? 0 : lateMs + abroad + this.#ports.random() * equallyNearMs;
         return this.#ports.setTimer(afterMs, () => void ask(gateway));
       });
     });

@@ -6,13 +6,15 @@ import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { isLive } from '../fleet/member-status.ts';
 import type { FitnessOptions } from './fitness.ts';
-import type { Peers } from './protocol.ts';
+import type { Peers, RegionPeers } from './protocol.ts';
 import type { KnownGateway } from './stranded-hosts.ts';
 
 // What the gateway's side of light agents reads from the fleet.
 
 /** Agents ask all of them whenever they choose a gateway. */
 const peersMax = 16;
+/** Of each other region. A host learns the rest once it is attached there. */
+const othersMax = 3;
 
 /** Member tags: where hosts reach this gateway's API, and an id of its process. */
 export function agentTags(config: AgentConfig): Readonly<Record<string, string>> {
@@ -36,18 +38,25 @@ export function agentTags(config: AgentConfig): Readonly<Record<string, string>>
 
 /** Failed gateways are included, because a gateway that is cut off takes all others for failed. */
 export function regionPeers(fleet: Pick<FleetPort, 'members' | 'self'>): Peers {
-  const { region } = fleet.self('lan').facts;
-  const urls = fleet
+  const members = fleet
     .members('lan')
-    .filter(({ facts, state }) => facts.region === region && state !== 'left')
-    .toSorted((a, b) => Number(isLive(b)) - Number(isLive(a)))
-    .slice(0, peersMax)
-    .flatMap(({ facts: { tags } }) =>
-      ['http', 'https'].flatMap((scheme) =>
-        tags[`${scheme}_addr`] ? `${scheme}://${tags[`${scheme}_addr`]}` : [],
-      ),
-    );
-  return { region, urls: urls.toSorted() };
+    .filter(({ state }) => state !== 'left')
+    .toSorted((a, b) => Number(isLive(b)) - Number(isLive(a)) || (a.facts.name < b.facts.name ? -1 : 1));
+  const peersOf = (region: string, max: number): RegionPeers => ({
+    region,
+    urls: members
+      .filter(({ facts }) => facts.region === region)
+      .slice(0, max)
+      .flatMap(({ facts: { tags } }) =>
+        ['http', 'https'].flatMap((scheme) =>
+          tags[`${scheme}_addr`] ? `${scheme}://${tags[`${scheme}_addr`]}` : [],
+        ),
+      )
+      .toSorted(),
+  });
+  const own = fleet.self('lan').facts.region;
+  const others = [...new Set(members.map(({ facts }) => facts.region))].filter((region) => region !== own);
+  return { ...peersOf(own, peersMax), others: others.toSorted().map((region) => peersOf(region, othersMax)) };
 }
 
 export function knownGateways(fleet: Pick<FleetPort, 'members'>): ReadonlyMap<string, KnownGateway> {
@@ -61,7 +70,10 @@ export function knownGateways(fleet: Pick<FleetPort, 'members'>): ReadonlyMap<st
   );
 }
 
-/** In a region with a group, a probe is the round of a consistent read. In any other region the zones' owners must be reachable. */
+/**
+ * In a region with a group, a probe is the round of a consistent read. In any other region the owners of its zones must be reachable,
+ * and in a region without zones all owners.
+ */
 export function fleetProbes(
   replica: Replica,
   loop: DriveLoop,
@@ -95,7 +107,10 @@ export function fleetProbes(
       );
     },
     obstacle: () => {
-      const lost = groups().length === 0 ? port.zones().find(({ reachable }) => !reachable) : undefined;
+      if (groups().length > 0) return undefined;
+      const zones = port.zones();
+      const own = zones.filter(({ region }) => region === port.self('lan').facts.region);
+      const lost = (own.length > 0 ? own : zones).find(({ reachable }) => !reachable);
       return lost && `it does not reach ${lost.owner || 'the owner of a zone'}`;
     },
   };

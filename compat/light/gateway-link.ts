@@ -70,6 +70,12 @@ const retries = { firstMs: 100, ceilingMs: 3000 };
 const rechooseMs = 60_000;
 /** The same once all gateways were sound and none was better. Each look costs every gateway a TLS handshake. */
 const settledMs = 600_000;
+/** The first look for a region that is not measured yet comes after this time, which doubles up to `rechooseMs`. */
+const newRegionMs = 500;
+/** The same for a host that has taken refuge in another region, and looks whether its home can serve again. */
+const returnMs = 10_000;
+/** A host tells its distance from its gateway after so many heartbeats. */
+const beatsToMeasure = 5;
 /** The pauses between searches for a refuge while no gateway is sound. */
 const searches = { firstMs: 400, ceilingMs: 8000 };
 
@@ -97,6 +103,8 @@ export class GatewayLink {
   /** It outlasts the attachment, because clients fail while there is none. */
   #countsResponses = false;
   #rechooseAtMs = Infinity;
+  /** Looks for a better gateway since the list of gateways has last changed. */
+  #looks = 0;
   #gateway: string | undefined;
   /** The gateway to move to. `isEscape`: the present one cannot serve. */
   #next: { readonly gateway: string | undefined; readonly isEscape: boolean } | undefined;
@@ -304,17 +312,26 @@ export class GatewayLink {
     this.#isSearching = false;
   }
 
-  #rechooseAfter(ms: number): void {
-    const { ports } = this.#options;
-    this.#rechooseAtMs = ports.monoMs() + ms * (1 + ports.random());
+  /** `ms`: the time for a host that is in its home region. */
+  #rechooseAfter(gateway: string, ms: number): void {
+    const { ports, gateways } = this.#options;
+    const untilHomeMs = gateways.isAbroad(gateway) ? returnMs : ms;
+    const isNew = !this.#choice.hasChosenRegion || gateways.isAbroad(gateway);
+    const waitMs = isNew ? Math.min(newRegionMs * 2 ** this.#looks, untilHomeMs, rechooseMs) : ms;
+    this.#rechooseAtMs = ports.monoMs() + waitMs * (1 + ports.random());
   }
 
   async #lookForBetter(present: string): Promise<void> {
-    this.#rechooseAfter(rechooseMs);
+    const { gateways, log } = this.#options;
+    const { home } = gateways;
+    this.#rechooseAtMs = Infinity;
+    this.#looks += 1;
     const { gateway, isComplete } = await this.#choice.better(present);
+    if (gateways.home !== home)
+      log.info({ from: home, to: gateways.home }, 'This host moves to a nearer region');
     if (this.#gateway !== present || !this.isAttached) return;
+    this.#rechooseAfter(present, isComplete ? settledMs : rechooseMs);
     if (gateway !== undefined) this.#moveTo(gateway, false);
-    else if (isComplete) this.#rechooseAfter(settledMs);
   }
 
   #moveTo(gateway: string, isEscape: boolean): void {
@@ -337,7 +354,8 @@ export class GatewayLink {
         token: token(),
         state: this.#state.whole(state(), false),
         missedMs,
-        reconnect: reconnect && { ms: reconnect.ms, region: reconnect.region ?? gateways.firstRegion },
+        reconnect: reconnect && { ms: reconnect.ms, region: reconnect.region ?? gateways.home },
+        home: gateways.home ?? '',
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
         readsDigests: true,
         violatesTls: this.#options.violatesTls,
@@ -352,8 +370,9 @@ export class GatewayLink {
 
   /** Sends heartbeats and changes until the attachment ends. Returns false if that is the gateway's fault. */
   async #stay(gateway: string): Promise<boolean> {
-    const { calls, state, token, ports, log } = this.#options;
-    this.#rechooseAfter(rechooseMs);
+    const { calls, state, token, gateways, ports, log } = this.#options;
+    this.#rechooseAfter(gateway, rechooseMs);
+    let [beats, shortestMs] = [0, Infinity];
     const takesChanges = this.#attached?.takesChanges === true;
     const news = (): Partial<HeartbeatRequest> =>
       takesChanges ? { changes: this.#state.changes(state()) } : { state: this.#state.whole(state(), true) };
@@ -369,7 +388,13 @@ export class GatewayLink {
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
       const responses = this.#unsent.take();
-      const beat = responses.length === 0 ? { id } : { id, responses };
+      const isAtHome = this.#choice.hasChosenRegion && !gateways.isAbroad(gateway);
+      const beat = {
+        id,
+        regions: isAtHome ? gateways.regions.length : 0,
+        ...(beats >= beatsToMeasure && { roundTripMs: Math.round(shortestMs) }),
+        ...(responses.length > 0 && { responses }),
+      };
       const answer = await calls.heartbeat(
         gateway,
         hasState ? { ...beat, token: token(), ...news() } : beat,
@@ -377,6 +402,7 @@ export class GatewayLink {
       );
       this.#patience.waited(sentMs, ports.monoMs());
       if (answer.kind === 'attached') {
+        [beats, shortestMs] = [beats + 1, Math.min(shortestMs, ports.monoMs() - sentMs)];
         this.#accept(gateway, answer, hasState, sentMs - heartbeatMs);
         continue;
       }
@@ -406,8 +432,13 @@ export class GatewayLink {
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
     if (answer.isConsulOff === true) this.#options.keptNode?.onConsulOff();
     if (answer.peers !== undefined) {
+      const { home } = gateways;
       gateways.learn(gateway, answer.peers);
-      this.#rechooseAfter(rechooseMs);
+      // The host's former home has no gateways any more. Only an attachment tells the gateway of the new one.
+      if (home !== undefined && home !== gateways.home && !gateways.isAbroad(gateway))
+        this.#moveTo(gateway, false);
+      this.#looks = 0;
+      this.#rechooseAfter(gateway, rechooseMs);
     }
     if (answer.hindrance !== undefined && !this.#isSearching) void this.#escape(gateway, answer.hindrance);
     if (answer.tokenProblem !== undefined && answer.tokenProblem !== tokenProblem)

@@ -4,6 +4,8 @@ import type { Peers } from './protocol.ts';
 export interface GatewayListOptions {
   /** `grapevine.gateways`, as it is now. */
   readonly seeds: () => readonly string[];
+  /** `grapevine.region`. */
+  readonly pinned?: string | undefined;
   /** One URL for each address of a seed's DNS name. Never rejects. */
   readonly resolve?: (seed: string) => Promise<readonly string[]>;
   /** Keeps a text over restarts. */
@@ -14,9 +16,15 @@ interface Learned {
   /** The seeds that were configured at the time. */
   readonly seeds: string;
   readonly byRegion: Readonly<Record<string, readonly string[]>>;
+  /** Release 0.7 left it out, and took the first region. */
+  readonly home?: string | undefined;
 }
 
-const learnedForm = z.object({ seeds: z.string(), byRegion: z.record(z.string(), z.array(z.url())) });
+const learnedForm = z.object({
+  seeds: z.string(),
+  byRegion: z.record(z.string(), z.array(z.url())),
+  home: z.optional(z.string()),
+});
 
 /** A damaged list is learned again from the seeds. */
 function parseLearned(text: string): Learned {
@@ -30,10 +38,12 @@ function parseLearned(text: string): Learned {
 const schemeOf = (url: string): string => url.slice(0, url.indexOf(':'));
 const isLoopback = (url: string): boolean => /^\w+:\/\/(127\.|\[::1\]|localhost\b)/.test(url);
 
-/** The gateways that an agent may ask: its seeds, and those that gateways have named. */
+/** The gateways that an agent may ask, with their regions: its seeds, and those that gateways have named. */
 export class GatewayList {
   readonly #options: GatewayListOptions;
   readonly #resolved = new Map<string, readonly string[]>();
+  /** What gateways have said of themselves. A seed may have another address than the one that they name. */
+  readonly #told = new Map<string, string>();
   #learned: Learned;
 
   constructor(options: GatewayListOptions) {
@@ -41,9 +51,42 @@ export class GatewayList {
     this.#learned = parseLearned(options.kept?.get() ?? '');
   }
 
-  /** The region of the first gateway that the agent has attached to with these seeds. */
-  get firstRegion(): string | undefined {
-    return Object.keys(this.#learned.byRegion)[0];
+  /** The region where the host belongs. Undefined: it has not attached with these seeds yet. */
+  get home(): string | undefined {
+    if (this.isPinned) return this.#options.pinned;
+    if (this.#learned.seeds !== this.#options.seeds().join()) return undefined;
+    return this.#learned.home ?? Object.keys(this.#learned.byRegion)[0];
+  }
+
+  /** A host that is pinned to a region without gateways chooses as any other host does. */
+  get isPinned(): boolean {
+    return this.regions.some((region) => region === this.#options.pinned);
+  }
+
+  get regions(): readonly string[] {
+    return [...new Set([...Object.keys(this.#learned.byRegion), ...this.#told.values()])];
+  }
+
+  regionOf(url: string): string | undefined {
+    return (
+      this.#told.get(url) ??
+      Object.entries(this.#learned.byRegion).find(([, urls]) => urls.includes(url))?.[0]
+    );
+  }
+
+  /** Whether a gateway is known to be outside the host's home. */
+  isAbroad(url: string): boolean {
+    const { home } = this;
+    return home !== undefined && (this.regionOf(url) ?? home) !== home;
+  }
+
+  tell(url: string, region: string): void {
+    this.#told.set(url, region);
+  }
+
+  /** Makes a region the host's home. */
+  settle(home: string): void {
+    this.#keep({ ...this.#learned, home });
   }
 
   get all(): readonly string[] {
@@ -71,13 +114,25 @@ export class GatewayList {
   }
 
   /** Takes what the gateway `from` has said. A loopback address of another machine would be this agent's own. */
-  learn(from: string, { region, urls }: Peers): void {
-    const usable = urls.filter(
-      (url) => schemeOf(url) === schemeOf(from) && (isLoopback(from) || !isLoopback(url)),
+  learn(from: string, { others, ...own }: Peers): void {
+    const isUsable = (url: string): boolean =>
+      schemeOf(url) === schemeOf(from) && (isLoopback(from) || !isLoopback(url));
+    const named = Object.fromEntries(
+      [own, ...(others ?? [])].map(({ region, urls }) => [region, urls.filter(isUsable)]),
     );
     const seeds = this.isOutdated(from) ? this.#learned.seeds : this.#options.seeds().join();
-    const before = seeds === this.#learned.seeds ? this.#learned.byRegion : {};
-    const learned = { seeds, byRegion: { ...before, [region]: usable } };
+    const isSameFleet = seeds === this.#learned.seeds;
+    // A gateway of release 0.7 names only its own region.
+    const byRegion = isSameFleet && others === undefined ? { ...this.#learned.byRegion, ...named } : named;
+    const before = isSameFleet ? (this.#learned.home ?? Object.keys(this.#learned.byRegion)[0]) : undefined;
+    const home = before !== undefined && Object.hasOwn(byRegion, before) ? before : own.region;
+    if (others !== undefined)
+      for (const [url, region] of this.#told) if (!Object.hasOwn(named, region)) this.#told.delete(url);
+    this.tell(from, own.region);
+    this.#keep({ seeds, byRegion, home });
+  }
+
+  #keep(learned: Learned): void {
     const text = JSON.stringify(learned);
     if (text !== JSON.stringify(this.#learned)) this.#options.kept?.set(text);
     this.#learned = learned;

@@ -1,5 +1,6 @@
 import type { Caller } from '../acl/access-control.ts';
 import type { MemberInfo } from '../agent/agent-port.ts';
+import type { DisplacedHost } from './displaced-host.ts';
 import type { Answer, AttachRequest, HeartbeatRequest, LeaveRequest, Readiness } from './protocol.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 
@@ -30,6 +31,7 @@ export interface LightAgentsPort {
     readonly inMassFailure: number;
     /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */
     readonly violatingTls: readonly string[];
+    readonly displaced: readonly DisplacedHost[];
     needsNames(node: string): boolean;
     attach(request: AttachRequest): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;

@@ -78,6 +78,7 @@ export class LightAgents implements LightAgentsPort {
       keepsNodes: true,
       rollbacks: recentRollbacks(this.#options.view, this.#options.fleetMs()),
       hosts: this.attachments.size,
+      region: this.attachments.region,
       isSound: this.#fitness.isSound,
     };
   }

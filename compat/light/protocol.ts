@@ -62,6 +62,8 @@ export interface Readiness {
   readonly multiplexes?: true;
   /** How many agents are attached. */
   readonly hosts?: number;
+  /** Gateways of release 0.7 do not tell. */
+  readonly region?: string;
   /** See `Fitness`. */
   readonly isSound?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
@@ -71,9 +73,14 @@ export interface Readiness {
 }
 
 /** The APIs of a region's gateways. */
-export interface Peers {
+export interface RegionPeers {
   readonly region: string;
   readonly urls: readonly string[];
+}
+
+export interface Peers extends RegionPeers {
+  /** A few gateways of each other region. Agents of release 0.7 would move there for load, and do not read this field. */
+  readonly others?: readonly RegionPeers[];
 }
 
 export interface AttachRequest {
@@ -104,6 +111,10 @@ export interface HeartbeatRequest {
   readonly changes?: HostChanges | undefined;
   /** What the agent has answered by itself since the last heartbeat. */
   readonly responses?: readonly ResponseCount[] | undefined;
+  /** Of how many regions the host has chosen its own; 0 while it is choosing, or has taken refuge. Not sent by release 0.7. */
+  readonly regions?: number | undefined;
+  /** The shortest time of a heartbeat in this attachment, once there were a few. */
+  readonly roundTripMs?: number | undefined;
   /** Replaces the token of the attachment, if it has `node:write`. */
   readonly token?: string | undefined;
 }

@@ -100,6 +100,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const link: GatewayLink = new GatewayLink({
     gateways: new GatewayList({
       seeds: () => config.gateways,
+      pinned: config.given.grapevine?.region,
       resolve: resolveSeed,
       kept: store.kept('gateways'),
     }),

@@ -76,6 +76,7 @@ describeRealConsul('what stays at Consul', () => {
         reconnect: undefined,
         keepsNode: false,
         hasOwnName: false,
+        home: 'dc1',
       };
       return gateway.propose(publishing('attach', 1, { node, services: [], checks: [] }, standing));
     };

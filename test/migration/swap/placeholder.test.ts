@@ -69,6 +69,7 @@ function attach(
     reconnect: undefined,
     keepsNode: true,
     hasOwnName: false,
+    home: 'dc1',
     ...more,
   };
   return gateway.propose(publishing('attach', generation, { node, services: [], checks: [] }, standing));

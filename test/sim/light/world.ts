@@ -26,6 +26,8 @@ export interface WorldOptions {
   /** How far a gateway's wall clock is wrong at most. Hosts have no clock in the protocol. */
   readonly skewMs?: number;
   readonly criticalMsMax?: number;
+  /** Gateways tell hosts of each other. Otherwise a host knows only its seeds. */
+  readonly namesPeers?: boolean;
 }
 
 const silent: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
@@ -59,7 +61,7 @@ export class World {
 
   static async start(options: WorldOptions): Promise<World> {
     const world = new World(options);
-    for (let i = 0; i < options.gateways; i++) world.#serve(world.fleet.addGateway());
+    for (let i = 0; i < options.gateways; i++) world.addGateway();
     await world.pass(5000);
     return world;
   }
@@ -70,6 +72,11 @@ export class World {
 
   pass(ms: number): Promise<void> {
     return this.fleet.queue.runUntilSettled(this.nowMs + ms, afterPromises);
+  }
+
+  /** Gateways take the regions in turn. */
+  addGateway(): void {
+    this.#serve(this.fleet.addGateway());
   }
 
   gateway(index: number): SimGateway {
@@ -131,7 +138,18 @@ export class World {
             return [each.facts.id, { isLive: isLive(each), region: each.facts.region, process }];
           }),
         ),
-      peers: () => ({ region: port.self('lan').facts.region, urls: [] }),
+      peers: () => {
+        const named = port
+          .members('lan')
+          .filter(({ state }) => this.#options.namesPeers === true && state !== 'left');
+        const peersOf = (region: string) => ({
+          region,
+          urls: named.flatMap(({ facts }) => (facts.region === region ? facts.name : [])),
+        });
+        const { region } = port.self('lan').facts;
+        const others = [...new Set(named.map(({ facts }) => facts.region))].filter((each) => each !== region);
+        return { ...peersOf(region), ...(named.length > 0 && { others: others.map(peersOf) }) };
+      },
       ...fleetProbes(machine.replica, loop, port),
       ownsCatalog: () => port.ownsCatalog(),
       massFailureShare: 0.9,
@@ -165,10 +183,14 @@ export class SimHost {
   /** Every response takes so much longer. */
   slowMs = 0;
   reconnect: { readonly ms: number } | undefined;
+  /** The responses of these gateways take so much longer. */
+  readonly busyMs = new Map<SimGateway, number>();
+  /** `grapevine.region`. */
+  pinned: string | undefined;
   /** The token of its services and their checks. */
   serviceToken = '';
   readonly #world: World;
-  readonly #gateways: ReadonlyMap<string, SimGateway>;
+  readonly #seeds: readonly string[];
   #run = 0;
 
   constructor(world: World, name: string, region: number, gateways: readonly SimGateway[]) {
@@ -177,11 +199,15 @@ export class SimHost {
     this.region = region;
     this.id = world.rng.hex(32);
     this.address = `address-of-${name}`;
-    this.#gateways = new Map(gateways.map((gateway) => [gateway.name, gateway]));
+    this.#seeds = gateways.map((gateway) => gateway.name);
+  }
+
+  #named(name: string | undefined): SimGateway | undefined {
+    return this.#world.fleet.gateways.find((gateway) => gateway.name === name);
   }
 
   get gateway(): SimGateway | undefined {
-    return this.link?.isAttached === true ? this.#gateways.get(this.link.gateway ?? '') : undefined;
+    return this.link?.isAttached === true ? this.#named(this.link.gateway) : undefined;
   }
 
   state(): HostState {
@@ -226,7 +252,7 @@ export class SimHost {
         (await this.#ask(ports, to, answerMsMax, ({ attachments }) => attachments.leave(request))) === true,
     };
     this.link = new GatewayLink({
-      gateways: new GatewayList({ seeds: () => [...this.#gateways.keys()] }),
+      gateways: new GatewayList({ seeds: () => this.#seeds, pinned: this.pinned }),
       datacenter: 'dc1',
       calls,
       reconnect: this.reconnect,
@@ -263,12 +289,13 @@ export class SimHost {
   ): Promise<T | Trouble> {
     const world = this.#world;
     const { queue, network } = world.fleet;
-    const to = must(this.#gateways.get(name));
+    const to = must(this.#named(name));
     const delayMs = (): number => network.delayMs(this.region, to.region) + world.rng.exponential(0.5);
     return new Promise((resolve) => {
       ports.setTimer(msMax, () => resolve(trouble('no response in time')));
       const respond = (answer: T | Trouble): void => {
-        if (!this.cutFrom.has(to)) ports.setTimer(delayMs() + this.slowMs, () => resolve(answer));
+        if (!this.cutFrom.has(to))
+          ports.setTimer(delayMs() + this.slowMs + (this.busyMs.get(to) ?? 0), () => resolve(answer));
       };
       if (this.cutFrom.has(to)) return;
       const lateMs = world.rng.chance(world.lateShare) ? world.rng.range(answerMsMax, 4 * answerMsMax) : 0;
