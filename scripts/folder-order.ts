@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 
 const order: Readonly<Record<string, string>> = {
   compat:
-    'wire text filter watch events cloud-join proxy prepared-query checks config client fleet agent acl light incident routes http dns snapshot sharing host',
+    'wire text filter watch events connections cloud-join proxy prepared-query checks config client fleet agent acl light incident routes http dns snapshot sharing host',
   migration:
     'ports consul terminal calls report acl reverse replication fleet locks dual-write once gates hosts swap init routing steps operators assess',
 };

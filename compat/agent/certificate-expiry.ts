@@ -2,7 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { AgentConfig, AgentTlsConfig } from '../config/agent-config.ts';
-import { filesIn } from '../config/tls-files.ts';
+import { certificatePattern } from '../connections/authorities.ts';
+import { filesIn } from '../connections/authority-files.ts';
 import type { Metrics } from './metrics.ts';
 
 /** When a certificate is valid, by the wall clock. */
@@ -97,11 +98,7 @@ function validitiesIn(path: string): readonly Validity[] {
   if (path === '') return [];
   try {
     return (statSync(path).isDirectory() ? filesIn(path) : [path])
-      .flatMap(
-        (file) =>
-          readFileSync(file, 'latin1').match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ??
-          [],
-      )
+      .flatMap((file) => readFileSync(file, 'latin1').match(certificatePattern) ?? [])
       .map((pem) => new X509Certificate(pem))
       .map(({ validFrom, validTo }) => ({ fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) }))
       .toSorted((a, b) => a.toMs - b.toMs);

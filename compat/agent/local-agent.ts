@@ -24,7 +24,7 @@ import type { CheckResult } from '../checks/output-throttle.ts';
 import type { CheckStatus } from '../checks/thresholds.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
-import { readCheckTls } from '../config/tls-files.ts';
+import { readCheckTls } from '../connections/tls-files.ts';
 import { catalogAliases } from './alias-source.ts';
 import { catalogDiff, deregisterCommand, registerCommand } from './catalog-diff.ts';
 import { readDefinitions, type DefinitionsConfig } from './configured-definitions.ts';

@@ -3,7 +3,7 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { type Nanoseconds, nsPerMs } from '../wire/go-duration.ts';
-import type { TlsFiles } from '../config/tls-files.ts';
+import type { TlsFiles } from '../connections/tls-files.ts';
 import { type AliasTarget, type AliasView, evaluateAlias } from './alias.ts';
 import { type CheckDefinition, sameDefinition } from './definition.ts';
 import { truncateOutput, outputBytesMaxDefault } from './bounded-output.ts';

@@ -42,8 +42,6 @@ type NetworkError = {
   readonly address?: string;
   readonly port?: number;
   readonly hostname?: string;
-  readonly host?: string;
-  readonly cert?: { readonly subjectaltname?: string };
 };
 
 /** The first of several errors: Node reports one for each address of a name, Go only the first. */
@@ -58,7 +56,7 @@ function firstCause(error: unknown): NetworkError {
  * context.
  */
 function fieldsOf(error: object): NetworkError & { readonly errors?: unknown } {
-  const { message, code, syscall, address, port, hostname, host, cert, errors } = error as Partial<
+  const { message, code, syscall, address, port, hostname, errors } = error as Partial<
     NetworkError & { errors: unknown }
   >;
   const found = {
@@ -68,8 +66,6 @@ function fieldsOf(error: object): NetworkError & { readonly errors?: unknown } {
     address,
     port,
     hostname,
-    host,
-    cert,
     errors,
   };
   return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined)) as NetworkError;
@@ -77,10 +73,6 @@ function fieldsOf(error: object): NetworkError & { readonly errors?: unknown } {
 
 function tlsWords(error: NetworkError): string | undefined {
   switch (error.code) {
-    case 'ERR_TLS_CERT_ALTNAME_INVALID': {
-      const names = (error.cert?.subjectaltname ?? '').replaceAll(/(DNS|IP Address):/g, '');
-      return `x509: certificate is valid for ${names}, not ${error.host ?? ''}`;
-    }
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
     case 'SELF_SIGNED_CERT_IN_CHAIN':
     case 'UNABLE_TO_GET_ISSUER_CERT':
@@ -117,9 +109,4 @@ export function splitHostPort(
   const port = match[3] ?? '';
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) return { problem: `address ${port}: invalid port` };
   return { host: host === '' ? 'localhost' : host, port: Number(port) };
-}
-
-/** In Go `:8080` is a port of this machine. Libraries of Node need its name. */
-export function withHost(address: string): string {
-  return /^:\d/.test(address) ? `localhost${address}` : address;
 }

@@ -1,150 +1,141 @@
-import { once } from 'node:events';
-import { isIP } from 'node:net';
-import { createSecureContext } from 'node:tls';
-import type { ChannelCredentials, Client, ServiceError } from '@grpc/grpc-js';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
-import type { TlsFiles } from '../config/tls-files.ts';
+import type { ClientHttp2Session, IncomingHttpHeaders } from 'node:http2';
+import { unescape } from 'node:querystring';
+import { checkTls } from './check-tls.ts';
+import { startDeadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
-import { splitHostPort, withHost } from './go-errors.ts';
+import { goNetworkError } from './go-errors.ts';
+import { openSession } from './http2-session.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
-import { addressesOf } from '../../src/io/host/lookup.ts';
-import { errorText } from '../../src/kernel/error-text.ts';
-import { startDeadline } from './deadline.ts';
 
-type Grpc = typeof import('@grpc/grpc-js');
 type Protobuf = typeof import('protobufjs/minimal.js');
 
 const statusNames = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 const servingStatus = 1;
 
+/** Go's names of gRPC's status codes, from 0. */
+const codeNames = (
+  'OK Canceled Unknown InvalidArgument DeadlineExceeded NotFound AlreadyExists PermissionDenied ResourceExhausted ' +
+  'FailedPrecondition Aborted OutOfRange Unimplemented Internal Unavailable DataLoss Unauthenticated'
+).split(' ');
+
+/** The code for a response that is not gRPC, by its HTTP status. */
+const codesOfHttp: Readonly<Record<string, string>> = {
+  400: 'Internal',
+  401: 'Unauthenticated',
+  403: 'PermissionDenied',
+  404: 'Unimplemented',
+  429: 'Unavailable',
+  502: 'Unavailable',
+  503: 'Unavailable',
+  504: 'Unavailable',
+};
+
+/** A message follows a flag for compression and four bytes with its length. */
+const prefixBytes = 5;
+const responseBytesMax = 4 * 1024 * 1024;
+
+interface Response {
+  /** With the trailers. */
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
 /**
  * Calls the gRPC health service (grpc.health.v1.Health/Check) of `host:port/service`; without a service it asks for
- * the whole server. Only SERVING passes. The gRPC library is loaded with the first such check.
+ * the whole server. Only SERVING passes. The call is made on plain HTTP/2, because the gRPC library has its own rules for
+ * proxies and names, and sends an IP address as the server's name, which Node 26 refuses.
  */
 export function grpcProbe(definition: CheckDefinition): Probe {
   const slash = definition.grpc.indexOf('/');
   const server = slash < 0 ? definition.grpc : definition.grpc.slice(0, slash);
   const service = slash < 0 ? '' : definition.grpc.slice(slash + 1);
-  return async (signal, agentTls) => {
-    const [grpc, { default: protobuf }] = await Promise.all([
-      import('@grpc/grpc-js'),
-      import('protobufjs/minimal.js'),
-    ]);
-    const dueMs = Date.now() + networkTimeoutMs(definition);
-    let result: ProbeResult = {
-      status: 'critical',
-      output: goStatus(grpc, grpc.status.CANCELLED, 'canceled'),
-    };
-    const unavailable = goStatus(grpc, grpc.status.UNAVAILABLE, '');
-    const targets = await targetsOf(server, signal, networkTimeoutMs(definition)).catch(errorText);
-    if (typeof targets === 'string') return { status: 'critical', output: unavailable + targets };
-    for (const { target, name } of targets) {
-      if (signal.aborted) break;
-      const serverName = definition.tlsServerName || name;
-      const client = new grpc.Client(target, credentialsOf(grpc, definition, agentTls), {
-        // Every run uses its own connection, without a proxy and without hidden retries.
-        'grpc.use_local_subchannel_pool': 1,
-        'grpc.enable_http_proxy': 0,
-        'grpc.enable_retries': 0,
-        ...(name !== undefined && { 'grpc.default_authority': withHost(server) }),
-        ...(serverName !== undefined && { 'grpc.ssl_target_name_override': serverName }),
-      });
-      const request = encodeHealthRequest(protobuf, service);
-      const decode = (bytes: Buffer): number => decodeHealthStatus(protobuf, bytes);
-      const tried = await ask(grpc, client, definition, request, decode, { signal, dueMs }).finally(() =>
-        client.close(),
-      );
-      if (!tried.output.startsWith(unavailable)) return tried;
-      if (target === targets[0]?.target) result = tried;
+  const timeoutMs = networkTimeoutMs(definition);
+  return async (outer, agentTls) => {
+    const { default: protobuf } = await import('protobufjs/minimal.js');
+    const deadline = startDeadline(outer, timeoutMs);
+    const tls = definition.grpcUseTls ? checkTls(definition, agentTls) : undefined;
+    let session: ClientHttp2Session | undefined;
+    try {
+      session = await openSession('grpcCheck', server, tls, deadline.signal);
+      const response = await call(session, encodeHealthRequest(protobuf, service), timeoutMs);
+      return verdict(protobuf, definition.grpc, response);
+    } catch (error) {
+      if (deadline.timedOut()) return late;
+      if (outer.aborted) return failure('Canceled', 'context canceled');
+      return failure('Unavailable', goNetworkError(error, 'tcp', server));
+    } finally {
+      deadline.dispose();
+      session?.destroy();
     }
-    return result;
   };
 }
 
-/** The library would look a name up on the system's two threads, so it gets addresses. A target has those of one family. */
-async function targetsOf(
-  server: string,
-  signal: AbortSignal,
-  msMax: number,
-): Promise<readonly { readonly target: string; readonly name?: string }[]> {
-  const place = splitHostPort(server);
-  if ('problem' in place || isIP(place.host) !== 0 || signal.aborted) return [{ target: server }];
-  const deadline = startDeadline(signal, msMax);
-  const late = once(deadline.signal, 'abort').then(() =>
-    Promise.reject(new Error(`lookup ${place.host}: i/o timeout`)),
-  );
-  const addresses = await Promise.race([addressesOf(place.host), late]).finally(() => deadline.dispose());
-  return [4, 6].flatMap((family) => {
-    const own = addresses
-      .filter((each) => isIP(each) === family)
-      .map((each) => `${family === 6 ? `[${each}]` : each}:${place.port}`);
-    return own.length === 0 ? [] : { target: `ipv${family}:${own.join(',')}`, name: place.host };
+function call(session: ClientHttp2Session, message: Buffer, timeoutMs: number): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': '/grpc.health.v1.Health/Check',
+      'content-type': 'application/grpc',
+      te: 'trailers',
+      // It has at most eight digits.
+      'grpc-timeout': `${Math.min(Math.ceil(timeoutMs), 99_999_999)}m`,
+    });
+    const headers: IncomingHttpHeaders = {};
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    for (const event of ['response', 'trailers']) stream.once(event, (more) => Object.assign(headers, more));
+    stream.on('data', (chunk: Buffer) => {
+      chunks.push(chunk);
+      bytes += chunk.length;
+      if (bytes > responseBytesMax) stream.destroy(new Error('the response is too large'));
+    });
+    stream.on('error', reject).once('close', () => {
+      const isWhole = 'grpc-status' in headers || (':status' in headers && !isGrpc(headers));
+      if (isWhole) resolve({ headers, body: Buffer.concat(chunks) });
+      else reject(new Error('the server ended the call without a status'));
+    });
+    const prefix = Buffer.alloc(prefixBytes);
+    prefix.writeUInt32BE(message.length, 1);
+    stream.end(Buffer.concat([prefix, message]));
   });
 }
 
-function credentialsOf(
-  grpc: Grpc,
-  definition: CheckDefinition,
-  agentTls: TlsFiles | undefined,
-): ChannelCredentials {
-  if (!definition.grpcUseTls) return grpc.credentials.createInsecure();
-  trustMachineAuthorities();
-  const verify = { rejectUnauthorized: !definition.tlsSkipVerify };
-  if (agentTls === undefined) return grpc.credentials.createSsl(null, null, null, verify);
-  return grpc.credentials.createFromSecureContext(createSecureContext(agentTls), verify);
+function isGrpc(headers: IncomingHttpHeaders): boolean {
+  return headers['content-type']?.startsWith('application/grpc') === true;
 }
 
-function ask(
-  grpc: Grpc,
-  client: Client,
-  definition: CheckDefinition,
-  request: Buffer,
-  decode: (bytes: Buffer) => number,
-  { signal, dueMs }: { readonly signal: AbortSignal; readonly dueMs: number },
-): Promise<ProbeResult> {
-  return new Promise((resolve) => {
-    const call = client.makeUnaryRequest(
-      '/grpc.health.v1.Health/Check',
-      (bytes: Buffer) => bytes,
-      decode,
-      request,
-      new grpc.Metadata(),
-      { deadline: dueMs },
-      (error: ServiceError | null, status?: number) => {
-        signal.removeEventListener('abort', cancel);
-        resolve(error === null ? verdict(definition.grpc, status) : failure(grpc, error));
-      },
-    );
-    const cancel = (): void => call.cancel();
-    signal.addEventListener('abort', cancel, { once: true });
-  });
-}
-
-function verdict(address: string, status: number | undefined): ProbeResult {
+function verdict(protobuf: Protobuf, address: string, { headers, body }: Response): ProbeResult {
+  if (!isGrpc(headers)) {
+    const status = String(headers[':status']);
+    return failure(codesOfHttp[status] ?? 'Unknown', `the response is not gRPC: HTTP status ${status}`);
+  }
+  const number = String(headers['grpc-status']);
+  const code = (/^\d+$/.test(number) && codeNames[Number(number)]) || `Code(${number})`;
+  if (code === 'DeadlineExceeded') return late;
+  if (code !== 'OK') return failure(code, unescape(String(headers['grpc-message'] ?? '')));
+  const status = statusIn(protobuf, body);
+  if (status === undefined) return failure('Internal', 'the response is not that of the health service');
   if (status === servingStatus) return { status: 'passing', output: `gRPC check ${address}: success` };
-  return {
-    status: 'critical',
-    output: `gRPC ${address} serving status: ${statusNames[status ?? 0] ?? status}`,
-  };
+  return { status: 'critical', output: `gRPC ${address} serving status: ${statusNames[status] ?? status}` };
 }
 
-function failure(grpc: Grpc, error: ServiceError): ProbeResult {
-  const late = error.code === grpc.status.DEADLINE_EXCEEDED;
-  return {
-    status: 'critical',
-    output: goStatus(grpc, error.code, late ? 'context deadline exceeded' : error.details),
-  };
+/** Undefined: the body is not one uncompressed message. */
+function statusIn(protobuf: Protobuf, body: Buffer): number | undefined {
+  try {
+    const isOne = body[0] === 0 && body.readUInt32BE(1) === body.length - prefixBytes;
+    return isOne ? decodeHealthStatus(protobuf, body.subarray(prefixBytes)) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
-/**
- * Go's text for a status, `rpc error: code = NotFound desc = …`. Its names are those of the constants in camel case.
- */
-function goStatus(grpc: Grpc, code: number, details: string): string {
-  const name = (grpc.status[code] ?? 'UNKNOWN').toLowerCase();
-  const goName = name.replaceAll(/(?:^|_)([a-z])/g, (_match, letter: string) => letter.toUpperCase());
-  return `rpc error: code = ${goName} desc = ${details}`;
+/** Has Go's text for a status. */
+function failure(code: string, details: string): ProbeResult {
+  return { status: 'critical', output: `rpc error: code = ${code} desc = ${details}` };
 }
+
+const late = failure('DeadlineExceeded', 'context deadline exceeded');
 
 /** HealthCheckRequest { string service = 1 }. */
 export function encodeHealthRequest(protobuf: Protobuf, service: string): Buffer {

@@ -1,9 +1,9 @@
-import { type IncomingMessage, request as requestHttp, type RequestOptions } from 'node:http';
-import { connect, isIP } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import type { IncomingMessage } from 'node:http';
 import { createGunzip } from 'node:zlib';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
-import type { TlsFiles } from '../config/tls-files.ts';
+import { authorityOf } from '../connections/choose-proxy.ts';
+import { beginRequest } from '../connections/request.ts';
+import type { TlsFiles } from '../connections/tls-files.ts';
+import { checkTls } from './check-tls.ts';
 import { startDeadline, type Deadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError } from './go-errors.ts';
@@ -20,7 +20,6 @@ import { TailBuffer } from './bounded-output.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { withLenientAnswers } from './lenient-answer.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
-import { lookup } from '../../src/io/host/lookup.ts';
 
 const redirectsMax = 10;
 const headerBytesMax = 10 * 1024 * 1024;
@@ -81,49 +80,30 @@ async function follow(definition: CheckDefinition, first: Hop, run: Run): Promis
   }
 }
 
-function send(
+async function send(
   definition: CheckDefinition,
   hop: Hop,
   { deadline: { signal }, agentTls }: Run,
 ): Promise<IncomingMessage> {
+  const tls = hop.url.scheme === 'https' ? checkTls(definition, agentTls) : undefined;
+  const head = {
+    method: hop.method,
+    path: requestTarget(hop.url),
+    headers: headersOf(hop),
+    signal,
+    // Go's client takes lines that end in LF alone, folded headers and 10 MB of them.
+    insecureHTTPParser: true,
+    maxHeaderSize: headerBytesMax,
+  };
+  // No connection is kept between runs, because it would hide that the server no longer accepts new ones.
+  const request = await beginRequest('httpCheck', { ...placeOf(hop.url), tls }, head, withLenientAnswers);
   return new Promise((resolve, reject) => {
-    const isSecure = hop.url.scheme === 'https';
-    if (isSecure) trustMachineAuthorities();
-    // No connection is kept between runs, because it would hide that the server no longer accepts new ones.
-    const options: RequestOptions = {
-      method: hop.method,
-      path: requestTarget(hop.url),
-      headers: headersOf(hop),
-      createConnection: () => {
-        const place = { ...placeOf(hop.url), lookup };
-        return withLenientAnswers(
-          isSecure
-            ? connectTls({ ...place, ...agentTls, ...tlsOptions(definition, place.host) })
-            : connect(place),
-        );
-      },
-      signal,
-      // Go's client takes lines that end in LF alone, folded headers and 10 MB of them.
-      insecureHTTPParser: true,
-      maxHeaderSize: headerBytesMax,
-    };
-    const request = requestHttp(options);
     request.once('response', resolve);
     // Not `once`: the socket may fail after the response, which the reader of the body handles.
     request.on('error', reject);
     // With a body that is a string, Node would encode the head as UTF-8 once more.
     request.end(hop.body === '' ? undefined : Buffer.from(hop.body));
   });
-}
-
-function tlsOptions(
-  definition: CheckDefinition,
-  host: string,
-): { servername: string; rejectUnauthorized: boolean } {
-  return {
-    servername: definition.tlsServerName || (isIP(host) === 0 ? host : ''),
-    rejectUnauthorized: !definition.tlsSkipVerify,
-  };
 }
 
 /** Headers of a definition that are ignored, because the client sets them itself, as Go's does. */
@@ -212,7 +192,6 @@ function errorText(error: unknown, hop: Hop, run: Run): string {
   if (run.deadline.timedOut()) {
     return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   }
-  const { host, port } = placeOf(hop.url);
-  const text = goNetworkError(error, 'tcp', `${isIP(host) === 6 ? `[${host}]` : host}:${port}`);
+  const text = goNetworkError(error, 'tcp', authorityOf(placeOf(hop.url)));
   return text.startsWith('tls: first record') ? 'http: server gave HTTP response to HTTPS client' : text;
 }

@@ -1,4 +1,4 @@
-import type { TlsFiles } from '../config/tls-files.ts';
+import type { TlsFiles } from '../connections/tls-files.ts';
 import type { CheckDefinition } from './definition.ts';
 import type { CheckStatus } from './thresholds.ts';
 

@@ -1,12 +1,12 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { filesIn } from '../connections/authority-files.ts';
 import type { ClientFlags } from './client-flags.ts';
 import { defaultAddress, type ConsulEnvironment } from './consul-environment.ts';
 import { fileProblem } from './file-problem.ts';
 
-/** Options of node:tls. */
+/** What the flags and the environment say of TLS. `clientTls` makes Node's options of it. */
 export type TlsSettings = {
   readonly ca?: string;
   readonly cert?: string;
@@ -60,12 +60,10 @@ function readTls(flags: ClientFlags, set: ConsulEnvironment): TlsSettings {
   const [file, directory] = [flags.caFile || set.caFile, flags.caPath || set.caPath];
   const [cert, key] = [flags.clientCert || set.clientCert, flags.clientKey || set.clientKey];
   const servername = flags.tlsServerName || set.serverName;
-  const listed = directory
-    ? load('CA Path', directory, () => readdirSync(directory).map((name) => join(directory, name)))
-    : [];
-  const cas = [...(file ? [file] : []), ...listed].map((path) => readText('CA File', path));
+  // As in Consul, the directory counts only without a file.
+  const paths = file ? [file] : directory && load('CA Path', directory, () => filesIn(directory));
   return {
-    ...(cas.length > 0 && { ca: cas.join('\n') }),
+    ...(paths && { ca: paths.map((path) => readText('CA File', path)).join('\n') }),
     ...(cert && { cert: readText('client certificate', cert) }),
     ...(key && { key: readText('client key', key) }),
     ...(servername && { servername }),

@@ -1,5 +1,12 @@
-import { request as httpRequest, type IncomingHttpHeaders, type IncomingMessage } from 'node:http';
+import {
+  request as httpRequest,
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from 'node:http';
 import type { Readable } from 'node:stream';
+import { chooseProxy } from '../connections/choose-proxy.ts';
 import { addressHint, connectionHint, filteredHint, tokenHint } from '../text/hints.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { ClientFlags } from './client-flags.ts';
@@ -47,14 +54,18 @@ export interface GatewayClient {
   ): Promise<Result<IncomingMessage, string>>;
 }
 
+/** A swap and `migrate init` ask agents as a migration does, without a proxy. */
+type ClientKind = 'command' | 'migration';
+
 /** Reads flags and environment (flags win). The error says what of them cannot be used. */
 export function openClient(
   flags: ClientFlags,
   env: Environment = process.env,
+  kind: ClientKind = 'command',
 ): Result<GatewayClient, string> {
   const target = findTarget(flags, env);
   if (!target.ok) return err(`Error connecting to ${productName()} agent: ${target.error}`);
-  return ok(clientOf(target.value));
+  return ok(clientOf(target.value, kind));
 }
 
 /** Where flags and environment point; nothing is connected. */
@@ -99,20 +110,41 @@ export function findTarget(flags: ClientFlags, env: Environment): Result<Target,
   });
 }
 
-/** Loaded for HTTPS alone: Node's TLS adds tens of milliseconds to the start of a command. */
-async function loadHttps(): Promise<typeof httpRequest> {
-  const [{ request }, { trustMachineAuthorities }] = await Promise.all([
-    import('node:https'),
-    import('../../src/io/host/machine-authorities.ts'),
-  ]);
-  trustMachineAuthorities();
-  return request;
+interface Head {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly signal?: AbortSignal;
 }
 
-function clientOf(target: Target): GatewayClient {
-  const open: GatewayClient['open'] = async (method, path, body, signal) => {
+/** Begins the requests to one target. Node's TLS is loaded only on demand: it adds tens of milliseconds to the start of a command. */
+function requestsTo(target: Target, kind: ClientKind): (head: Head) => Promise<ClientRequest> {
+  const { secure, socketPath, host = '', port = 0, tls } = target;
+  const proxy =
+    socketPath === undefined ? chooseProxy(kind, secure ? 'https' : 'http', { host, port }) : undefined;
+  let agent: Agent | undefined;
+  return async (head) => {
+    if (proxy !== undefined) {
+      const { beginRequest } = await import('../connections/request.ts');
+      const to = { host, port, proxy, tls: secure ? tls : undefined };
+      return beginRequest(kind, to, { signal: new AbortController().signal, ...head });
+    }
+    if (!secure)
+      return httpRequest({ ...head, ...(socketPath === undefined ? { host, port } : { socketPath }) });
+    const [https, { clientTls }] = await Promise.all([
+      import('node:https'),
+      import('../connections/client-tls.ts'),
+    ]);
+    // It keeps connections as Node's global agent does.
+    agent ??= new https.Agent({ keepAlive: true, timeout: 5000, ...clientTls(kind, tls) });
+    return https.request({ ...head, host, port, agent });
+  };
+}
+
+function clientOf(target: Target, kind: ClientKind): GatewayClient {
+  const begin = requestsTo(target, kind);
+  const open: GatewayClient['open'] = (method, path, body, signal) => {
     allowSlowAddresses();
-    const send = target.secure ? await loadHttps() : httpRequest;
     return new Promise((resolve) => {
       noteHint(undefined);
       const fail = (error: NodeJS.ErrnoException): void => {
@@ -122,30 +154,27 @@ function clientOf(target: Target): GatewayClient {
         if (text !== undefined && target.socketPath === undefined) noteHint({ text, quotes: [failure] });
         resolve(err(failure));
       };
-      const request = send(
-        {
-          method,
-          path: target.pathPrefix + path,
-          ...(signal === undefined ? {} : { signal }),
-          // Node omits Content-Length for DELETE, so the body would be taken for another request.
-          headers: {
-            'User-Agent': productName(),
-            ...target.headers,
-            ...(Buffer.isBuffer(body) && { 'Content-Length': String(body.length) }),
-          },
-          ...(target.socketPath === undefined
-            ? { host: target.host, port: target.port }
-            : { socketPath: target.socketPath }),
-          ...target.tls,
+      const head = {
+        method,
+        path: target.pathPrefix + path,
+        ...(signal === undefined ? {} : { signal }),
+        // Node omits Content-Length for DELETE, so the body would be taken for another request.
+        headers: {
+          'User-Agent': productName(),
+          ...target.headers,
+          ...(Buffer.isBuffer(body) && { 'Content-Length': String(body.length) }),
         },
-        (response) => resolve(ok(response)),
-      );
-      request.on('error', fail);
-      if (body === undefined || Buffer.isBuffer(body)) request.end(body);
-      else {
-        body.on('error', (error) => request.destroy(error));
-        body.pipe(request);
-      }
+      };
+      const send = (request: ClientRequest): void => {
+        request.once('response', (response) => resolve(ok(response)));
+        request.on('error', fail);
+        if (body === undefined || Buffer.isBuffer(body)) request.end(body);
+        else {
+          body.on('error', (error) => request.destroy(error));
+          body.pipe(request);
+        }
+      };
+      begin(head).then(send).catch(fail);
     });
   };
 

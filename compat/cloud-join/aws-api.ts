@@ -8,7 +8,9 @@ import {
 } from '@smithy/core/config';
 import { Hash } from '@smithy/core/serde';
 import { SignatureV4 } from '@smithy/signature-v4';
+import { errorText } from '../../src/kernel/error-text.ts';
 import type { CloudArguments } from './arguments.ts';
+import { agentFor, ask, metadataMsMax } from './ask.ts';
 
 /** Sends a signed POST, and returns the body of the response. `action` names it in an error. */
 export type AwsApi = (
@@ -26,10 +28,12 @@ export async function openAwsApi(service: 'ec2' | 'ecs', args: CloudArguments): 
   } = args;
   const region = args['region'] || (await ownRegion());
   const url = new URL(args['endpoint'] || (await endpointOf(service, region)));
+  // For roles and single sign-on, which ask further servers.
+  const requestHandler = { httpsAgent: agentFor({ protocol: 'https:' }) };
   const credentials =
     accessKeyId && secretAccessKey
       ? { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) }
-      : defaultProvider({ parentClientConfig: { region } });
+      : defaultProvider({ parentClientConfig: { region }, clientConfig: { requestHandler } });
   const signer = new SignatureV4({ service, region, credentials, sha256: Hash.bind(null, 'sha256') });
   return async (action, given, body) => {
     const { protocol, hostname, pathname: path, host } = url;
@@ -41,11 +45,7 @@ export async function openAwsApi(service: 'ec2' | 'ecs', args: CloudArguments): 
       headers: { ...given, host },
       body,
     });
-    // A redirect would take the session token to another server.
-    const response = await fetch(url, { method: 'POST', headers, body, redirect: 'manual' });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${action}: ${response.status} ${text.slice(0, 500)}`);
-    return text;
+    return ask('cloud', action, url, { method: 'POST', headers, body });
   };
 }
 
@@ -75,10 +75,23 @@ export async function endpointOf(service: 'ec2' | 'ecs', region: string): Promis
 /** A task of ECS may have no access to the metadata of an instance. Its region is part of its ARN. */
 async function ownRegion(): Promise<string> {
   const ofTask = process.env['ECS_CONTAINER_METADATA_URI_V4'];
-  if (!ofTask) return new MetadataService().request('/latest/meta-data/placement/region', {});
-  const { TaskARN = '' } = (await (await fetch(`${ofTask}/task`)).json()) as { readonly TaskARN?: string };
+  if (!ofTask) return regionOfInstance();
+  const task = await ask('cloudMetadata', 'reading the region of this task', `${ofTask}/task`);
+  const { TaskARN = '' } = JSON.parse(task) as { readonly TaskARN?: string };
   const region = TaskARN.split(':')[3];
   if (!region)
     throw new Error(`the ARN of this task names no region: ${JSON.stringify(TaskARN)}; set region=`);
   return region;
+}
+
+/** In a container the response with the token of IMDSv2 may never arrive. After the timeout the library asks without a token. */
+async function regionOfInstance(): Promise<string> {
+  const metadata = new MetadataService({ httpOptions: { timeout: metadataMsMax }, retries: 0 });
+  try {
+    return await metadata.request('/latest/meta-data/placement/region', {});
+  } catch (cause) {
+    throw new Error(`the region of this machine cannot be read (${errorText(cause)}): set region=`, {
+      cause,
+    });
+  }
 }

@@ -3,9 +3,8 @@ import type { CloudArguments } from './arguments.ts';
 import { openAwsApi, type AwsApi } from './aws-api.ts';
 import { ecsAddresses } from './aws-ecs.ts';
 
-/** Where an instance has each type of address, in the XML of DescribeInstances. */
+/** Where an instance has each type of address, in the XML of DescribeInstances. Any other type means `private_v4`. */
 const addressPaths = new Map([
-  ['private_v4', 'privateIpAddress'],
   ['public_v4', 'ipAddress'],
   ['public_v6', 'networkInterfaceSet/item/ipv6AddressesSet/item/ipv6Address'],
 ]);
@@ -18,10 +17,7 @@ export async function awsAddresses(args: CloudArguments): Promise<readonly strin
 }
 
 async function ec2Addresses(args: CloudArguments, post: AwsApi): Promise<readonly string[]> {
-  const type = args['addr_type'] || 'private_v4';
-  const path = addressPaths.get(type);
-  if (path === undefined)
-    throw new Error(`addr_type cannot be ${JSON.stringify(type)}: private_v4, public_v4 or public_v6`);
+  const path = addressPaths.get(args['addr_type'] ?? '') ?? 'privateIpAddress';
   const query = new URLSearchParams({
     Action: 'DescribeInstances',
     Version: '2016-11-15',

@@ -5,8 +5,10 @@ import {
   ManagedIdentityCredential,
   UsernamePasswordCredential,
   type TokenCredential,
+  type TokenCredentialOptions,
 } from '@azure/identity';
 import type { CloudArguments } from './arguments.ts';
+import { agentFor, ask } from './ask.ts';
 
 interface Page {
   readonly value: readonly {
@@ -60,9 +62,8 @@ export async function azureAddresses(
   let url: string | undefined =
     `${cloud.manager}/subscriptions/${subscription}/${scaleSet === '' ? ofAll : ofScaleSet}`;
   while (url !== undefined) {
-    const answer: Response = await fetch(url, { headers: { authorization: `Bearer ${token?.token}` } });
-    if (!answer.ok) throw new Error(`${answer.status} ${(await answer.text()).slice(0, 500)}`);
-    const page = (await answer.json()) as Page;
+    const headers = { authorization: `Bearer ${token?.token}` };
+    const page = JSON.parse(await ask('cloud', 'listing network interfaces', url, { headers })) as Page;
     for (const { tags, properties } of page.value) {
       if (scaleSet === '' && tags?.[tag] !== value) continue;
       const found = (properties.ipConfigurations ?? []).map((each) => each.properties.privateIPAddress);
@@ -80,13 +81,26 @@ function cloudOf(args: CloudArguments): Cloud {
   return cloud;
 }
 
+const connections: TokenCredentialOptions = {
+  additionalPolicies: [
+    {
+      position: 'perCall',
+      policy: {
+        name: 'connections',
+        sendRequest: (request, next) =>
+          next(Object.assign(request, { agent: agentFor(new URL(request.url)) })),
+      },
+    },
+  ],
+};
+
 /**
  * In Consul's order: a secret in the arguments or in `ARM_*`; a secret, a certificate or a password in `AZURE_*`; and else the
  * managed identity of this machine.
  */
 function credentialOf(args: CloudArguments, { authority }: Cloud): TokenCredential {
   const { env } = process;
-  const options = { authorityHost: authority, disableInstanceDiscovery: true };
+  const options = { ...connections, authorityHost: authority, disableInstanceDiscovery: true };
   const tenant = args['tenant_id'] || env['ARM_TENANT_ID'];
   const client = args['client_id'] || env['ARM_CLIENT_ID'];
   const secret = args['secret_access_key'] || env['ARM_CLIENT_SECRET'];
@@ -114,5 +128,5 @@ function credentialOf(args: CloudArguments, { authority }: Cloud): TokenCredenti
     return new UsernamePasswordCredential(...ids(), env['AZURE_USERNAME'], env['AZURE_PASSWORD'], options);
   }
   const clientId = client || env['AZURE_CLIENT_ID'];
-  return new ManagedIdentityCredential(clientId ? { clientId } : {});
+  return new ManagedIdentityCredential({ ...connections, ...(clientId && { clientId }) });
 }

@@ -1,6 +1,5 @@
 import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { answerMsMax, parseArguments, type CloudArguments } from './arguments.ts';
 
 type Provider = (args: CloudArguments) => Promise<readonly string[]>;
@@ -53,6 +52,9 @@ function awsWarnings(args: CloudArguments): readonly string[] {
       : ['addr_type has no effect: tasks of ECS are joined at private_v4'];
   }
   return [
+    ...(/^(private_v4|public_v4|public_v6|)$/.test(args['addr_type'] ?? '')
+      ? []
+      : ['addr_type is not private_v4, public_v4 or public_v6: private_v4 is taken']),
     ...(service === 'ec2' ? [] : ['service is neither ec2 nor ecs: ec2 is taken']),
     ...['ecs_cluster', 'ecs_family']
       .filter((name) => args[name])
@@ -67,7 +69,6 @@ export async function discover(entry: string): Promise<readonly string[]> {
   if (!args.ok) throw new Error(args.error);
   const load = providers[args.value['provider'] ?? ''];
   if (load === undefined) throw new Error(discoveryProblem(entry));
-  trustMachineAuthorities();
   const ask = await load();
   const late = new Promise<never>((_, reject) => {
     setTimeout(() => reject(new Error('no answer in time')), answerMsMax).unref();

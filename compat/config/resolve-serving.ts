@@ -87,7 +87,7 @@ function resolveTls(settings: Settings): TlsConfig {
   const defaults = set.tls?.defaults ?? {};
   const { certFile, keyFile } = httpsCertificate(set);
   const caFile = https.ca_file ?? defaults.ca_file ?? set.ca_file;
-  const caPath = https.ca_path ?? defaults.ca_path ?? set.ca_path;
+  const caPath = usedCaPath(settings, caFile, https.ca_path ?? defaults.ca_path ?? set.ca_path);
   const verifyIncoming =
     https.verify_incoming ??
     set.verify_incoming_https ??
@@ -121,9 +121,22 @@ export function resolveAgentTls(settings: Settings): AgentTlsConfig {
     certFile: given.cert_file || undefined,
     keyFile: given.key_file || undefined,
     caFile: given.ca_file || undefined,
-    caPath: given.ca_path || undefined,
+    caPath: usedCaPath(settings, given.ca_file, given.ca_path) || undefined,
     minVersion: tlsVersion(settings, given.tls_min_version),
   };
+}
+
+function usedCaPath(
+  settings: Settings,
+  caFile: string | undefined,
+  caPath: string | undefined,
+): string | undefined {
+  if (isUnset(caFile) || isUnset(caPath)) return caPath;
+  settings.warn(
+    `ca_path ${showValue(caPath)} is ignored where ca_file ${showValue(caFile)} applies, as in Consul. To trust the ` +
+      'authorities of both, put them all into ca_file',
+  );
+  return undefined;
 }
 
 function isUnset(value: string | undefined): boolean {

@@ -2,10 +2,11 @@ import http from 'node:http';
 import https from 'node:https';
 import { isIP, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { checkServerIdentity, createSecureContext } from 'node:tls';
+import { createSecureContext } from 'node:tls';
 import { Readable } from 'node:stream';
 import type { AgentConfig } from '../config/agent-config.ts';
-import { readTlsFiles } from '../config/tls-files.ts';
+import { clientTls } from '../connections/client-tls.ts';
+import { readTlsFiles } from '../connections/tls-files.ts';
 import type { Ready, Trouble } from '../light/gateway-choice.ts';
 import type { GatewayCalls } from '../light/gateway-link.ts';
 import {
@@ -26,7 +27,6 @@ import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../http/
 import { ReceivedVersions } from '../http/multiplex/versions.ts';
 import { passedHeaders } from '../proxy/replies.ts';
 import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.ts';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
 
@@ -60,17 +60,10 @@ export class GatewayClient implements GatewayCalls {
   renewTls(tls: AgentConfig['gatewayTls'], names: readonly string[]): void {
     if (tls === undefined) return;
     const files = readTlsFiles(tls, 'grapevine.gateways');
-    if (files.ca === undefined) trustMachineAuthorities();
-    const checkIdentity: typeof checkServerIdentity = (host, certificate) =>
-      isIP(host) !== 0 && names.some((name) => checkServerIdentity(name, certificate) === undefined)
-        ? undefined
-        : checkServerIdentity(host, certificate);
-    const identity =
-      tls.serverName === undefined ? { checkServerIdentity: checkIdentity } : { servername: tls.serverName };
+    const options = clientTls('gateway', { ...files, servername: tls.serverName, otherNames: names });
     const outdated = this.#agents;
     // The machine's authorities may change at any time, so a context with them is not kept.
-    const context = files.ca === undefined ? files : { secureContext: createSecureContext(files) };
-    this.#pools = newPools({ ...context, ...identity });
+    this.#pools = newPools({ ...options, ...(files.ca && { secureContext: createSecureContext(options) }) });
     for (const agent of outdated) {
       agent.maxFreeSockets = 0;
       for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();

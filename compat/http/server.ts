@@ -23,7 +23,7 @@ import { mendedRequest, serveMended } from './lenient-request.ts';
 import { PlainConnections, type PlainRouter } from './plain-connection.ts';
 import { logRequest, type RequestLog, type RequestTimes, timeRequest } from './request-log.ts';
 import { ownApiPrefix } from './router.ts';
-import type { TlsOptions } from './tls.ts';
+import type { TlsOptions } from '../connections/listener-tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
 import { MultiplexServer } from './multiplex/server.ts';
 import type { HttpRequest, HttpResponse, Serve } from './exchange.ts';

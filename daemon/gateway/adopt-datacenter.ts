@@ -44,14 +44,11 @@ export async function adoptedDatacenter(
 async function askSource(config: AgentConfig): Promise<string | undefined> {
   const { source } = migrationSettings(config);
   if (source === undefined) return undefined;
-  const [{ Connection }, { readDatacenter }, { systemClock }, { trustMachineAuthorities }] =
-    await Promise.all([
-      import('../../migration/consul/http/connection.ts'),
-      import('../../migration/consul/cluster/source-traits.ts'),
-      import('../../src/io/host/clock.ts'),
-      import('../../src/io/host/machine-authorities.ts'),
-    ]);
-  trustMachineAuthorities();
+  const [{ Connection }, { readDatacenter }, { systemClock }] = await Promise.all([
+    import('../../migration/consul/http/connection.ts'),
+    import('../../migration/consul/cluster/source-traits.ts'),
+    import('../../src/io/host/clock.ts'),
+  ]);
   const connections = source.addresses.map(
     (address) =>
       new Connection({

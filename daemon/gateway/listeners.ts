@@ -1,6 +1,6 @@
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
 import type { HttpServer } from '../../compat/http/server.ts';
-import type { TlsOptions } from '../../compat/http/tls.ts';
+import type { TlsOptions } from '../../compat/connections/listener-tls.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -39,6 +39,6 @@ export async function tlsOnReload(config: AgentConfig): Promise<Result<TlsOption
 }
 
 async function tlsOf(config: AgentConfig): Promise<TlsOptions> {
-  const { readTls } = await import('../../compat/http/tls.ts');
+  const { readTls } = await import('../../compat/connections/listener-tls.ts');
   return readTls(config.httpsTls, config.limits.httpsHandshakeMsMax);
 }

@@ -6,7 +6,6 @@ import { decodeObject, decodeObjects } from '../../migration/consul/read/decode.
 import { hiddenServiceIds } from '../../migration/consul/rules/hidden-services.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { migrationSettings } from './open-migration.ts';
 
@@ -22,7 +21,6 @@ export async function checkNameAtConsul(config: AgentConfig): Promise<void> {
   const { nodeName, dataDir } = config;
   const { source } = migrationSettings(config);
   if (source === undefined || (dataDir !== undefined && existsSync(join(dataDir, databaseFile)))) return;
-  trustMachineAuthorities();
   const {
     addresses: [address = ''],
     token,

@@ -7,7 +7,6 @@ import type { MigrationPort } from '../../compat/routes/grapevine/migration-port
 import type { SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { parseAddress, type TlsSettings } from '../../migration/consul/http/address.ts';
-import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
@@ -60,7 +59,6 @@ export function openMigration(parts: MigrationOptions): Migration {
   let isServing = false;
   const load = (): Promise<RunningMigration> => {
     const isLate = isServing;
-    if (loading === undefined) trustMachineAuthorities();
     loading ??= import('./run-migration.ts').then(({ makeMigration }) => {
       running = makeMigration(parts, isLate);
       running.start();

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { checkWithoutService, readDefinitions } from '../../compat/agent/configured-definitions.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { decideGossip } from '../../compat/config/decide-gossip.ts';
-import { readCheckTls, readTlsFiles } from '../../compat/config/tls-files.ts';
+import { readCheckTls, readTlsFiles } from '../../compat/connections/tls-files.ts';
 import { agentDatabaseFile, databaseFile } from '../../src/io/host/data-dir.ts';
 import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
 import { errorText } from '../../src/kernel/error-text.ts';

@@ -6,7 +6,7 @@ import type { CheckDefinition } from '../../compat/checks/definition.ts';
 import type { CheckResult } from '../../compat/checks/output-throttle.ts';
 import { checkKind } from '../../compat/checks/probe.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { readCheckTls } from '../../compat/config/tls-files.ts';
+import { readCheckTls } from '../../compat/connections/tls-files.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { Registrations } from './consul-files.ts';

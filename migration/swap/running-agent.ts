@@ -179,7 +179,7 @@ export class RunningAgent {
     body?: string,
   ): Promise<{ status: number; text: string }> {
     const env = { ...process.env, CONSUL_HTTP_SSL: '', CONSUL_HTTP_TOKEN: '', CONSUL_HTTP_TOKEN_FILE: '' };
-    const client = openClient({ ...this.#tls, httpAddr: this.address, token }, env);
+    const client = openClient({ ...this.#tls, httpAddr: this.address, token }, env, 'migration');
     const answer = client.ok
       ? await client.value.request(method, path, body, AbortSignal.timeout(answerMsMax))
       : client;

@@ -14,19 +14,15 @@ export class TestAuthority {
   readonly directory: string;
   readonly #ca: CertificatePair;
 
-  constructor() {
+  /** With `parent` it is an intermediate authority, which may have further `extensions`. */
+  constructor(parent?: TestAuthority, extensions = '') {
     this.directory = mkdtempSync(join(tmpdir(), 'grapevine-test-ca-'));
     this.#ca = this.#pair('ca');
     // LibreSSL adds no key identifiers, so only their names tell two authorities apart.
-    openssl(
-      'req',
-      '-x509',
-      ...newKey(this.#ca),
-      '-subj',
-      `/CN=Test CA ${basename(this.directory)}`,
-      '-days',
-      '2',
-    );
+    const name = `Test CA ${basename(this.directory)}`;
+    if (parent === undefined)
+      openssl('req', '-x509', ...newKey(this.#ca), '-subj', `/CN=${name}`, '-days', '2');
+    else parent.#sign(this.#ca, name, `basicConstraints=critical,CA:true\n${extensions}`);
   }
 
   get caFile(): string {
@@ -35,10 +31,18 @@ export class TestAuthority {
 
   /** A certificate for an address and a host, good for servers and clients. */
   issue(name: string, host = 'localhost', address = '127.0.0.1'): CertificatePair {
-    const pair = this.#pair(name);
+    return this.issueWith(name, `subjectAltName=IP:${address},DNS:${host}`);
+  }
+
+  /** A certificate with these lines of OpenSSL's extensions. */
+  issueWith(name: string, extensions: string): CertificatePair {
+    return this.#sign(this.#pair(name), name, extensions);
+  }
+
+  #sign(pair: CertificatePair, name: string, lines: string): CertificatePair {
     const request = join(this.directory, `${name}.csr`);
     const extensions = join(this.directory, `${name}.ext`);
-    writeFileSync(extensions, `subjectAltName=IP:${address},DNS:${host}\n`);
+    writeFileSync(extensions, `${lines}\n`);
     openssl('req', ...newKey({ ...pair, certFile: request }), '-subj', `/CN=${name}`);
     openssl(
       ...['x509', '-req', '-in', request, '-out', pair.certFile, '-days', '2', '-extfile', extensions],

@@ -138,11 +138,7 @@ export function readSettings(flags: CommonFlags, env: Environment): Result<Setti
 
 /** The CAs of the environment serve both sides, so they are trusted beside the default ones: one side may have a public certificate. */
 function resolveSide(flags: ClientFlags, set: ConsulEnvironment, names: TlsNames): Result<Side, string> {
-  const side = resolveConnection(flags, {
-    ...set,
-    isSecure: false,
-    ...(flags.caFile && { caPath: undefined }),
-  });
+  const side = resolveConnection(flags, { ...set, isSecure: false });
   if (!side.ok) return side;
   const own = side.value.tls;
   // Node 22.14 can list only its own.

@@ -1,5 +1,5 @@
-import { request as plainRequest, type IncomingMessage } from 'node:http';
-import { request as tlsRequest } from 'node:https';
+import type { IncomingMessage } from 'node:http';
+import { sendRequest } from '../../connections/request.ts';
 import type { AskJson } from './identity.ts';
 
 const answerMsMax = 10_000;
@@ -31,17 +31,12 @@ function send(target: URL, { ca, token, body }: Parameters<AskJson>[1]): Promise
     ...(token === undefined ? {} : { Authorization: `Bearer ${token}` }),
     ...(text === undefined ? {} : { 'Content-Type': 'application/json' }),
   };
-  const options = {
+  return sendRequest('login', target, {
     method: text === undefined ? 'GET' : 'POST',
     headers,
-    agent: false as const,
-    // Go trusts every configured certificate, also one that is no root.
-    ...(ca === '' ? {} : { ca, allowPartialTrustChain: true }),
+    body: text,
+    tls: { ca: ca || undefined },
     signal: AbortSignal.timeout(answerMsMax),
-  };
-  return new Promise((resolve, reject) => {
-    const request = target.protocol === 'https:' ? tlsRequest : plainRequest;
-    request(target, options, resolve).once('error', reject).end(text);
   });
 }
 

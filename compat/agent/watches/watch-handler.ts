@@ -1,14 +1,16 @@
-import { Agent as HttpAgent } from 'node:http';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { Agent } from 'node:https';
-import { trustMachineAuthorities } from '../../../src/io/host/machine-authorities.ts';
+import type { IncomingMessage } from 'node:http';
 import { TailBuffer } from '../../checks/bounded-output.ts';
+import { fromByteString } from '../../checks/go-url.ts';
+import { checkTarget, redirectHop, type Hop } from '../../checks/http-redirect.ts';
 import type { WatchHandler } from '../../config/resolve-watches.ts';
-import { lookup } from '../../../src/io/host/lookup.ts';
+import { sendRequest } from '../../connections/request.ts';
 
 /** What is kept of a handler's output for the log, in bytes. */
 const outputBytesMax = 4096;
+const requestsMax = 10;
+const timerMsMax = 2 ** 31 - 1;
 
 /** Tells a handler of a change: JSON, and the index that goes with it. Resolves with its output; rejects when it failed. */
 export function runHandler(handler: WatchHandler, json: string, index: string): Promise<string> {
@@ -18,7 +20,7 @@ export function runHandler(handler: WatchHandler, json: string, index: string): 
     case 'shell':
       return runProgram([process.env['SHELL'] || '/bin/sh', '-c', handler.script], json, index);
     case 'http':
-      return sendRequest(handler, json, index);
+      return callServer(handler, json, index);
   }
 }
 
@@ -39,31 +41,55 @@ async function runProgram(
   return output.textWithNote();
 }
 
-async function sendRequest(
+async function callServer(
   handler: WatchHandler & { readonly kind: 'http' },
   json: string,
   index: string,
 ): Promise<string> {
-  const { default: axios } = await import('axios');
-  trustMachineAuthorities();
-  const { status, data } = await axios.request<string>({
-    url: handler.url,
-    method: handler.method,
-    data: json,
-    timeout: handler.timeoutMs,
-    headers: {
-      'Content-Type': 'application/json',
-      'X-Consul-Index': index,
-      ...Object.fromEntries(Object.entries(handler.header).map(([name, values]) => [name, [...values]])),
-    },
-    httpAgent: new HttpAgent({ lookup }),
-    httpsAgent: new Agent({ lookup, rejectUnauthorized: !handler.tlsSkipVerify }),
-    responseType: 'text',
-    transformRequest: (body: string) => body,
-    validateStatus: () => true,
-  });
+  const { method, url, timeoutMs, tlsSkipVerify } = handler;
+  const header = { 'Content-Type': ['application/json'], 'X-Consul-Index': [index], ...handler.header };
+  const target = checkTarget(method.toUpperCase(), url, header);
+  if ('problem' in target) throw new Error(target.problem);
+  const signal = AbortSignal.timeout(timeoutMs > 0 ? Math.min(Math.ceil(timeoutMs), timerMsMax) : timerMsMax);
+  let hop: Hop = { ...target, method: method.toUpperCase(), body: json };
+  try {
+    for (let sent = 0; sent < requestsMax; sent++) {
+      const response = await sendRequest('watchHandler', urlOf(hop), {
+        method: hop.method,
+        headers: {
+          ...Object.fromEntries(
+            Object.entries(hop.header).map(([name, values]) => [
+              name,
+              values.length === 1 ? values.join() : [...values],
+            ]),
+          ),
+          'Content-Length': String(Buffer.byteLength(hop.body)),
+        },
+        body: hop.body,
+        signal,
+        tls: { rejectUnauthorized: !tlsSkipVerify },
+      });
+      const next = redirectHop(hop, response);
+      if (next === undefined) return await outputOf(response);
+      response.destroy();
+      if ('problem' in next) throw new Error(next.problem);
+      hop = next.hop;
+    }
+  } catch (error) {
+    throw signal.aborted ? new Error(`timeout of ${timeoutMs}ms exceeded`, { cause: error }) : error;
+  }
+  throw new Error(`stopped after ${requestsMax} redirects`);
+}
+
+function urlOf({ url }: Hop): URL {
+  const { scheme, user, host, path, query } = url;
+  return new URL(fromByteString(`${scheme}://${user === undefined ? '' : `${user}@`}${host}${path}${query}`));
+}
+
+async function outputOf(response: IncomingMessage): Promise<string> {
   const output = new TailBuffer(outputBytesMax);
-  output.push(Buffer.from(data));
+  for await (const chunk of response) output.push(chunk as Buffer);
+  const { statusCode: status = 0 } = response;
   if (status < 200 || status > 299) throw new Error(`status ${status}: ${output.textWithNote()}`);
   return output.textWithNote();
 }

@@ -14,6 +14,7 @@ import type { AxiosInstance, CreateAxiosDefaults } from 'axios';
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { Slots } from '../../../src/kernel/slots.ts';
 import { TokenBucket } from '../../../src/kernel/token-bucket.ts';
+import { clientTls } from '../../../compat/connections/client-tls.ts';
 import { connectionHint, type TlsNames } from '../../../compat/text/hints.ts';
 import { changesNothing, readOnlyRefusal } from '../rules/reads-only.ts';
 import { parseAddress, type TlsSettings } from './address.ts';
@@ -141,7 +142,8 @@ export class Connection implements Requester {
     this.address = target.value.shown;
     const agentOptions = { keepAlive: true, maxSockets: options.concurrencyMax };
     const httpAgent = new http.Agent(agentOptions);
-    const httpsAgent = new https.Agent({ ...agentOptions, ...options.tls });
+    const tls = target.value.baseUrl.startsWith('https:') && clientTls('migration', options.tls ?? {});
+    const httpsAgent = new https.Agent({ ...agentOptions, ...tls });
     this.#agents = [httpAgent, httpsAgent];
     this.#slots = new Slots(options.concurrencyMax);
     this.#bucket = new TokenBucket(options.requestsPerSecondMax, burst, options.clock.monoMs());

@@ -6,6 +6,7 @@ import { parseAddress } from '../http/address.ts';
 import { ConnectionError } from '../http/connection.ts';
 import { isServing, AddressHealth, probePath } from '../http/address-health.ts';
 import type { GatewayPort, SourceSettings } from '../../ports/gateway-port.ts';
+import { clientTls } from '../../../compat/connections/client-tls.ts';
 import { wholeBody } from '../../../compat/proxy/bodies.ts';
 import { isUnreachable } from '../http/retry-policy.ts';
 import { framedHeaders, isIdempotent, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
@@ -94,7 +95,7 @@ export class Transport {
             clock: gateway.clock,
             host: host ?? '',
             port: Number(port ?? 443),
-            tls: () => settings.tls,
+            tls: () => clientTls('migration', settings.tls),
             connectionsMax: watchConnectionsMax[watcher],
             waitsForCrowd: watcher === 'clients',
             mayBeConsul,
@@ -289,7 +290,8 @@ export class Transport {
     } as const;
     // The probe uses a new connection, since the kept connections may be the cause of the silence.
     const target = { ...this.#target(at) };
-    const options = { ...target.options, agent: false, signal };
+    const tls = target.agent instanceof https.Agent && clientTls('migration', target.tls);
+    const options = { ...target.options, ...tls, agent: false, signal };
     const stream = await answered(begin({ ...target, options }, request), undefined);
     return isServing(stream.statusCode ?? 0, (await wholeBody(stream, probeBytesMax)).toString());
   }
@@ -395,12 +397,13 @@ function targetOf(address: string, settings: SourceSettings): Target {
   const { protocol, hostname, port, pathname } = new URL(baseUrl);
   const isTls = protocol === 'https:';
   const kept = { lookup, keepAlive: true, maxSockets: Infinity, maxFreeSockets: settings.connectionsMax };
-  const agent = isTls ? new https.Agent({ ...kept, ...settings.tls }) : new http.Agent(kept);
+  const agent = isTls
+    ? new https.Agent({ ...kept, ...clientTls('migration', settings.tls) })
+    : new http.Agent(kept);
   const options: http.RequestOptions = {
     host: hostname.replace(/^\[(.*)\]$/, '$1'),
     ...(port === '' ? {} : { port }),
     ...(socketPath === undefined ? {} : { socketPath }),
-    ...(isTls ? settings.tls : {}),
     agent,
   };
   const basePath = pathname.replace(/\/$/, '');

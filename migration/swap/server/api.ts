@@ -12,7 +12,7 @@ export class Api implements Pick<Consul, 'ask'> {
 
   /** @throws StartupError if the flags cannot be used */
   constructor(flags: ClientFlags, env: NodeJS.ProcessEnv = {}) {
-    const client = openClient(flags, env);
+    const client = openClient(flags, env, 'migration');
     if (!client.ok) throw new StartupError(client.error);
     this.#client = client.value;
   }

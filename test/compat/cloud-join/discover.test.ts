@@ -11,7 +11,7 @@ beforeAll(() => {
 afterAll(() => authority.remove());
 
 test('the clouds and a program name the addresses to join, as their arguments say', async () => {
-  authority.issue('cert');
+  authority.issue('cert', 'cloud.test');
   const loopbackAlone =
     'ip link set lo up && cd "$1" && mv cert-key.pem key.pem && cd "$2" && shift 2 && exec "$@"';
   const program = [
@@ -34,7 +34,7 @@ test('the clouds and a program name the addresses to join, as their arguments sa
       projectRoot(),
       ...program,
     ],
-    { env: { SSL_CERT_FILE: authority.caFile, NODE_EXTRA_CA_CERTS: authority.caFile } },
+    { env: { SSL_CERT_FILE: authority.caFile, HOME: authority.directory } },
   );
   expect({ found: stdout === '' ? stderr : (JSON.parse(stdout) as unknown) }).toEqual({
     found: {
@@ -43,6 +43,7 @@ test('the clouds and a program name the addresses to join, as their arguments sa
         ['10.0.0.1', '10.0.0.2'],
         ['192.0.2.1', '192.0.2.2'],
         ['2001:db8::1:1', '2001:db8::2:1'],
+        ['10.0.0.1', '10.0.0.2'],
       ],
       endpoints: [
         'https://ec2.cn-north-1.amazonaws.com.cn',
@@ -53,14 +54,31 @@ test('the clouds and a program name the addresses to join, as their arguments sa
         'https://ec2.eu-west-1.amazonaws.com',
       ],
       redirect: [expect.stringContaining('DescribeInstances: 307'), false],
-      region: 'eu-north-1',
+      region: ['eu-north-1', 'eu-north-1'],
       ecs: [['10.5.0.1', '10.5.0.4', '10.5.0.5'], ['10.5.0.4']],
-      gce: ['10.1.0.1', '10.1.0.5'],
+      gce: {
+        outside: ['10.1.0.1', '10.1.0.5'],
+        withKey: ['10.1.0.9'],
+        withProject: ['10.1.0.1', '10.1.0.5'],
+        withoutKey: ['10.1.0.8'],
+      },
       azure: [['10.2.0.1', '10.2.0.3'], ['10.2.0.9'], ['10.2.0.9']],
-      k8s: [
-        ['10.3.0.1', '10.3.0.2:9301'],
-        ['10.9.9.9', '10.9.9.9:9401'],
-      ],
+      k8s: {
+        token: ['10.3.0.1', '10.3.0.2:9301'],
+        hostNetwork: ['10.9.9.9', '10.9.9.9:9401'],
+        tokenFile: ['10.3.0.1', '10.3.0.2:9301'],
+        plain: ['10.3.0.1', '10.3.0.2:9301'],
+      },
+      // AWS and Azure also fetch their credentials through it.
+      behindProxy: {
+        aws: [['10.6.0.1'], 2],
+        azure: [['10.6.0.2'], 3],
+        gce: [['10.6.0.3'], 1],
+        k8s: [['10.6.0.4'], 1],
+        proxyDown: expect.stringMatching(
+          /^Error: DescribeInstances: https:..cloud.test:\d+: proxy 127.0.0.1:1: connect ECONNREFUSED/,
+        ),
+      },
     },
   });
 });

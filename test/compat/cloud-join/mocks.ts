@@ -8,6 +8,7 @@ import { awsAddresses } from '../../../compat/cloud-join/aws.ts';
 import { azureAddresses } from '../../../compat/cloud-join/azure.ts';
 import { discover } from '../../../compat/cloud-join/discover.ts';
 import { gceAddresses } from '../../../compat/cloud-join/gce.ts';
+import { startProxy } from '../connections/proxies.ts';
 import { endpointOf } from '../../../compat/cloud-join/aws-api.ts';
 
 // Asks mocks of all clouds, and prints what it found. It runs where no other network can be reached, because the packages of the
@@ -16,8 +17,13 @@ import { endpointOf } from '../../../compat/cloud-join/aws-api.ts';
 const [dir = ''] = process.argv.slice(2);
 const asked: string[] = [];
 
-type Answer = (path: string, headers: IncomingMessage['headers'], body: string) => string | object;
+type Answer = (
+  path: string,
+  headers: IncomingMessage['headers'],
+  body: string,
+) => string | object | undefined;
 
+/** A request for which `answer` returns nothing gets no response. */
 async function serve(answer: Answer, secure = false): Promise<string> {
   const onRequest = (req: IncomingMessage, res: ServerResponse): void => {
     let body = '';
@@ -25,6 +31,7 @@ async function serve(answer: Answer, secure = false): Promise<string> {
     req.on('end', () => {
       asked.push(`${req.method} ${req.url}`);
       const text = answer(req.url ?? '', req.headers, body);
+      if (text === undefined) return;
       res.setHeader('content-type', typeof text === 'string' ? 'text/xml' : 'application/json');
       res.end(typeof text === 'string' ? text : JSON.stringify(text));
     });
@@ -57,6 +64,7 @@ async function aws(): Promise<unknown> {
     await discover(entry),
     await discover(`${entry} addr_type=public_v4`),
     await discover(`${entry} addr_type=public_v6`),
+    await discover(`${entry} addr_type=private`),
   ];
 }
 
@@ -90,10 +98,10 @@ async function awsEndpoints(): Promise<unknown> {
   return found;
 }
 
-/** The region of a machine that has none configured, with credentials from the environment. */
-async function awsRegion(): Promise<unknown> {
+/** The region of a machine that has none configured, with credentials from the environment. A container may get no token. */
+async function awsRegion(token: string | undefined): Promise<unknown> {
   process.env['AWS_EC2_METADATA_SERVICE_ENDPOINT'] = await serve((path) =>
-    path.endsWith('/token') ? 'token' : 'eu-north-1',
+    path.endsWith('/token') ? token : 'eu-north-1',
   );
   let region = '';
   const endpoint = await serve((_, { authorization }) => {
@@ -140,7 +148,7 @@ async function ecs(): Promise<unknown> {
   return [await discover(entry), await discover(`${entry} ecs_cluster=b ecs_family=servers`)];
 }
 
-function gce(): Promise<unknown> {
+async function gce(): Promise<unknown> {
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const file = join(dir, 'gce.json');
   const key = privateKey.export({ type: 'pkcs8', format: 'pem' });
@@ -159,8 +167,10 @@ function gce(): Promise<unknown> {
     networkInterfaces: [{ networkIP: `10.1.0.${host}` }],
     ...more,
   });
-  return serve((path, { authorization }) => {
+  const api = await serve((path, { authorization }) => {
     if (authorization?.startsWith('Bearer ') !== true) return {};
+    if (path.includes('/projects/of-machine/'))
+      return { items: { a: { instances: [instance(authorization === 'Bearer of-machine' ? 8 : 9)] } } };
     if (path.includes('pageToken=more')) return { items: { a: { instances: [instance(5)] } } };
     const others = [
       instance(2, { status: 'TERMINATED' }),
@@ -168,9 +178,20 @@ function gce(): Promise<unknown> {
       instance(4, { zone: 'x/zones/us-a' }),
     ];
     return { items: { a: { instances: [instance(1), ...others] }, b: {} }, nextPageToken: 'more' };
-  }).then((api) =>
-    gceAddresses({ tag_value: 'consul', zone_pattern: 'europe-.*', credentials_file: file }, api),
+  });
+  const args = { tag_value: 'consul', zone_pattern: 'europe-.*' };
+  // Nothing listens there: the machine is outside GCE.
+  process.env['GCE_METADATA_HOST'] = '127.0.0.1:1';
+  const outside = await gceAddresses({ ...args, credentials_file: file }, api);
+  process.env['GCE_METADATA_HOST'] = await serve((path) =>
+    path.endsWith('/project/project-id') ? 'of-machine' : { access_token: 'of-machine' },
   );
+  return {
+    outside,
+    withKey: await gceAddresses({ ...args, credentials_file: file }, api),
+    withProject: await gceAddresses({ ...args, credentials_file: file, project_name: 'p' }, api),
+    withoutKey: await gceAddresses(args, api),
+  };
 }
 
 async function azure(): Promise<unknown> {
@@ -224,33 +245,105 @@ async function k8s(): Promise<unknown> {
     },
     ...more,
   });
-  const server = await serve(
-    (path, { authorization }) => ({
-      kind: 'PodList',
-      items:
-        authorization === 'Bearer t' && path === '/api/v1/namespaces/default/pods?labelSelector=app%3Dconsul'
-          ? [
-              pod(1),
-              pod(2, { metadata: { annotations: { 'consul.hashicorp.com/auto-join-port': 'serf' } } }),
-              pod(3, { status: { phase: 'Pending', podIP: '10.3.0.3' } }),
-            ]
-          : [],
-    }),
-    true,
-  );
+  const path = '/api/v1/namespaces/default/pods?labelSelector=app%3Dconsul';
+  const pods = [
+    pod(1),
+    pod(2, { metadata: { annotations: { 'consul.hashicorp.com/auto-join-port': 'serf' } } }),
+    pod(3, { status: { phase: 'Pending', podIP: '10.3.0.3' } }),
+  ];
+  const listFor =
+    (wanted: string | undefined): Answer =>
+    (url, { authorization }) => ({ items: authorization === wanted && url === path ? pods : [] });
+  const [secure, plain] = [await serve(listFor('Bearer t'), true), await serve(listFor(undefined))];
+  writeFileSync(join(dir, 'token'), 't\n');
+  const found = (server: string, user: object, more = ''): Promise<unknown> =>
+    discover(`provider=k8s kubeconfig=${kubeconfig({ server }, user)} label_selector="app=consul" ${more}`);
+  return {
+    token: await found(secure, { token: 't' }),
+    hostNetwork: await found(secure, { token: 't' }, 'host_network=true'),
+    tokenFile: await found(secure, { token: 'old', tokenFile: 'token' }),
+    plain: await found(plain, { token: 't' }),
+  };
+}
+
+function kubeconfig(cluster: object, user: object): string {
   const file = join(dir, 'kubeconfig');
-  const names = { cluster: 'c', user: 'u' };
   writeFileSync(
     file,
     JSON.stringify({
-      clusters: [{ name: 'c', cluster: { server, 'certificate-authority': join(dir, 'ca.pem') } }],
-      users: [{ name: 'u', user: { token: 't' } }],
-      contexts: [{ name: 'x', context: names }],
+      clusters: [{ name: 'c', cluster: { ...cluster, 'certificate-authority': join(dir, 'ca.pem') } }],
+      users: [{ name: 'u', user }],
+      contexts: [{ name: 'x', context: { cluster: 'c', user: 'u' } }],
       'current-context': 'x',
     }),
   );
-  const entry = `provider=k8s kubeconfig=${file} label_selector="app=consul"`;
-  return [await discover(entry), await discover(`${entry} host_network=true`)];
+  return file;
+}
+
+/** Only the proxy knows the name `cloud.test`. Returns the addresses that were found, and how often the proxy was used for them. */
+async function behindProxy(): Promise<unknown> {
+  const proxy = await startProxy();
+  const secure = await serve((path, _, body): ReturnType<Answer> => {
+    if (body.includes('AssumeRoleWithWebIdentity')) {
+      const keys =
+        '<AccessKeyId>a</AccessKeyId><SecretAccessKey>b</SecretAccessKey><SessionToken>c</SessionToken>';
+      return `<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>${keys}</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`;
+    }
+    if (body.includes('DescribeInstances'))
+      return '<DescribeInstancesResponse><reservationSet><item><instancesSet><item><privateIpAddress>10.6.0.1</privateIpAddress></item></instancesSet></item></reservationSet></DescribeInstancesResponse>';
+    if (path.includes('openid-configuration'))
+      return {
+        issuer: `${url}/t/v2.0`,
+        authorization_endpoint: `${url}/t/a`,
+        token_endpoint: `${url}/t/token`,
+        jwks_uri: `${url}/t/k`,
+      };
+    if (path.includes('/token')) return { token_type: 'Bearer', expires_in: 3600, access_token: 't' };
+    if (path.includes('/pods')) return { items: [{ status: { phase: 'Running', podIP: '10.6.0.4' } }] };
+    if (path.includes('/compute/')) {
+      const instance = {
+        status: 'RUNNING',
+        zone: 'z',
+        tags: { items: ['a'] },
+        networkInterfaces: [{ networkIP: '10.6.0.3' }],
+      };
+      return { items: { a: { instances: [instance] } } };
+    }
+    return {
+      value: [{ properties: { ipConfigurations: [{ properties: { privateIPAddress: '10.6.0.2' } }] } }],
+    };
+  }, true);
+  const url = secure.replace('127.0.0.1', 'cloud.test');
+  for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']) delete process.env[name];
+  Object.assign(process.env, {
+    HTTPS_PROXY: proxy.url,
+    AWS_ENDPOINT_URL: url,
+    AWS_ROLE_ARN: 'arn:aws:iam::1:role/a',
+    AWS_WEB_IDENTITY_TOKEN_FILE: join(dir, 'token'),
+  });
+  const counted = async (found: Promise<unknown>): Promise<unknown> => [
+    await found,
+    proxy.asked.splice(0).length,
+  ];
+  const ofAzure = {
+    tenant_id: 't',
+    client_id: 'c',
+    secret_access_key: 's',
+    subscription_id: 's',
+    vm_scale_set: 's',
+  };
+  const ofAws = 'provider=aws region=eu-west-1 tag_key=a tag_value=b';
+  const found = {
+    aws: await counted(discover(ofAws)),
+    azure: await counted(azureAddresses(ofAzure, { authority: url, manager: url })),
+    gce: await counted(gceAddresses({ tag_value: 'a' }, url)),
+    k8s: await counted(discover(`provider=k8s kubeconfig=${kubeconfig({ server: url }, { token: 't' })}`)),
+  };
+  process.env['HTTPS_PROXY'] = 'http://user:hunter2@127.0.0.1:1';
+  return {
+    ...found,
+    proxyDown: await discover(`${ofAws} access_key_id=a secret_access_key=b`).catch(String),
+  };
 }
 
 const exec = await discover('exec=echo 10.4.0.1 10.4.0.2:8301');
@@ -260,11 +353,12 @@ console.log(
     aws: await aws(),
     redirect: await awsRedirect(),
     endpoints: await awsEndpoints(),
-    region: await awsRegion(),
+    region: [await awsRegion('token'), await awsRegion(undefined)],
     ecs: await ecs(),
     gce: await gce(),
     azure: await azure(),
     k8s: await k8s(),
+    behindProxy: await behindProxy(),
   }),
 );
 process.exit(0);

@@ -11,6 +11,17 @@ describe('what Consul starts with', () => {
     expect(config.warnings).toEqual([expect.stringContaining('ports.https = 8501 has no certificate')]);
   });
 
+  test('ca_path beside ca_file is ignored with a warning, also if they are in different blocks', async () => {
+    const config = await loadJson({
+      enable_agent_tls_for_checks: true,
+      tls: { defaults: { ca_path: '/cas' }, https: { ca_file: '/ca.pem' } },
+    });
+    expect([config.httpsTls.caPath, config.checks.agentTls?.caPath]).toEqual([undefined, '/cas']);
+    expect(config.warnings).toEqual([
+      expect.stringContaining('ca_path "/cas" is ignored where ca_file "/ca.pem" applies'),
+    ]);
+  });
+
   test('whole numbers may have a fraction, which is cut off', async () => {
     const config = await load({ paths: [await file('data_dir = "/x"\nports { http = 8500.5 }', 'hcl')] });
     expect(config.ports.http).toBe(8500);

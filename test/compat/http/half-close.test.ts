@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
-import { readTls } from '../../../compat/http/tls.ts';
+import { readTls } from '../../../compat/connections/listener-tls.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import { failure } from '../../../compat/wire/http.ts';

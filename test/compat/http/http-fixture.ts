@@ -1,7 +1,7 @@
 import { request as httpRequest, type IncomingHttpHeaders, Agent } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { TlsOptions } from '../../../compat/http/tls.ts';
+import type { TlsOptions } from '../../../compat/connections/listener-tls.ts';
 import { tmpdir } from 'node:os';
 import { BodyStore } from '../../../compat/http/body-store.ts';
 import { Dispatcher } from '../../../compat/http/dispatcher.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
-import { readTls } from '../../../compat/http/tls.ts';
+import { readTls } from '../../../compat/connections/listener-tls.ts';
 import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { TestAuthority } from '../../support/certificates.ts';

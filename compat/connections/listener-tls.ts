@@ -1,5 +1,5 @@
 import type { TlsConfig } from '../config/agent-config.ts';
-import { readTlsFiles, type TlsFiles } from '../config/tls-files.ts';
+import { readTlsFiles, type TlsFiles } from './tls-files.ts';
 
 /** Options of an HTTPS listener, for Node's `https.createServer`. */
 export interface TlsOptions extends TlsFiles {
@@ -9,7 +9,7 @@ export interface TlsOptions extends TlsFiles {
   readonly handshakeTimeout: number;
 }
 
-/** Reads the certificates for HTTPS. */
+/** Reads the certificates of a listener. With `verifyIncoming`, a client needs a certificate of the authorities, with any name. */
 export function readTls(config: TlsConfig, handshakeMsMax: number): TlsOptions {
   return {
     ...readTlsFiles(config, 'HTTPS'),

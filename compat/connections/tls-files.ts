@@ -1,34 +1,29 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureVersion } from 'node:tls';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import type { AgentTlsConfig } from './agent-config.ts';
+import type { AgentTlsConfig } from '../config/agent-config.ts';
+import { asTrustAnchors } from './authorities.ts';
+import { filesIn } from './authority-files.ts';
 
 /** Certificates as they were read, as options for Node's TLS. */
 export interface TlsFiles {
   readonly cert?: Buffer;
   readonly key?: Buffer;
   /** Unset: the authorities of the machine. */
-  readonly ca?: Buffer[];
+  readonly ca?: string[];
   readonly minVersion: SecureVersion;
 }
 
 /** Reads the files and checks that they fit together. `purpose` names them in the error. @throws StartupError */
 export function readTlsFiles(config: AgentTlsConfig, purpose: string): TlsFiles {
   const { certFile, keyFile, caFile, caPath, minVersion } = config;
-  const ca = [
-    ...(isSet(caFile) ? [readPem('ca_file', caFile)] : []),
-    ...(isSet(caPath) ? readPems('ca_path', caPath) : []),
-  ];
-  // Without `ca`, every authority of the machine would be trusted.
-  if (isSet(caPath) && ca.length === 0)
-    throw new StartupError(`ca_path ${JSON.stringify(caPath)} has no certificate`);
+  const ca = readAuthorities(caFile, caPath);
   const files: TlsFiles = {
     ...(isSet(certFile) && isSet(keyFile)
       ? { cert: readPem('cert_file', certFile), key: readPem('key_file', keyFile) }
       : {}),
-    ...(ca.length === 0 ? {} : { ca }),
+    ...(ca && { ca }),
     minVersion,
   };
   try {
@@ -61,15 +56,13 @@ function readPem(key: string, path: string): Buffer {
   return explained(key, path, () => readFileSync(path));
 }
 
-function readPems(key: string, directory: string): readonly Buffer[] {
-  return explained(key, directory, () => filesIn(directory).map((file) => readFileSync(file)));
-}
-
-/** The files of a `ca_path`. Links are followed: a volume of Kubernetes has one to a directory. */
-export function filesIn(directory: string): readonly string[] {
-  return readdirSync(directory)
-    .map((name) => join(directory, name))
-    .filter((path) => !statSync(path).isDirectory());
+/** As in Consul, `ca_path` counts only without `ca_file`. */
+function readAuthorities(caFile: string | undefined, caPath: string | undefined): string[] | undefined {
+  if (isSet(caFile)) return [asTrustAnchors(readPem('ca_file', caFile).toString())];
+  if (!isSet(caPath)) return undefined;
+  const texts = explained('ca_path', caPath, () => filesIn(caPath).map((file) => readFileSync(file, 'utf8')));
+  if (texts.length === 0) throw new StartupError(`ca_path ${JSON.stringify(caPath)} has no certificate`);
+  return texts.map(asTrustAnchors);
 }
 
 function explained<T>(key: string, path: string, read: () => T): T {

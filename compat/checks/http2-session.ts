@@ -1,0 +1,21 @@
+import type { ClientHttp2Session } from 'node:http2';
+import { authorityOf } from '../connections/choose-proxy.ts';
+import type { ClientTlsSettings } from '../connections/client-tls.ts';
+import { dial } from '../connections/dial.ts';
+import { splitHostPort } from './go-errors.ts';
+
+/** Opens HTTP/2 to `host:port` for one run of a check. `signal` ends the connection, and the caller destroys the session. */
+export async function openSession(
+  kind: 'grpcCheck' | 'h2pingCheck',
+  address: string,
+  tls: ClientTlsSettings | undefined,
+  signal: AbortSignal,
+): Promise<ClientHttp2Session> {
+  const place = splitHostPort(address);
+  if ('problem' in place) throw new Error(`dial tcp: ${place.problem}`);
+  const { connect } = await import('node:http2');
+  const origin = new URL(`${tls ? 'https' : 'http'}://${authorityOf(place).replace(/%.*\]/, ']')}`);
+  const socket = await dial(kind, { ...place, tls, protocols: ['h2'] }, signal);
+  // Its streams and pings report the error.
+  return connect(origin, { createConnection: () => socket }).on('error', () => undefined);
+}
