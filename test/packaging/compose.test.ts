@@ -94,6 +94,14 @@ describe('docker-compose.yml', () => {
 });
 
 describe('the Dockerfile', () => {
+  test('has the major version of Node that the tests run and the packages ship', () => {
+    const { devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
+      devDependencies: { node: string };
+    };
+    const bases = readFileSync(join(root, 'Dockerfile'), 'utf8').match(/(?<=^FROM )\S+/gm);
+    expect(new Set(bases)).toEqual(new Set([`node:${parseInt(devDependencies.node, 10)}-slim`]));
+  });
+
   test('copies what is there and what .dockerignore lets through', () => {
     const ignored = readFileSync(join(root, '.dockerignore'), 'utf8').split('\n').filter(Boolean);
     const copied = [buildStage, imageStage].flatMap((stage) => [...copiesFromContext(stage).values()]);
