@@ -1,7 +1,6 @@
 import type { Zones } from '../src/state/zones/zones.ts';
 import { serveSettings } from './fleet/fleet-settings.ts';
 import type { SessionStrategy } from './locks/session-pairs.ts';
-import { UsageCounts } from './report/usage/usage-counts.ts';
 import { isFinished } from './ports/is-over.ts';
 import { writesToConsul, type MigrationPart, type PartContext } from './ports/parts.ts';
 import { DualWriter } from './dual-write/dual-writer.ts';
@@ -27,8 +26,6 @@ export interface ClientRequestsParts {
 export class ClientRequests implements MigrationPart {
   readonly interceptor: PhaseInterceptor;
   readonly intents: IntentLog;
-  /** Who uses which keys through this gateway. */
-  readonly usage = new UsageCounts();
   /** Undefined: this gateway has no `migration.source`, or is a trial. */
   readonly dual: DualWriter | undefined;
   readonly #context: PartContext;
@@ -45,7 +42,6 @@ export class ClientRequests implements MigrationPart {
       sessions,
       events,
       dual: this.dual,
-      usage: this.usage,
     });
   }
 

@@ -237,6 +237,7 @@ export function openMigrator(
     reverse,
     rehearsals,
     zones,
+    routeContext: host.routeContext,
     reader: consul?.reader,
     version: host.version,
   });

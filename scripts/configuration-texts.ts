@@ -80,7 +80,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '`0`',
   ],
   'grapevine.region': [
-    'Where the gateway runs. A change crosses from one region to another only once.',
+    'Where the gateway runs. A change crosses from one region to another only once. At a light agent: the region that it uses, in place of the nearest one.',
     'the datacenter',
   ],
   'grapevine.allow_plaintext_gossip': [

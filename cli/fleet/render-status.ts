@@ -3,6 +3,7 @@ import { duration } from '../../compat/text/format.ts';
 import { ago, columns, count, roundTrip } from '../../compat/text/table.ts';
 import { groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
 import { causeText, ownerName } from './zone.ts';
+import { cutSections, missedText } from '../../compat/incident/clients/cut-text.ts';
 import { copiesTable } from './render-copies.ts';
 import {
   policyWarnings,
@@ -42,12 +43,27 @@ export function renderStatus(
     origins(status.Origins),
     copiesTable(status.Copies ?? []),
     queues(status),
+    cuts(status),
     notes.map((text) => `Note: ${text}.`).join('\n'),
     problems.length === 0
       ? 'Nothing needs attention.'
       : `Needs attention:\n${problems.map((line) => `  ! ${line}`).join('\n')}`,
   ];
   return { text: parts.filter((part) => part !== '').join('\n\n'), attention: problems.length > 0 };
+}
+
+function cuts({ Cuts, Zones }: StatusView): string {
+  if (Cuts === undefined || Cuts.Regions.length === 0) return '';
+  const sections = cutSections(Cuts).flatMap(({ title, lines }) => [
+    title,
+    ...lines.map((line) => `  ${line}`),
+  ]);
+  const isLent = Zones.some(({ Cause }) => Cause === 'lent');
+  return [
+    ...(isLent ? ['Consul still owns keys, so every region needs Consul. After the migration:'] : []),
+    ...sections,
+    ...missedText(Cuts),
+  ].join('\n');
 }
 
 function regionalNote({ Regional, Members, Gateway }: StatusView): readonly string[] {

@@ -26,7 +26,8 @@ export function registerStatus(program: Command): void {
       .description(
         'Shows this gateway, the members by region, the zones with their owners, how far behind each writer this\n' +
           'gateway is, and what needs attention: zones without a reachable owner, gaps, conflicts, quarantined records,\n' +
-          'state that differed between gateways. Ask another gateway (-http-addr) for its own view.',
+          'state that differed between gateways. With several regions it says what a cut would cost each of them.\n' +
+          'Ask another gateway (-http-addr) for its own view.',
       )
       .addOption(boolFlag('watch', 'Show it again and again, until interrupted.'))
       .addOption(textFlag('interval', 'duration', 'How often with -watch. Default: 2s.'))
@@ -53,7 +54,7 @@ const attentionExitCode = 3;
 async function once(flags: StatusFlags): Promise<number> {
   let attention = false;
   const code = await withGateway(flags, 'Error reading the status', async (api) => {
-    if (flags.json === true) return api.ownText('/v1/grapevine/status');
+    if (flags.json === true) return api.ownText('/v1/grapevine/status?cuts');
     const shown = await read(api, flags.ownRegion);
     ({ attention } = shown);
     return shown.text;
@@ -62,7 +63,7 @@ async function once(flags: StatusFlags): Promise<number> {
 }
 
 async function read(api: Api, ownRegion = false): Promise<ReturnType<typeof renderStatus>> {
-  const value = await api.own<StatusView>('GET', '/v1/grapevine/status');
+  const value = await api.own<StatusView>('GET', '/v1/grapevine/status?cuts');
   // A gateway that migrates nothing need not load what does.
   const migrates = value.Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back');
   const troubles = migrates

@@ -6,7 +6,7 @@ import { count, duration } from '../../compat/text/format.ts';
 import { columns, printable } from '../../compat/text/table.ts';
 import { jsonFlag, withGateway, type JsonFlag } from '../fleet/fleet-client.ts';
 
-/** A light agent needs one heartbeat to learn that it should count, and another to report. */
+/** Gateways of release 0.7 begin to count only when they are asked. */
 const secondsMin = 5;
 
 export function registerTop(program: Command): void {
@@ -16,8 +16,7 @@ export function registerTop(program: Command): void {
       .summary('Show the busiest and the most refused clients')
       .description(
         'Shows the tokens, hosts and prefixes with the most requests, and with the most refused ones, over all gateways of the ' +
-          'datacenter. Gateways count for 10 minutes after somebody has asked. So the first call waits 5 seconds, and later ' +
-          'ones show the last 2 minutes. It needs operator:read.',
+          'datacenter, for the last one to two minutes. It needs operator:read.',
       )
       .addOption(jsonFlag()),
   ).action(async (flags: ClientFlags & JsonFlag) => {
@@ -47,7 +46,7 @@ function topText({ Seconds, Gateways, Busiest, MostRefused, Notes }: TopBody): s
   return [
     `Requests of the last ${duration(1000 * Seconds)} at ${Gateways.join(', ')}`,
     busiest.length === 0
-      ? 'No request has ended.'
+      ? 'No request was made.'
       : columns([['Busiest', 'Requests', 'Per second', 'Mostly'], ...busiest]),
     refused.length === 0
       ? 'No request was refused.'

@@ -28,6 +28,7 @@ export interface DnsServerOptions {
   readonly copyOf?: NonNullable<QueryHandlerOptions['copyOf']>;
   readonly gatewayKnows?: NonNullable<QueryHandlerOptions['gatewayKnows']>;
   readonly responses?: NonNullable<QueryHandlerOptions['responses']>;
+  readonly counts?: NonNullable<QueryHandlerOptions['counts']>;
   readonly onAnswered?: NonNullable<QueryHandlerOptions['onAnswered']>;
   /** Called when a question caused a defect. It was answered with SERVFAIL. */
   readonly onDefect: (error: unknown) => void;

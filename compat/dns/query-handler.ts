@@ -1,3 +1,5 @@
+import type { ClientCounts } from '../incident/clients/client-counts.ts';
+import { countResponses } from '../incident/clients/count-request.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { isUnrestricted, type Caller } from '../acl/access-control.ts';
@@ -43,6 +45,7 @@ export interface QueryHandlerOptions {
   readonly counters: DnsCounters;
   /** Learns how long each answer took. */
   readonly onAnswered?: (question: Query['question'], ms: number) => void;
+  readonly counts?: ClientCounts;
   /** As `Interceptor.responses`. */
   readonly responses?: () => ResponseSink | undefined;
   readonly onDefect: (error: unknown) => void;
@@ -142,28 +145,39 @@ export class QueryHandler {
       return received.kind === 'rejected' ? received.reply : undefined;
     }
     const { query } = received;
-    const { onAnswered, monoMs } = this.#options;
-    if (onAnswered === undefined && sink === undefined)
-      return this.#answerSafely(query, transport, remoteAddress);
-    const startMs = monoMs();
+    const { onAnswered, monoMs, counts } = this.#options;
+    const isTimed = onAnswered !== undefined || sink !== undefined;
+    const startMs = isTimed ? monoMs() : 0;
     const answered = this.#answerSafely(query, transport, remoteAddress);
     const tell = (reply: Buffer): void => {
-      const ms = monoMs() - startMs;
+      const ms = isTimed ? monoMs() - startMs : 0;
       onAnswered?.(query.question, ms);
-      if (sink !== undefined)
+      const outcome = outcomeOfPacket(reply);
+      // Only NXDOMAIN may turn out to be a refusal.
+      if (sink !== undefined || (counts !== undefined && outcome === 'NXDOMAIN'))
         this.#count(sink, query, reply, ms, remoteAddress).catch(this.#options.onDefect);
+      else if (counts !== undefined)
+        countResponses(counts, { kind: 'dns', outcome, count: 1 }, remoteAddress);
     };
     if (answered instanceof Promise) void answered.then(tell);
     else tell(answered);
     return answered;
   }
 
-  async #count(sink: ResponseSink, query: Query, reply: Buffer, ms: number, host: string): Promise<void> {
+  async #count(
+    sink: ResponseSink | undefined,
+    query: Query,
+    reply: Buffer,
+    ms: number,
+    host: string,
+  ): Promise<void> {
     const sent = outcomeOfPacket(reply);
     const caller = await this.#options.caller();
     const outcome = sent === 'NXDOMAIN' && this.#isHidden(query, caller) ? 'hidden' : sent;
     const { domain, altDomain } = this.#config;
-    sink.add(
+    const { counts } = this.#options;
+    if (counts !== undefined) countResponses(counts, { kind: 'dns', outcome, count: 1 }, host);
+    sink?.add(
       { kind: 'dns', outcome, by: 'gateway', fromMs: timeClassOf(ms), count: 1 },
       { ...askerOfQuestion(query.question.name, host, altDomain ? [domain, altDomain] : [domain]), caller },
     );

@@ -44,13 +44,10 @@ type Draft = { -readonly [Name in keyof Asker]: Asker[Name] };
 
 /** Counts the response to a request once it is sent, or its client has left. */
 export function countResponse(sink: ResponseSink | undefined, { req, res }: Exchange): void {
-  if (sink === undefined || 'x-grapevine-ui' in req.headers) return;
+  const kind = sink && kindOf(req);
+  if (sink === undefined || kind === undefined) return;
   const { url = '', method } = req;
-  const segment = clientPath.exec(url)?.[1];
-  if (segment === undefined) return;
-  const [read, write = read] = kinds.get(segment) ?? ['other'];
   const [sinceMs, waits] = [performance.now(), waiting.test(url)];
-  const kind = method === 'GET' ? read : write;
   // A closed socket no longer knows its address.
   const asker: Draft = { host: hostOf(req), method, url, token: undefined, caller: undefined };
   noteRequest(asker, kind, url);
@@ -77,7 +74,17 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
   });
 }
 
-function hostOf({ headers, socket }: Exchange['req']): string {
+/** Undefined: it is no request of Consul's clients. */
+export function kindOf({ url = '', method, headers }: Exchange['req']): RequestKind | undefined {
+  if (headers['x-grapevine-ui'] !== undefined) return undefined;
+  if (url.startsWith(keysPath)) return method === 'GET' ? 'kv-read' : 'kv-write';
+  const segment = clientPath.exec(url)?.[1];
+  if (segment === undefined) return undefined;
+  const [read, write = read] = kinds.get(segment) ?? ['other'];
+  return method === 'GET' ? read : write;
+}
+
+export function hostOf({ headers, socket }: Exchange['req']): string {
   return clientHost(headers[nodeHeader], headers['x-forwarded-for'], socket.remoteAddress ?? '');
 }
 

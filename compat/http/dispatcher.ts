@@ -38,6 +38,8 @@ import { ResultSender, type AfterWait } from './result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { Exchange, HttpRequest, HttpResponse } from './exchange.ts';
+import { countArrival, countEarlyRefusal } from './count-client.ts';
+import { countTxn } from '../incident/clients/count-request.ts';
 import { countResponse } from './count-response.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 
@@ -160,21 +162,20 @@ export class Dispatcher {
     const method = req.method ?? '';
     this.#options.onRequest?.(route, method);
     if (blockEndpoints.some((prefix) => path.startsWith(prefix))) {
-      return this.#sender.reply(exchange, failure(403, 'Endpoint is blocked by agent configuration'));
+      return this.#refuse(exchange, failure(403, 'Endpoint is blocked by agent configuration'));
     }
     const handler = methods.includes(method) ? route.methods[method as Method] : undefined;
     const isJudgedElsewhere = route === unknownRoute && this.#options.interceptor?.judgesRequests === true;
     if (handler === undefined && !isJudgedElsewhere)
-      return this.#sender.reply(exchange, methodReply(route, method));
+      return this.#refuse(exchange, methodReply(route, method));
     const query = Query.parse(rawQuery);
-    if (query === undefined)
-      return this.#sender.reply(exchange, { ...failure(500, ''), contentType: textType });
+    if (query === undefined) return this.#refuse(exchange, { ...failure(500, ''), contentType: textType });
     if (method !== 'GET' && !this.#options.mayWrite(req.socket.remoteAddress ?? '')) {
-      return this.#sender.reply(exchange, failure(403, 'Access is restricted'));
+      return this.#refuse(exchange, failure(403, 'Access is restricted'));
     }
     if (method !== 'GET' && route.sameOriginOnly === true) {
       const problem = browserOriginProblem(req.headers, this.#options.pageHosts ?? []);
-      if (problem !== undefined) return this.#sender.reply(exchange, failure(403, problem));
+      if (problem !== undefined) return this.#refuse(exchange, failure(403, problem));
     }
     const answer = (body: Uint8Array, stream?: HttpRequest): void => {
       const token = tokenOf(req, query) || this.#options.access.defaultToken;
@@ -194,6 +195,8 @@ export class Dispatcher {
           identify,
         );
         exchange.res.asked = request;
+        if (context.clientCounts !== undefined)
+          countArrival(context.clientCounts, exchange, request, !isOtherDatacenter(request, context));
         this.#answer(exchange, route, withDatacenterOfBody(request, route, context));
       });
     };
@@ -204,14 +207,19 @@ export class Dispatcher {
     readBody(req, bytesMax, (outcome) => {
       if (outcome.kind === 'body') {
         const refusal = this.#parsing.refusalOf(outcome.body, route, exchange.res);
-        return refusal === undefined ? answer(outcome.body) : this.#sender.reply(exchange, refusal);
+        return refusal === undefined ? answer(outcome.body) : this.#refuse(exchange, refusal);
       }
-      if (outcome.kind === 'busy')
-        return this.#sender.reply(exchange, tooManyBodies, ['Connection', 'close']);
+      if (outcome.kind === 'busy') return this.#refuse(exchange, tooManyBodies, ['Connection', 'close']);
       if (outcome.kind === 'aborted') return undefined;
       const refusal = bodyTooLarge(outcome.bytes, bytesMax, route.bodySetting);
-      return this.#sender.reply(exchange, refusal, ['Connection', 'close']);
+      return this.#refuse(exchange, refusal, ['Connection', 'close']);
     });
+  }
+
+  /** Refuses a request before its token is known. */
+  #refuse(exchange: Exchange, reply: Reply, headers?: FlatHeaders): void {
+    countEarlyRefusal(this.#options.context.clientCounts, exchange, reply.status);
+    this.#sender.reply(exchange, reply, headers);
   }
 
   /** Who has a token: at once for one that was seen lately. */
@@ -303,7 +311,16 @@ export class Dispatcher {
     options: ReadOptions | undefined,
     fresh?: Fresh,
   ): void {
-    const result = serveLocally({ request, route, context: this.#options.context }, fresh);
+    const { context, interceptor } = this.#options;
+    const result = serveLocally({ request, route, context }, fresh);
+    // A migration decodes a transaction before this, and counts it then.
+    if (
+      result.kind === 'write' &&
+      result.command.kind === 'txn' &&
+      (interceptor?.isIdle ?? true) &&
+      context.clientCounts
+    )
+      countTxn(context.clientCounts, request, result.command.ops);
     if (result.kind === 'read' && options !== undefined && options.index > 0) {
       return this.#sendBlocking(
         exchange,

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import type { ClientRow } from '../incident/clients/client-counts.ts';
 import type { ApiRequest } from '../wire/http.ts';
 
 // What the dispatcher uses of a request and its response. Node's classes have it, and so have those of plain connections,
@@ -30,6 +31,8 @@ export interface HttpResponse {
   isForwarded?: boolean;
   /** The request that this responds to, once its token is resolved. */
   asked?: Pick<ApiRequest, 'token' | 'caller' | 'body'> | undefined;
+  /** Where a refusal is counted. */
+  counted?: ClientRow | undefined;
   /** Is shown the headers, and a body that is sent in one piece, which may be compressed. */
   onReply?: ((headers: readonly string[], body: string | Uint8Array | undefined) => void) | undefined;
   readonly headersSent: boolean;

@@ -27,6 +27,7 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
   statusCode = 200;
   isForwarded = false;
   asked: HttpResponse['asked'];
+  counted: HttpResponse['counted'];
   onReply: HttpResponse['onReply'];
   headersSent = false;
   writableFinished = false;

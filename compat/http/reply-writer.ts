@@ -1,3 +1,4 @@
+import { countReply } from './count-client.ts';
 import { ServerResponse } from 'node:http';
 import { pipeline, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -34,6 +35,7 @@ export function pushHeaders(into: FlatHeaders, headers: Readonly<Record<string, 
 export function writeReply(req: HttpRequest, res: HttpResponse, reply: Reply, headers: FlatHeaders): void {
   if (reply.contentType !== undefined) headers.push('Content-Type', reply.contentType);
   pushHeaders(headers, reply.headers);
+  countReply(res, reply.status, reply.body);
   res.onReply?.(headers, reply.stored === undefined ? reply.body : undefined);
   if (reply.stored !== undefined) {
     sendStored(req, res, reply.status, headers, reply.stored);
@@ -53,6 +55,7 @@ export function writeShared(
   const { answer, stored } = shared;
   if (answer.contentType !== undefined) headers.push('Content-Type', answer.contentType);
   pushHeaders(headers, answer.headers);
+  countReply(res, answer.status, answer.body);
   res.onReply?.(headers, stored === undefined ? answer.body : undefined);
   if (stored !== undefined) {
     sendStored(req, res, answer.status, headers, stored);
@@ -128,6 +131,7 @@ function sendStored(
 /** Sends an answer of the source Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
+  countReply(res, passed.status, body);
   res.onReply?.(passed.headers, body instanceof Uint8Array ? body : undefined);
   // Blocking queries that share one at the source get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));

@@ -6,6 +6,7 @@ import { isLive } from '../fleet/member-status.ts';
 
 const callForm = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('top') }),
+  z.object({ kind: z.literal('dependencies') }),
   z.object({ kind: z.literal('purge'), prefix: z.string() }),
 ]);
 
@@ -20,7 +21,11 @@ export interface Replies<T> {
   readonly left: readonly string[];
 }
 
-const waitMs: Readonly<Record<IncidentCall['kind'], number>> = { top: 3000, purge: 10_000 };
+const waitMs: Readonly<Record<IncidentCall['kind'], number>> = {
+  top: 3000,
+  dependencies: 1500,
+  purge: 10_000,
+};
 
 /** Makes a call at every gateway of this datacenter that has not left, this one included. */
 export class AllGateways {

@@ -1,5 +1,6 @@
 import type { Replies } from './all-gateways.ts';
 import type { CheckHistory } from './check-history.ts';
+import type { Dependencies } from './clients/cut-costs.ts';
 import type { KeyRecorder } from './key-recorder.ts';
 import type { RecentCounts } from './top.ts';
 
@@ -10,8 +11,10 @@ export interface IncidentPort {
   readonly checks: CheckHistory;
   /** Removes the history below a prefix at all gateways. */
   purge(prefix: string): Promise<Replies<unknown>>;
-  /** Asks all gateways for their counts. Those that do not count yet begin now. */
+  /** Asks all gateways for their counts. */
   recentCounts(): Promise<Replies<RecentCounts>>;
+  /** Asks all gateways what their clients need of other regions. */
+  dependencies(): Promise<Replies<Dependencies>>;
   /** Reads a token's description with the permissions of `secret`. Undefined: it is not found in time. */
   describeToken(accessorId: string, secret: string): Promise<string | undefined>;
 }

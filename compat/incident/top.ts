@@ -1,7 +1,9 @@
 import * as z from 'zod/mini';
 import type { Caller } from '../acl/access-control.ts';
 import { plural } from '../text/format.ts';
-import { isNodeName } from './client-host.ts';
+import { kindName } from '../wire/response-counts.ts';
+import { hostName, isNodeName } from './client-host.ts';
+import { addRecent, others, total, type ClientCounts } from './clients/client-counts.ts';
 import type { Replies } from './all-gateways.ts';
 import { topTypes, type TopBody, type TopRow } from './bodies.ts';
 
@@ -13,6 +15,8 @@ export const recentCountsForm = z.object({
   rows: z.array(z.object({ type: z.enum(topTypes), name: z.string(), requests: counts, refused: counts })),
   /** Subjects with few requests are left out. */
   isCut: z.boolean(),
+  /** This look has made light agents begin to count the requests that they answer themselves. */
+  lacksAgents: z.optional(z.boolean()),
 });
 
 /** The requests that one gateway has counted in the last minutes. */
@@ -20,6 +24,50 @@ export type RecentCounts = z.infer<typeof recentCountsForm>;
 type Counted = RecentCounts['rows'][number];
 
 const rowsPerType = 10;
+/** A gateway reports so many of the busiest subjects of each type, and as many of the most refused. */
+const reportedPerType = 100;
+
+/** One gateway's counts by token, by host, and by the first segment of keys. */
+export function recentCountsOf(clients: ClientCounts): RecentCounts {
+  const { seconds, rows } = clients.recent();
+  const sums = new Map<string, Counted>();
+  let isMerged = false;
+  for (const [{ token, host, prefix }, recent] of rows) {
+    const names = {
+      token: token || undefined,
+      host: hostName(host),
+      prefix: prefix === undefined ? undefined : prefix.slice(0, prefix.indexOf('/') + 1) || '(none)',
+    };
+    isMerged ||= token === others;
+    for (const type of topTypes) {
+      const name = names[type];
+      if (name === undefined || (name === others && type !== 'prefix')) continue;
+      const sum = sums.get(`${type} ${name}`) ?? { type, name, requests: {}, refused: {} };
+      sums.set(`${type} ${name}`, sum);
+      addRecent(sum, recent);
+    }
+  }
+  const first = (type: Counted['type'], field: 'requests' | 'refused'): readonly Counted[] =>
+    [...sums.values()]
+      .filter((row) => row.type === type && total(row.requests) > 0)
+      .map((row) => ({ row, sum: total(row[field]) }))
+      .toSorted((a, b) => b.sum - a.sum)
+      .slice(0, reportedPerType)
+      .map(({ row }) => row);
+  const reported = topTypes.flatMap((type) => [
+    ...new Set([...first(type, 'requests'), ...first(type, 'refused')]),
+  ]);
+  return {
+    seconds,
+    rows: reported.map((row) => ({
+      ...row,
+      requests: Object.fromEntries(
+        Object.entries(row.requests).map(([kind, count]) => [kindName(kind), count]),
+      ),
+    })),
+    isCut: isMerged || topTypes.some((type) => first(type, 'requests').length === reportedPerType),
+  };
+}
 
 /** Adds up the counts of all gateways. Names that the caller may not read share one row. */
 export function sumRecentCounts({ replies, missed }: Replies<RecentCounts>, caller: Caller): TopBody {
@@ -31,9 +79,7 @@ export function sumRecentCounts({ replies, missed }: Replies<RecentCounts>, call
       sums.set(`${type} ${name}`, sum);
       // A gateway that has restarted has counted for a shorter time.
       sum.perSecond += total(row.requests) / Math.max(1, seconds);
-      for (const field of ['requests', 'refused'] as const)
-        for (const [key, count] of Object.entries(row[field]))
-          sum[field][key] = (sum[field][key] ?? 0) + count;
+      addRecent(sum, row);
     }
   }
   const rows = [...sums.values()].map(({ type, name, requests, refused, perSecond }): TopRow => ({
@@ -60,6 +106,11 @@ export function sumRecentCounts({ replies, missed }: Replies<RecentCounts>, call
     MostRefused: first('Refused'),
     Notes: [
       ...missed.map((gateway) => `The clients of ${gateway} are missing.`),
+      ...([...replies.values()].some(({ lacksAgents }) => lacksAgents)
+        ? [
+            'Requests that light agents answer themselves, such as DNS queries, are counted from now on, for 10 minutes.',
+          ]
+        : []),
       ...(cut > 0
         ? [
             `Small counts may be too low: ${plural(cut, 'gateway has', 'gateways have')} reported only the busiest clients.`,
@@ -75,10 +126,6 @@ function mayName({ rights }: Caller, { type, name }: Counted): boolean {
   if (type === 'prefix')
     return name.endsWith('/') ? rights.allows('key', name, 'read') : rights.allowsEvery('key', 'read');
   return type === 'token' || !isNodeName(name) || rights.allows('node', name, 'read');
-}
-
-function total(all: Counted['requests']): number {
-  return Object.values(all).reduce((sum, count) => sum + count, 0);
 }
 
 function mostFrequent(all: Counted['requests']): string {

@@ -14,6 +14,7 @@ import type { SessionRenewals, SessionSearch } from './session/renewals.ts';
 import type { SharingPort } from './grapevine/sharing-port.ts';
 import type { FreshnessCheck } from '../wire/freshness.ts';
 import type { SpaceStatus } from '../fleet/space-status.ts';
+import type { ClientCounts } from '../incident/clients/client-counts.ts';
 import type { IncidentPort } from '../incident/incident-port.ts';
 
 /** Names and addresses of this gateway, as answers show them. */
@@ -88,6 +89,7 @@ export interface RouteContext {
   readonly migration?: MigrationPort;
   readonly sharing?: SharingPort;
   readonly incidents?: IncidentPort;
+  readonly clientCounts?: ClientCounts;
   /** Set for a request of a light agent: its `translate_wan_addrs`, which counts in place of the gateway's. */
   readonly translateWanAddrs?: boolean;
   /** Set for a request of a light agent: its `discovery_max_stale`. Above 0 it counts in place of the gateway's. */

@@ -17,6 +17,26 @@ export const requestKinds = [
 ] as const;
 export type RequestKind = (typeof requestKinds)[number];
 
+const kindNames: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'kv-read': 'reads of keys',
+    'kv-write': 'writes of keys',
+    txn: 'transactions',
+    'catalog-read': 'reads of the catalog',
+    'catalog-write': 'writes to the catalog',
+    session: 'session requests',
+    query: 'prepared queries',
+    agent: 'agent requests',
+    acl: 'ACL requests',
+    dns: 'DNS queries',
+    other: 'other requests',
+  } satisfies Record<RequestKind, string>),
+);
+
+export function kindName(kind: string): string {
+  return kindNames.get(kind) ?? kind;
+}
+
 const namedStatuses = [400, 401, 403, 404, 405, 409, 413, 429, 500, 501, 502, 503, 504];
 const statusOutcomes = new Map(namedStatuses.map((status) => [status, String(status)]));
 
@@ -36,6 +56,10 @@ export const outcomes: readonly string[] = [
 export function outcomeOf(status: number): string {
   return status < 400 ? 'ok' : (statusOutcomes.get(status) ?? (status < 500 ? '4xx' : '5xx'));
 }
+
+/** Some clients get these every day. 401 only says that ACLs are off, and 409 that a transaction lost. */
+export const isRefusal = ({ outcome }: { readonly outcome: string }): boolean =>
+  /^(40[035]|4xx|REFUSED|hidden)$/.test(outcome);
 
 /** The lower bounds of the classes of response times. */
 export const timeClassesMs: readonly number[] = [0, 25, 50, 100, 200, 400, 800, 1600, 3200, 6400, 12_800];

@@ -25,6 +25,7 @@ export interface DnsParts {
   readonly remote: (datacenter: string) => AskRemote | undefined;
   readonly distanceOf: RegionDistance;
   readonly responses: NonNullable<DnsServerOptions['responses']>;
+  readonly counts: NonNullable<DnsServerOptions['counts']>;
   readonly sharing: Sharing;
   readonly access: AccessControl;
   readonly preparedQueries: PreparedQueries;
@@ -66,6 +67,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
         consistency: config.dns.allowStale ? 'stale' : 'default',
       }),
     responses: parts.responses,
+    counts: parts.counts,
     random: Math.random,
     wallMs: Date.now,
     monoMs: () => performance.now(),

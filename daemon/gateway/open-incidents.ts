@@ -9,9 +9,12 @@ import { AllGateways } from '../../compat/incident/all-gateways.ts';
 import { behindMs, CheckHistory } from '../../compat/incident/check-history.ts';
 import type { IncidentPort } from '../../compat/incident/incident-port.ts';
 import { KeyRecorder } from '../../compat/incident/key-recorder.ts';
-import { recentCountsForm, type RecentCounts } from '../../compat/incident/top.ts';
+import { recentCountsForm, recentCountsOf, type RecentCounts } from '../../compat/incident/top.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
-import type { RecentRequests } from '../../migration/report/subjects/recent-requests.ts';
+import { ClientCounts } from '../../compat/incident/clients/client-counts.ts';
+import { countResponses } from '../../compat/incident/clients/count-request.ts';
+import { ownDependencies, dependenciesForm } from '../../compat/incident/clients/cut-costs.ts';
+import type { LightAgentsPort } from '../../compat/light/light-agents-port.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import type { State } from './open-state.ts';
 import { Task } from '../../src/kernel/task.ts';
@@ -22,25 +25,28 @@ export interface IncidentParts extends Pick<State, 'journal' | 'space'> {
   readonly log: Log;
   /** This gateway's own HTTP API. */
   readonly serve: Serve;
+  readonly lightAgents: () => LightAgentsPort;
 }
 
 export interface Incidents {
   readonly port: IncidentPort;
-  /** Where responses are counted for `grapevine top`. Undefined while nobody looks. */
-  readonly responses: () => ResponseSink | undefined;
+  readonly counts: ClientCounts;
+  /** Where the responses of light agents are counted for `grapevine top`. Undefined while nobody looks. */
+  readonly agentResponses: () => ResponseSink | undefined;
   /** Answers a call of another gateway. */
   readonly answer: AllGateways['answer'];
   start(): void;
   stop(): Promise<unknown>;
 }
 
-/** Counting costs the cheapest reads about a tenth of their time, so it ends this long after the last look. */
+/** Counting costs a light agent's cheapest reads about a tenth of their time, so it ends this long after the last look. */
 const countsForMs = 10 * 60_000;
 const contactEveryMs = 1000;
 const describeMsMax = 2000;
 
 /** The history of keys and of checks, and the counts of recent requests. */
-export function openIncidents({ config, fleet, journal, space, log, serve }: IncidentParts): Incidents {
+export function openIncidents(parts: IncidentParts): Incidents {
+  const { config, fleet, journal, space, log, serve } = parts;
   const { clock } = fleet.port;
   const file =
     config.stateInMemory || config.dataDir === undefined ? ':memory:' : join(config.dataDir, 'history.db');
@@ -78,26 +84,39 @@ export function openIncidents({ config, fleet, journal, space, log, serve }: Inc
     return {};
   };
 
-  let recent: RecentRequests | undefined;
-  let endOfCounting: NodeJS.Timeout | undefined;
-  const look = async (): Promise<RecentCounts> => {
-    const counting = await import('../../migration/report/subjects/recent-requests.ts');
-    recent ??= new counting.RecentRequests(clock.monoMs);
-    clearTimeout(endOfCounting);
-    endOfCounting = setTimeout(() => (recent = undefined), countsForMs).unref();
-    return recent.counts();
+  const counts = new ClientCounts(clock.monoMs);
+  const ofAgents: ResponseSink = {
+    add: (responses, asker) => asker && countResponses(counts, responses, asker.host),
+  };
+  let lookedMs = -Infinity;
+  const isLookedAt = (): boolean => clock.monoMs() - lookedMs < countsForMs;
+  const look = (): RecentCounts => {
+    const lacksAgents = !isLookedAt() && parts.lightAgents().readiness.hosts !== 0;
+    lookedMs = clock.monoMs();
+    return { ...recentCountsOf(counts), lacksAgents };
   };
 
-  const gateways = new AllGateways(fleet.port, (call) => (call.kind === 'top' ? look() : purge(call.prefix)));
+  const gateways = new AllGateways(fleet.port, async (call) => {
+    if (call.kind === 'purge') return purge(call.prefix);
+    if (call.kind === 'top') return look();
+    return ownDependencies(
+      fleet.machine.replica.view,
+      fleet.port,
+      counts,
+      parts.lightAgents().attachments.displaced,
+    );
+  });
   return {
     port: {
       keys,
       checks,
       purge: (prefix) => gateways.ask({ kind: 'purge', prefix }, z.unknown()),
       recentCounts: () => gateways.ask({ kind: 'top' }, recentCountsForm),
+      dependencies: () => gateways.ask({ kind: 'dependencies' }, dependenciesForm),
       describeToken: (accessorId, secret) => describeToken(serve, accessorId, secret).catch(() => undefined),
     },
-    responses: () => recent,
+    counts,
+    agentResponses: () => (isLookedAt() ? ofAgents : undefined),
     answer: gateways.answer,
     start: () => [contact, keys].forEach((each) => each?.start()),
     stop: () => Promise.all([contact.stop(), keys?.stop()]),

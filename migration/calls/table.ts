@@ -4,7 +4,8 @@ import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
 import { partSchema } from '../report/evidence/snapshot.ts';
 import { evidenceRequestSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
 import { shadowLimits } from '../report/shadow/limits.ts';
-import { rowsMax, tiesMax } from '../report/usage/usage-counts.ts';
+import { rowsMax, tiesMax } from '../../compat/incident/clients/usage.ts';
+import { displacedHostForm } from '../../compat/light/displaced-host.ts';
 import { usesModel } from '../report/usage/usage-model.ts';
 import type { Call } from './calls.ts';
 import {
@@ -498,14 +499,26 @@ export const calls = {
     reply: z.object({
       sinceMs: z.number(),
       rows: z
-        .array(z.object({ accessor: label, address: label, prefix: label, uses: usesModel }))
-        .max(2 * rowsMax)
+        .array(
+          z.object({
+            accessor: label,
+            address: label,
+            prefix: label,
+            uses: usesModel,
+            host: label.optional(),
+            isFolded: z.boolean().optional(),
+            idleMs: z.number().optional(),
+          }),
+        )
+        .max(rowsMax)
         .readonly(),
       ties: z
         .array(z.object({ prefixes: z.array(label).readonly(), trees: z.array(label).readonly() }))
-        .max(2 * tiesMax)
+        .max(tiesMax)
         .readonly(),
       isTieLost: z.boolean(),
+      /** Left out by release 0.7, which counts only keys that are being migrated. */
+      displaced: z.array(displacedHostForm).readonly().optional(),
     }),
     limitMs: () => 5000,
   }),

@@ -1,3 +1,4 @@
+import { isRefusal } from '../../compat/wire/response-counts.ts';
 import { count } from '../../compat/text/format.ts';
 import { timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
@@ -12,7 +13,6 @@ import {
   interruptedGateways,
   isFailure,
   isMost,
-  isRefusal,
   isUnknownName,
   kindTitle,
   ownFailures,

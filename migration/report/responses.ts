@@ -1,5 +1,5 @@
 import { count, plural } from '../../compat/text/format.ts';
-import { type RequestKind, requestKinds, timeClassesMs } from '../../compat/wire/response-counts.ts';
+import { isRefusal, kindName, requestKinds, timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import type { Report } from './model.ts';
 import { msText } from './number-text.ts';
@@ -9,21 +9,6 @@ import { msText } from './number-text.ts';
 export type Responses = NonNullable<Report['responses']>;
 export type IsHit = (row: Responses[number]) => boolean;
 
-const kindNames: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    'kv-read': 'reads of keys',
-    'kv-write': 'writes of keys',
-    txn: 'transactions',
-    'catalog-read': 'reads of the catalog',
-    'catalog-write': 'writes to the catalog',
-    session: 'session requests',
-    query: 'prepared queries',
-    agent: 'agent requests',
-    acl: 'ACL requests',
-    dns: 'DNS queries',
-    other: 'other requests',
-  } satisfies Record<RequestKind, string>),
-);
 const makers = new Map([
   ['consul', 'Consul'],
   ['gateway', 'a gateway'],
@@ -31,19 +16,12 @@ const makers = new Map([
   ['agent', 'a light agent'],
 ]);
 
-export function kindName(kind: string): string {
-  return kindNames.get(kind) ?? kind;
-}
-
 export function kindTitle(kind: string): string {
   return kindName(kind).replace(/^./, (first) => first.toUpperCase());
 }
 
 /** An error, or a limit. */
 export const isFailure: IsHit = ({ outcome }) => /^(5..|413|429|SERVFAIL)$/.test(outcome);
-/** Some clients get these every day. 401 only says that ACLs are off, and 409 that a transaction lost. */
-export const isRefusal = ({ outcome }: { readonly outcome: string }): boolean =>
-  /^(40[035]|4xx|REFUSED|hidden)$/.test(outcome);
 export const isUnknownName: IsHit = ({ outcome }) => outcome === 'NXDOMAIN';
 
 export function total(rows: Responses): number {
@@ -155,7 +133,7 @@ export function unseenTexts(report: Report): readonly string[] {
   const older = gateways.filter(({ startedAt }) => startedAt === undefined).map(({ name }) => name);
   const direct = hosts?.direct ?? 0;
   return [
-    idle.length > 0 && `${idle.map((kind) => kindNames.get(kind)).join(', ')}. No client sent any.`,
+    idle.length > 0 && `${idle.map(kindName).join(', ')}. No client sent any.`,
     tooLarge > 0 &&
       `${plural(tooLarge, 'response that was', 'responses that were')} too large to compare. The full comparison covers the same entries.`,
     direct > 0 &&

@@ -13,8 +13,7 @@ import { authorityOf, isDual, readerOf, type PhaseRule } from '../../src/state/m
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { isReadOnly, type TxnOp } from '../../src/state/kv/txn.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
-import { countKeyRequest, countTxn } from '../report/usage/count-request.ts';
-import type { UsageCounts } from '../report/usage/usage-counts.ts';
+import { countTxn } from '../../compat/incident/clients/count-request.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
@@ -62,7 +61,6 @@ export interface KeyRouterParts {
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly underWay: RequestsUnderWay;
-  readonly usage: UsageCounts;
 }
 
 /** Routes requests about keys, `/v1/kv/` and `/v1/txn`, by the phases of their rules (the table of docs/migration.md). */
@@ -103,7 +101,6 @@ export class KeyRouter {
   read(asked: RoutedRequest): Routed {
     const { request } = asked;
     const routing = this.#routingOfRead(request);
-    if (isMigrating(routing.rules)) countKeyRequest(this.#parts.usage, request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
     if (routing.reader === undefined) return this.#list(asked);
     const { source } = this.#parts;
@@ -130,7 +127,6 @@ export class KeyRouter {
     const isTree = method === 'DELETE' && query.has('recurse');
     const { rules, authority } = isTree ? routingBelow(phases, key) : routingOfKey(phases, key);
     if (rules.length === 0) return undefined;
-    if (isMigrating(rules)) countKeyRequest(this.#parts.usage, asked.request);
     const targets = [isTree ? treeTarget(key) : keyTarget(key)];
     return this.#parts.writes.admit(asked, {
       pause: this.#parts.pauses.pauseOf('kv', key),
@@ -175,7 +171,7 @@ export class KeyRouter {
     if (ops.length === 0) return undefined;
     const routings = ops.map((op) => this.#routingOfOp(op));
     const { rules, authority, reader } = joinRoutings(routings);
-    if (isMigrating(rules)) countTxn(this.#parts.usage, request, ops);
+    if (asked.context.clientCounts !== undefined) countTxn(asked.context.clientCounts, request, ops);
     const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
@@ -472,10 +468,6 @@ function notYet(prefix: string): string {
     `keys below ${JSON.stringify(prefix)} are still owned by Consul, which has neither limit nor stream: read the ` +
     'whole list, and wait for changes of it with index'
   );
-}
-
-function isMigrating(rules: readonly PhaseRule[]): boolean {
-  return rules.some(({ phase }) => phase !== 'final');
 }
 
 function catalogTargetsOf(op: TxnOp): readonly WriteTarget[] {

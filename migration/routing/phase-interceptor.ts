@@ -28,7 +28,6 @@ import {
 import { AclPause } from '../acl/acl-pause.ts';
 import { ForwardedRenewals } from '../locks/forwarded-renewals.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
-import type { UsageCounts } from '../report/usage/usage-counts.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
@@ -56,7 +55,6 @@ import { HostRouter } from './host-router.ts';
 
 export interface PhaseInterceptorParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
-  readonly usage: UsageCounts;
   /** Undefined: this gateway has no `migration.source`. */
   readonly dual: DualWriter | undefined;
   /** Routes `/v1/session/*`. Undefined: this gateway has no `migration.source`. */

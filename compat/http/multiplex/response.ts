@@ -30,6 +30,7 @@ export class MultiplexedResponse extends EventEmitter {
   statusCode = 200;
   isForwarded = false;
   asked: HttpResponse['asked'];
+  counted: HttpResponse['counted'];
   onReply: HttpResponse['onReply'];
   headersSent = false;
   writableFinished = false;

@@ -15,6 +15,7 @@ import { lacks, needsOperator } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 import { copyRows } from './sharing-port.ts';
 import { statusProblems } from './status-problems.ts';
+import { cutsOf } from '../../incident/clients/cut-costs.ts';
 import { partsLeft } from '../../../src/state/restore/parts.ts';
 
 /** GET /v1/grapevine/members — the gateways of the LAN pool; with `?wan` those of all datacenters. */
@@ -38,7 +39,7 @@ function keptForConsul({ view, fleetMs, tombstonesNeededFrom }: RouteContext): n
   return from < to ? view.tombstoneCount(to) - view.tombstoneCount(from + 1) : 0;
 }
 
-/** GET /v1/grapevine/status — the state of the fleet as this gateway sees it. */
+/** GET /v1/grapevine/status — the state of the fleet as this gateway sees it. `?cuts` also asks all gateways what their clients need. */
 function statusRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const { agent, gateway, view } = context;
   const { fleet } = agent;
@@ -94,7 +95,12 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
       Invalid: isInvalid,
     })),
   };
-  return json({ ...status, Problems: statusProblems(status, context.fleetMs()) }, query.has('pretty'));
+  const body = { ...status, Problems: statusProblems(status, context.fleetMs()) };
+  if (!query.has('cuts') || context.incidents === undefined) return json(body, query.has('pretty'));
+  const reply = context.incidents
+    .dependencies()
+    .then((told) => json({ ...body, Cuts: cutsOf(view, fleet, told, caller) }, query.has('pretty')));
+  return { kind: 'deferred', reply };
 }
 
 /** GET /v1/grapevine/why/kv/:key — who wrote the value of a key, who owns the key, and how fresh this replica is. */

@@ -2,6 +2,7 @@ import { count, printable } from '../../text/table.ts';
 import { duration } from '../../text/format.ts';
 import type { GroupRow, MemberRow, OriginRow, ZoneRow } from '../../fleet/fleet-json.ts';
 import { parseGoTime } from '../../wire/go-time.ts';
+import type { Cuts } from '../../incident/clients/cut-text.ts';
 import type { CopyRow } from './sharing-port.ts';
 import { spaceProblems, type SpaceStatus } from '../../fleet/space-status.ts';
 
@@ -41,6 +42,8 @@ export interface StatusView {
   readonly Space?: SpaceStatus | undefined;
   readonly RestoreLeft?: readonly string[];
   readonly LinksDown?: readonly string[] | undefined;
+  /** Only with `?cuts`. */
+  readonly Cuts?: Cuts;
   readonly MassFailureHosts?: number;
   readonly PlaintextHosts?: readonly string[];
   readonly HostsLackingToken?: readonly string[];

@@ -15,7 +15,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import type { KeyRouter } from '../../routing/key-router.ts';
 import type { ScopeKey } from '../../report/evidence/snapshot.ts';
 import type { Shadow } from '../../report/shadow/shadow.ts';
-import type { UsageRow } from '../../report/usage/usage-counts.ts';
+import type { UsageRow } from '../../../compat/incident/clients/usage.ts';
 
 interface BalancedProbeParts {
   readonly keys: Pick<KeyRouter, 'probe' | 'otherServers'>;

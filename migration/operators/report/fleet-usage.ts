@@ -4,7 +4,11 @@ import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { externalNodes, readZones } from '../../../src/state/zones/zones.ts';
 import { firstSegment } from '../../report/rules/redactor.ts';
 import { summarizeUsage, type GatewayUsage } from '../../report/usage/summarize.ts';
-import type { UsageCounts } from '../../report/usage/usage-counts.ts';
+import { farNodes, heldLocks, placesOf } from '../../../compat/incident/clients/places.ts';
+import type { DisplacedHost } from '../../../compat/light/displaced-host.ts';
+import type { RouteContext } from '../../../compat/routes/context.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { groupBy } from '../../report/counts.ts';
 import type { UsageSummary } from '../../report/usage/usage-model.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import { tokenDescriptions } from './report-clients.ts';
@@ -17,17 +21,27 @@ import { calls } from '../../calls/table.ts';
  */
 export type FleetUsage = (caller: Caller, form: 'full' | 'short' | 'redacted') => Promise<UsageSummary>;
 
-export function openFleetUsage(context: PartContext, counts: UsageCounts): FleetUsage {
+export function openFleetUsage(
+  context: PartContext,
+  routeContext: () => RouteContext | undefined,
+): FleetUsage {
   const { gateway } = context;
-  const sinceMs = gateway.clock.fleetMs();
-  serve(gateway, calls.usage, () => ({ sinceMs, ...counts.usage() }));
+  serve(gateway, calls.usage, () => {
+    const { clientCounts: counts, lightAgents } = routeContext() ?? {};
+    if (counts === undefined) throw new Error('it is starting');
+    const displaced = lightAgents?.attachments.displaced ?? [];
+    return { sinceMs: gateway.clock.fleetMs() - counts.observedMs, ...counts.usage(), displaced };
+  });
 
   return async (caller, form) => {
     const members = gateway.gateways();
     const replies = repliesOf(await askAll(gateway, liveGateways(gateway), calls.usage, null));
     const told = [...replies].map(([name, usage]): GatewayUsage => ({ gateway: name, ...usage }));
     const notes = members
-      .filter(({ nodeName }) => !replies.has(nodeName))
+      .filter(
+        ({ nodeName }) =>
+          !replies.has(nodeName) || (replies.get(nodeName)?.displaced === undefined && !isMigrating(context)),
+      )
       .map(
         ({ nodeName }) =>
           `The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`,
@@ -44,31 +58,52 @@ export function openFleetUsage(context: PartContext, counts: UsageCounts): Fleet
       ...members.filter(({ alive }) => alive).map(({ nodeName, region }) => [nodeName, region] as const),
       ...groups.map(({ name, region }) => [name, region] as const),
     ]);
+    const hosts = [...replies.values()].flatMap(({ displaced = [] }) => displaced);
+    const placeOf = placesOf(gateway.view, must(routeContext()).agent.fleet, farNodes(hosts));
     const summary = summarizeUsage(
       told.toSorted((a, b) => (a.gateway < b.gateway ? -1 : 1)),
-      zones,
-      regions,
-      new Map(groups.map(({ name, seats }) => [name, seats.map((seat) => seat.name)])),
+      {
+        present: zones,
+        regions,
+        servers: new Map(groups.map(({ name, seats }) => [name, seats.map((seat) => seat.name)])),
+        placeOf,
+        locks: heldLocks(gateway.view)
+          .filter(({ key }) => !key.startsWith(rehearsalPrefix))
+          .map((lock) => ({ ...lock, region: placeOf(lock.node ?? '') })),
+        nowMs: gateway.clock.fleetMs(),
+      },
     );
     return shown(context, caller, form !== 'redacted', {
       ...summary,
+      hosts: hostsByReason(hosts, (node) => form === 'full' && caller.rights.allows('node', node, 'read')),
       clients: form === 'full' ? summary.clients : [],
       isComplete: summary.isComplete && notes.length === 0,
-      notes: [...notes, ...uncountedNotes(context), ...summary.notes],
+      notes: [...notes, ...summary.notes],
     });
   };
 }
 
-/** Requests are counted where the migration routes them. */
-function uncountedNotes({ phases }: PartContext): readonly string[] {
+/** A gateway of release 0.7 counts only keys that are being migrated. */
+function isMigrating({ phases }: PartContext): boolean {
   const rules = phases.rules.filter(({ of, prefix }) => of === 'kv' && prefix !== rehearsalPrefix);
-  const ended = rules.filter(({ phase }) => phase === 'final').map(({ sinceMs }) => sinceMs);
-  const instead = '"grapevine top" shows the present clients.';
-  if (rules.length === 0) return [`Nothing is counted, because no keys are being migrated. ${instead}`];
-  if (ended.length === 0) return [];
-  if (ended.length < rules.length) return [`Prefixes in the phase final are no longer counted. ${instead}`];
-  const time = new Date(Math.max(...ended)).toISOString().slice(0, 16).replace('T', ' ');
-  return [`Counting stopped at ${time} UTC, when the migration was finished. ${instead}`];
+  return rules.length > 0 && rules.every(({ phase }) => phase !== 'final');
+}
+
+const hostsNamedMax = 20;
+
+function hostsByReason(
+  hosts: readonly DisplacedHost[],
+  mayName: (node: string) => boolean,
+): UsageSummary['hosts'] {
+  return groupBy(hosts, ({ why }) => why).map((same) => ({
+    why: same[0]?.why ?? '',
+    count: same.length,
+    nodes: same
+      .map(({ node }) => node)
+      .filter(mayName)
+      .toSorted()
+      .slice(0, hostsNamedMax),
+  }));
 }
 
 /** Leaves out the prefixes that the caller may not read, and adds the descriptions of tokens that it may. */
@@ -100,6 +135,7 @@ async function shown(
   });
   const lists = {
     zones: visible(usage.zones),
+    staying: visible(usage.staying ?? []),
     shared: visible(usage.shared),
     tied: usage.tied.filter((group) => group.every(sees)).map((group) => group.map(name)),
     affected: affected.map(described),

@@ -2,7 +2,7 @@ import { count, plural } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import type { Report } from '../model.ts';
 import { msText } from '../number-text.ts';
-import { kindName } from '../responses.ts';
+import { kindName } from '../../../compat/wire/response-counts.ts';
 import { classOf, isNothingFound, lateMs, slowMs, talliesOf } from './outcomes.ts';
 import { rowsOf, type Sighting, type Subject } from './subject-model.ts';
 

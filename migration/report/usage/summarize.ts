@@ -1,37 +1,68 @@
 import { count } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
-import { addUses, noUses, type Usage, type UsageRow } from './usage-counts.ts';
+import { hostName } from '../../../compat/incident/client-host.ts';
+import { constraintsOf } from './constraints.ts';
+import { lockFolders, type PlacedLock, type PlacedRow as Row } from './lock-places.ts';
+import { addUses, noUses, type Usage } from '../../../compat/incident/clients/usage.ts';
 import type { UsageSummary } from './usage-model.ts';
 import { ownerOf, suggestZones, tiedGroups, type Ownership } from './zone-layout.ts';
 
-/** What one gateway counted since `sinceMs`. The region of a client is that of the gateway that it asks. */
+/** What one gateway counted since `sinceMs`. */
 export interface GatewayUsage extends Usage {
   readonly gateway: string;
   readonly sinceMs: number;
 }
 
-type Row = UsageRow & { readonly gateway: string; readonly region: string };
+export interface FleetFacts {
+  readonly present: readonly Ownership[];
+  /** By the name of a gateway or group. */
+  readonly regions: ReadonlyMap<string, string>;
+  /** The names of each group's servers. */
+  readonly servers: ReadonlyMap<string, readonly string[]>;
+  /** The region where a host is now. Any other client is in the region of the gateway that it asks. */
+  readonly placeOf: (node: string) => string | undefined;
+  readonly locks: readonly PlacedLock[];
+  readonly nowMs: number;
+}
+
+/** Patroni's standby asks every ten seconds by default. */
+const observedMsMin = 30_000;
 
 const listedMax = 200;
 
-/** `regions`: by the name of a gateway or group. `servers`: the names of each group's servers. */
-export function summarizeUsage(
-  told: readonly GatewayUsage[],
-  present: readonly Ownership[],
-  regions: ReadonlyMap<string, string>,
-  servers: ReadonlyMap<string, readonly string[]> = new Map(),
-): UsageSummary {
+export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts): UsageSummary {
+  const { present, regions, servers, placeOf, locks, nowMs } = fleet;
   const regionOf = (gateway: string | undefined): string => regions.get(gateway ?? '') ?? '';
   const rows = told.flatMap(({ gateway, rows: own }) =>
-    own.map((row) => ({ ...row, gateway, region: regionOf(gateway) })),
+    own.map((row) => ({ ...row, gateway, region: placeOf(hostName(row.host ?? '')) ?? regionOf(gateway) })),
   );
   const written = rows.filter(({ uses }) => uses.writes > 0);
-  const groups = tiedGroups(
-    told.flatMap(({ ties }) => ties),
-    [...new Set(written.map(({ prefix }) => prefix))],
+  const folders = lockFolders(rows, locks);
+  const known = [...new Set([...written, ...folders].map(({ prefix }) => prefix))];
+  const seen = told.flatMap(({ ties }) => ties);
+  const unobserved = told.flatMap(({ gateway, sinceMs }) =>
+    nowMs - sinceMs < observedMsMin ? regionOf(gateway) : [],
   );
-  const writes = written.map(({ prefix, gateway, uses }) => ({ prefix, gateway, writes: uses.writes }));
-  const zones = suggestZones({ writes, groups, zones: present, regions, preferred: [...servers.keys()] });
+  const { programs, staying, ...constraints } = constraintsOf({
+    rows,
+    folders,
+    zones: present,
+    regionOf,
+    unobserved,
+  });
+  const zones = suggestZones({
+    ...constraints,
+    writes: written.map(({ prefix, gateway, region, uses }) => ({
+      prefix,
+      gateway,
+      region,
+      writes: uses.writes,
+    })),
+    groups: tiedGroups([...seen, ...programs], known),
+    zones: present,
+    regions,
+    preferred: [...servers.keys()],
+  });
   const suggested = [...present, ...zones];
   const all = writesOf(written);
   const localShare = (layout: readonly Ownership[]): number =>
@@ -50,13 +81,17 @@ export function summarizeUsage(
     );
   return {
     since: new Date(Math.min(...told.map(({ sinceMs }) => sinceMs))).toISOString(),
+    observedMs: Math.max(0, Math.round(nowMs - Math.min(...told.map(({ sinceMs }) => sinceMs)))),
     writes: all,
     localShare: { present: localShare(present), suggested: localShare(suggested) },
     zones: zones.map((zone) => ({ ...zone, region: regionOf(zone.owner) })),
+    staying: listed('staying locks', staying),
     shared: listed('shared prefixes', sharedOf(written)),
     tied: listed(
       'ties',
-      groups.map(outermost).filter((group) => group.length > 1),
+      tiedGroups(seen, known)
+        .map(outermost)
+        .filter((group) => group.length > 1),
     ),
     affected: listed(
       'affected clients',

@@ -18,6 +18,7 @@ export const usesModel = z.object({
 export const usageModel = z
   .object({
     since: z.string().describe('When the gateway that has counted longest was started.'),
+    observedMs: count.optional().describe('For how long that gateway has counted.'),
     writes: count,
     localShare: z
       .object({ present: z.number(), suggested: z.number() })
@@ -25,6 +26,20 @@ export const usageModel = z
     zones: z
       .array(z.object({ prefix: z.string(), owner: z.string(), region: z.string() }))
       .describe('Suggested delegations.'),
+    staying: z
+      .array(
+        z.object({ prefix: z.string(), region: z.string(), users: z.array(z.string()), why: z.string() }),
+      )
+      .optional()
+      .describe(
+        'Folders of locks that stay outside the region of their holder, with the regions that use them: for a standby in another region (standby), because a gateway has only just started (unobserved), or because a lock has no folder (top-level).',
+      ),
+    hosts: z
+      .array(z.object({ why: z.string(), count, nodes: z.array(z.string()) }))
+      .optional()
+      .describe(
+        'Hosts that may not use their nearest region: choosing, refuge, old or far. Reports name no nodes.',
+      ),
     shared: z
       .array(
         z.object({ prefix: z.string(), writes: z.array(z.object({ region: z.string(), writes: count })) }),

@@ -1,4 +1,5 @@
-import { count, percent, plural, shownKey } from '../../../compat/text/format.ts';
+import { addRegionCommand, hostReasons } from '../../../compat/incident/clients/cut-text.ts';
+import { count, duration, percent, plural, shownKey } from '../../../compat/text/format.ts';
 import { clientText } from '../client-text.ts';
 import type { Immutable } from '../model-values.ts';
 import type { Report } from '../model.ts';
@@ -7,26 +8,21 @@ import type { UsageSummary } from './usage-model.ts';
 /** The suggested zones, and the clients and prefixes that need thought. Each list has `shownMax` lines at most. */
 export function usageLines(usage: Immutable<UsageSummary>, shownMax: number): readonly string[] {
   const { writes, zones, localShare, shared, tied, affected } = usage;
-  const since = `since ${usage.since.slice(0, 16).replace('T', ' ')} UTC`;
+  const since = sinceText(usage);
   const list = (title: string, lines: readonly string[]): readonly string[] =>
-    lines.length === 0
-      ? []
-      : [
-          title,
-          ...lines.slice(0, shownMax).map((line) => `  ${line}`),
-          ...(lines.length > shownMax ? [`  and ${count(lines.length - shownMax)} more`] : []),
-        ];
+    listLines(title, lines, shownMax);
   return [
     writes === 0
-      ? `No client has written through the gateways ${since}, so no zones can be suggested.`
+      ? `No client has written through the gateways ${since}.`
       : `With the present zones, ${percent(localShare.present)} of ${plural(writes, 'write')} ${since} would stay in their region.`,
     ...list(
-      `With these zones it would be ${percent(localShare.suggested)} ("grapevine migrate zones -apply" delegates them):`,
+      `${writes === 0 ? 'These zones follow held locks' : `With these zones it would be ${percent(localShare.suggested)}`} ("grapevine migrate zones -apply" delegates them):`,
       zones.map(
         ({ prefix, owner, region }) =>
           `${prefixText(prefix)} to ${owner === region ? `the group ${owner}` : `${owner} (${region})`}`,
       ),
     ),
+    ...leftLines(usage, shownMax),
     ...list(
       'Written from several regions:',
       shared.map(
@@ -44,6 +40,48 @@ export function usageLines(usage: Immutable<UsageSummary>, shownMax: number): re
     ),
     ...usage.notes,
   ];
+}
+
+export function sinceText({ since, observedMs }: Immutable<UsageSummary>): string {
+  return `since ${since.slice(0, 16).replace('T', ' ')} UTC${observedMs === undefined ? '' : ` (${duration(observedMs)})`}`;
+}
+
+/** The locks that stay in another region, and the hosts that have yet to move. */
+export function leftLines(
+  { staying = [], hosts = [] }: Immutable<UsageSummary>,
+  shownMax: number,
+): readonly string[] {
+  const reasons = new Map(Object.entries(hostReasons));
+  return [
+    ...listLines(
+      'These locks stay where they are, with all that their holders write:',
+      staying.map(({ prefix, region, users, why }) => {
+        const reason =
+          why === 'standby'
+            ? `it is used from ${users.join(' and ')}, and a standby could not take over if the region of its zone were lost`
+            : why === 'unobserved'
+              ? 'a gateway has only just started, and may not have seen a standby yet: repeat this command in 30 s'
+              : 'a lock at the top level has no folder that could move';
+        return `${prefixText(prefix)} in ${region}: ${reason}`;
+      }),
+      shownMax,
+    ),
+    ...listLines(
+      'Hosts that have yet to move:',
+      hosts.map(({ why, count: many, nodes }) => {
+        const named =
+          nodes.length === 0 ? '' : ` (${nodes.map(shownKey).join(', ')}${many > nodes.length ? ', …' : ''})`;
+        return `${plural(many, 'host')}${named}: each ${reasons.get(why) ?? why}${why === 'far' ? `; "${addRegionCommand}" adds a region` : ''}`;
+      }),
+      shownMax,
+    ),
+  ];
+}
+
+function listLines(title: string, lines: readonly string[], shownMax: number): readonly string[] {
+  if (lines.length === 0) return [];
+  const more = lines.length > shownMax ? [`and ${count(lines.length - shownMax)} more`] : [];
+  return [title, ...[...lines.slice(0, shownMax), ...more].map((line) => `  ${line}`)];
 }
 
 /** What a report says of usage: nothing, unless there is something to act on. */

@@ -1,9 +1,10 @@
-import { parentPrefix, type Tie } from './usage-counts.ts';
+import { parentPrefix, type Tie } from '../../../compat/incident/clients/usage.ts';
 
-/** Writes under a prefix that came in through one gateway. */
+/** Writes under a prefix that came in through one gateway, from clients that are now in `region`. */
 export interface Writes {
   readonly prefix: string;
   readonly gateway: string;
+  readonly region: string;
   readonly writes: number;
 }
 
@@ -23,6 +24,12 @@ export interface LayoutInput {
   readonly regions: ReadonlyMap<string, string>;
   /** The names of groups. A region's group gets the region's zones, because it survives the loss of a server. */
   readonly preferred?: readonly string[];
+  /** Prefixes that keep their owner, with all that is tied to them. */
+  readonly pinned: ReadonlySet<string>;
+  /** Prefixes of held locks, with the region of their holders. They go there with all that is tied to them. */
+  readonly pulled: ReadonlyMap<string, string>;
+  /** Whether a new zone of a region may begin at a folder. */
+  readonly mayCover: (folder: string, region: string) => boolean;
 }
 
 /** A zone must save more writes from crossing regions than this: a number, and a share of those that it keeps local. */
@@ -68,7 +75,11 @@ export function suggestZones(input: LayoutInput): readonly Ownership[] {
     const earlier = known.get(inherited);
     if (earlier !== undefined) return earlier;
     const forced = fixed.get(node.prefix);
-    const best = (forced === undefined ? [inherited, ...owners] : [forced])
+    const best = (
+      forced === undefined
+        ? [inherited, ...owners.filter((owner) => input.mayCover(node.prefix, regionOf(owner)))]
+        : [forced]
+    )
       .map((owner) => {
         const region = regionOf(owner);
         const crossing = sumOf(node.own) - (node.own.get(region) ?? 0);
@@ -126,14 +137,20 @@ function candidatesOf(
     .toSorted((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1))
     .map(([gateway]) => gateway);
   const candidates = new Map<string, string>();
-  for (const gateway of [rootOwner, ...preferred, ...zones.map(({ owner }) => owner), ...busiest]) {
+  for (const gateway of [
+    rootOwner,
+    ...preferred,
+    ...zones.map(({ owner }) => owner),
+    ...busiest,
+    ...[...regions.keys()].toSorted(),
+  ]) {
     const region = regions.get(gateway);
     if (region !== undefined && !candidates.has(region)) candidates.set(region, gateway);
   }
   return candidates;
 }
 
-function treeOf({ writes, groups, zones, regions }: LayoutInput): ReadonlyMap<string, Node> {
+function treeOf({ writes, groups, zones, pinned, pulled }: LayoutInput): ReadonlyMap<string, Node> {
   const nodes = new Map<string, Node>();
   const nodeOf = (prefix: string): Node => {
     const earlier = nodes.get(prefix);
@@ -149,30 +166,50 @@ function treeOf({ writes, groups, zones, regions }: LayoutInput): ReadonlyMap<st
     odd
       .filter((zone) => zone !== prefix && prefix.startsWith(zone))
       .reduce((a, b) => (b.length > a.length ? b : a), parentPrefix(prefix));
-  for (const prefix of [...zones.map((zone) => zone.prefix), ...groups.flat()].toSorted()) nodeOf(prefix);
-  for (const { prefix, gateway, writes: many } of writes) {
-    const region = regions.get(gateway) ?? '';
+  for (const prefix of [
+    ...zones.map((zone) => zone.prefix),
+    ...groups.flat(),
+    ...pinned,
+    ...pulled.keys(),
+  ].toSorted())
+    nodeOf(prefix);
+  for (const { prefix, region, writes: many } of writes) {
     add(nodeOf(prefix).own, region, many);
     for (let at = prefix; at !== ''; at = parentOf(at)) add(nodeOf(at).below, region, many);
   }
   return nodes;
 }
 
-/** The owner of each tied prefix: that of the region which writes its group most, unless moving it saves too little. */
+/**
+ * The owner of each tied, pinned or pulled prefix. A tied group goes to the region that holds its locks, or else to the one that
+ * writes it most, unless moving it saves too little.
+ */
 function fixedOwners(
-  { groups, zones, regions }: LayoutInput,
+  { groups, zones, regions, pinned, pulled }: LayoutInput,
   nodes: ReadonlyMap<string, Node>,
   candidates: ReadonlyMap<string, string>,
 ): Map<string, string> {
   const fixed = new Map<string, string>();
-  for (const group of groups) {
+  const tied = new Set(groups.flat());
+  const alone = [...new Set([...pinned, ...pulled.keys()])]
+    .filter((prefix) => !tied.has(prefix))
+    .map((prefix) => [prefix]);
+  for (const group of [...groups, ...alone]) {
+    const holders = new Set(group.flatMap((prefix) => pulled.get(prefix) ?? []));
+    if (holders.size > 1 || group.some((prefix) => pinned.has(prefix))) {
+      for (const prefix of group) fixed.set(prefix, ownerOf(zones, prefix) ?? '');
+      continue;
+    }
     const pooled = new Map<string, number>();
     for (const prefix of group)
       for (const [region, many] of nodes.get(prefix)?.own ?? []) add(pooled, region, many);
-    const [region = '', most = 0] = [...pooled].toSorted((a, b) => b[1] - a[1])[0] ?? [];
+    const [busiest = '', most = 0] = [...pooled].toSorted((a, b) => b[1] - a[1])[0] ?? [];
+    const [region = busiest] = holders;
     const present = ownerOf(zones, group[0] ?? '') ?? '';
     const saved = most - (pooled.get(regions.get(present) ?? '') ?? 0);
-    const isMoved = !group.includes('') && saved > savedMin + savedShareMin * most;
+    const isWorthIt =
+      holders.size > 0 ? regions.get(present) !== region : saved > savedMin + savedShareMin * most;
+    const isMoved = !group.includes('') && isWorthIt;
     for (const prefix of group) fixed.set(prefix, (isMoved ? candidates.get(region) : undefined) ?? present);
   }
   return fixed;

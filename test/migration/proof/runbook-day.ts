@@ -236,7 +236,9 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await refused('finished', 'run', '-to=local-reads');
     await refused('finished', 'phase', '', 'cutover');
     expect(await type('migrate', 'status')).toContain('The migration is finished');
-    expect(await fleet.run(['migrate', 'zones'])).toMatch(/Counting stopped at .*grapevine top/);
+    expect(await fleet.run(['migrate', 'zones'])).toMatch(
+      /of [\d,]+ writes since .* would stay in their region/,
+    );
     expect(await fleet.run(['zone', 'list'])).not.toContain('_gw/rehearsal');
     await programs.outlastSessions();
     await after('Consul is off');

@@ -1,3 +1,4 @@
+import { ClientCounts } from '../../../compat/incident/clients/client-counts.ts';
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import { freshnessCheck } from '../../../compat/fleet/before-read.ts';
 import type { DispatcherOptions } from '../../../compat/http/dispatcher-options.ts';
@@ -56,6 +57,7 @@ export function contextOf({ gateway, rng }: Life): RouteContext {
   const { port } = gateway.process;
   const context: Partial<RouteContext> = {
     view: gateway.store,
+    clientCounts: new ClientCounts(() => gateway.now.monoMs),
     gateway: {
       nodeName: gateway.name,
       nodeId: gateway.nodeId,

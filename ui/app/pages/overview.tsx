@@ -3,6 +3,7 @@ import { isDenied, useLive } from '../live.ts';
 import { MigrationSummary } from '../migration/summary.tsx';
 import { Chip } from '../parts/chip.tsx';
 import { Copies } from '../parts/copies.tsx';
+import { CutCosts } from '../parts/cut-costs.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
@@ -66,6 +67,7 @@ export function OverviewPage() {
                   </span>
                 </p>
               )}
+              <CutCosts />
               {migration.value && <MigrationSummary status={migration.value} />}
               <Copies copies={fleet.Copies} />
             </>

@@ -30,7 +30,7 @@ export function TopPage() {
           <>
             <p class="hint">
               Requests of the last {plural(top.Seconds, 'second')} at {plural(top.Gateways.length, 'gateway')}
-              . Gateways count while this page is open, and for 10 minutes after that.
+              .
             </p>
             <Notes of={top.Notes} />
             <h3>Busiest</h3>
@@ -38,7 +38,7 @@ export function TopPage() {
               label="Busiest"
               rows={top.Busiest}
               keyOf={keyOf}
-              empty="No request has ended yet"
+              empty="No request was made"
               columns={[
                 ...who,
                 number('Requests', 'Requests'),

@@ -2,9 +2,11 @@ import { describe, expect, test } from '@jest/globals';
 import { callerWith } from '../../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
 import { seededChance } from '../../../../migration/report/evidence/statistics.ts';
-import { countKeyRequest } from '../../../../migration/report/usage/count-request.ts';
+import { countKeyRequest } from '../../../../compat/incident/clients/count-request.ts';
 import { summarizeUsage } from '../../../../migration/report/usage/summarize.ts';
-import { rowsMax, UsageCounts } from '../../../../migration/report/usage/usage-counts.ts';
+import { ClientCounts } from '../../../../compat/incident/clients/client-counts.ts';
+import { rowsMax } from '../../../../compat/incident/clients/usage.ts';
+import type { PlacedLock } from '../../../../migration/report/usage/lock-places.ts';
 import { usageLines } from '../../../../migration/report/usage/usage-text.ts';
 import type { Ownership } from '../../../../migration/report/usage/zone-layout.ts';
 import { apiRequest } from '../../../support/state.ts';
@@ -19,10 +21,15 @@ const root = [{ prefix: '', owner: 'eu-1' }];
 
 /** Requests of clients at the gateways of three regions. */
 class Workload {
-  readonly counts = new Map([...regions.keys()].map((gateway) => [gateway, new UsageCounts()]));
+  nowMs = 0;
+  readonly places = new Map<string, string>();
+  readonly locks: PlacedLock[] = [];
+  readonly counts = new Map(
+    [...regions.keys()].map((gateway) => [gateway, new ClientCounts(() => this.nowMs)]),
+  );
 
-  at(gateway: string): UsageCounts {
-    return this.counts.get(gateway) ?? new UsageCounts();
+  at(gateway: string): ClientCounts {
+    return this.counts.get(gateway) ?? new ClientCounts(() => this.nowMs);
   }
 
   ask(
@@ -37,9 +44,25 @@ class Workload {
     return this;
   }
 
-  summary(present: readonly Ownership[] = root) {
+  /** A session on the host of a gateway holds these keys. */
+  holds(gateway: string, ...keys: readonly string[]): this {
+    const session = `session ${this.locks.length}`;
+    this.locks.push(
+      ...keys.map((key) => ({ key, session, node: `host of ${gateway}`, region: regions.get(gateway) })),
+    );
+    return this;
+  }
+
+  summary(present: readonly Ownership[] = root, nowMs = 60_000) {
     const told = [...this.counts].map(([gateway, counts]) => ({ gateway, sinceMs: 0, ...counts.usage() }));
-    return summarizeUsage(told, present, regions);
+    return summarizeUsage(told, {
+      present,
+      regions,
+      servers: new Map(),
+      placeOf: (node) => this.places.get(node),
+      locks: this.locks,
+      nowMs,
+    });
   }
 
   zones(present: readonly Ownership[] = root): readonly string[] {
@@ -137,6 +160,120 @@ describe('the suggested zones', () => {
     };
     for (let at = 0; at < 100; at += 1) countKeyRequest(workload.at('us-1'), request);
     expect(workload.summary().writes).toBe(0);
+  });
+});
+
+describe('programs and locks', () => {
+  const patroni = (name: string, gateway: string, workload = new Workload()): Workload =>
+    workload
+      .holds(gateway, `service/${name}/leader`, `service/${name}/members/one`)
+      .ask(gateway, 'GET', `service/${name}/?recurse`, 20)
+      .ask(gateway, 'PUT', `service/${name}/status`, 20);
+
+  test.each<
+    readonly [what: string, workload: Workload, zones: readonly string[], staying?: readonly string[]]
+  >([
+    [
+      'an idle Vault moves whole, by its lock alone',
+      new Workload().holds('us-1', 'vault/core/lock'),
+      ['vault/ us-1'],
+    ],
+    [
+      'Patroni moves without the folder that all such programs share',
+      patroni('db', 'us-1'),
+      ['service/db/ us-1'],
+    ],
+    [
+      'a zone is not widened over the lock of a program in another region',
+      new Workload().holds('us-1', 'jobs/a/.lock', 'jobs/b/.lock').holds('eu-1', 'jobs/c/.lock'),
+      ['jobs/a/ us-1', 'jobs/b/ us-1'],
+    ],
+    [
+      'a zone is not widened over a sibling that has written once',
+      new Workload()
+        .ask('us-1', 'PUT', 'apps/a/x', 50)
+        .ask('us-1', 'PUT', 'apps/b/x', 50)
+        .ask('eu-1', 'PUT', 'apps/c/x'),
+      ['apps/a/ us-1', 'apps/b/ us-1'],
+    ],
+    [
+      'a quiet prefix goes with the rest of its program, beside a sibling in another region',
+      new Workload()
+        .ask('us-1', 'PUT', 'apps/a/hot/x', 50)
+        .ask('us-1', 'PUT', 'apps/a/rare/x')
+        .ask('eu-1', 'PUT', 'apps/a/rare/x')
+        .ask('eu-1', 'PUT', 'apps/c/x', 50),
+      ['apps/a/ us-1'],
+    ],
+    [
+      'a lock that another region watches stays, with all that its holder writes',
+      new Workload()
+        .holds('us-1', 'vault/core/lock')
+        .ask('us-1', 'GET', 'vault/core/lock?index=5')
+        .ask('us-1', 'PUT', 'vault/logical/a/x', 500)
+        .ask('us-1', 'PUT', 'audit/x', 500)
+        .ask('eu-1', 'GET', 'vault/core/lock?index=5'),
+      [],
+      ['vault/core/ standby'],
+    ],
+    [
+      'a lock that another region polls stays',
+      patroni('db', 'us-1').ask('eu-1', 'GET', 'service/db?recurse', 3),
+      [],
+      ['service/db/ standby'],
+    ],
+    [
+      'a lock that another region tries to take stays',
+      new Workload().holds('us-1', 'cron/lock').ask('ap-1', 'PUT', 'cron/lock?acquire=1'),
+      [],
+      ['cron/ standby'],
+    ],
+    [
+      "of one host's two programs, the one without a standby in another region moves",
+      patroni('local', 'us-1', patroni('spread', 'us-1')).holds('eu-1', 'service/spread/members/two'),
+      ['service/local/ us-1'],
+      ['service/spread/ standby', 'service/spread/members/ standby'],
+    ],
+    [
+      "an operator's look and a backup of all keys hold no lock back",
+      patroni('db', 'us-1').ask('eu-1', 'GET', 'service/db/leader').ask('eu-1', 'GET', '?recurse', 100),
+      ['service/db/ us-1'],
+    ],
+    ['a lock at the top level is named', new Workload().holds('us-1', 'leader'), [], [' top-level']],
+  ])('%s', (_, workload, zones, staying = []) => {
+    expect(workload.zones()).toEqual(zones);
+    expect(workload.summary().staying?.map(({ prefix, why }) => `${prefix} ${why}`)).toEqual(staying);
+    expect(workload.zones([...root, ...workload.summary().zones])).toEqual([]);
+  });
+
+  test('a rare transaction keeps its keys with the busy ones of the same program', () => {
+    const workload = new Workload()
+      .ask('us-1', 'PUT', 'vault/logical/a/x', 100)
+      .ask('us-1', 'PUT', 'vault/sys/x')
+      .ask('us-1', 'PUT', 'vault/core/x');
+    workload.at('us-1').tie(['vault/core/', 'vault/sys/'], []);
+    expect(workload.zones()).toEqual(['vault/ us-1']);
+  });
+
+  test('a lock waits until the gateways of other regions could have seen a standby', () => {
+    const summary = patroni('db', 'us-1').summary(root, 5000);
+    expect([summary.zones, summary.staying?.[0]?.why]).toEqual([[], 'unobserved']);
+  });
+
+  test('writes count for the region where their host is now', () => {
+    const workload = new Workload().ask('eu-1', 'PUT', 'orders/x', 100, 'web-1');
+    workload.places.set('web-1', 'far from eu');
+    expect([workload.zones(), workload.summary().localShare.present]).toEqual([[], 0]);
+    workload.places.set('web-1', 'us');
+    expect(workload.zones()).toEqual(['orders/ us-1']);
+  });
+
+  test('a quiet standby still holds its lock back when the counts are full', () => {
+    const workload = new Workload()
+      .holds('us-1', 'vault/core/lock')
+      .ask('eu-1', 'GET', 'vault/core/lock?index=5', 1, 'standby');
+    for (let at = 0; at < 3 * rowsMax; at += 1) workload.ask('eu-1', 'GET', 'config/x', 2, `host ${at}`);
+    expect(workload.zones()).toEqual([]);
   });
 });
 

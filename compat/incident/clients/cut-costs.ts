@@ -1,0 +1,149 @@
+import * as z from 'zod/mini';
+import { Kind } from '../../../src/state/kinds.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import type { ReadView, Row } from '../../../src/state/store.ts';
+import { zoneOfKey } from '../../../src/state/zones/zones.ts';
+import type { Caller } from '../../acl/access-control.ts';
+import type { FleetPort } from '../../fleet/fleet-port.ts';
+import { displacedHostForm, type DisplacedHost } from '../../light/displaced-host.ts';
+import type { Replies } from '../all-gateways.ts';
+import { hostName } from '../client-host.ts';
+import type { ClientCounts } from './client-counts.ts';
+import type { CutCost, Cuts, Listed } from './cut-text.ts';
+import { farFrom, farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
+
+// What would fail in each region if it were cut off from all others. A client needs three things in its own region: its host's
+// gateway, its session, and the zone of its keys.
+
+type Fleet = PlacesFleet & Pick<FleetPort, 'self' | 'zones' | 'groups'>;
+
+export const dependenciesForm = z.object({
+  region: z.string(),
+  hosts: z.array(displacedHostForm),
+  /** `requests`: writes and consistent reads, which both need the owner. */
+  prefixes: z.array(
+    z.object({ place: z.string(), prefix: z.string(), needs: z.string(), requests: z.number() }),
+  ),
+});
+
+/** What the clients of one gateway need of other regions. */
+export type Dependencies = z.infer<typeof dependenciesForm>;
+
+const listedMax = 20;
+const reportedMax = 1000;
+
+export function ownDependencies(
+  view: ReadView,
+  fleet: Fleet,
+  counts: ClientCounts,
+  hosts: readonly DisplacedHost[],
+): Dependencies {
+  const { region } = fleet.self('lan').facts;
+  const [placeOf, ownerRegion] = [placesOf(view, fleet, farNodes(hosts)), ownerRegions(fleet)];
+  const sums = new Map<string, Dependencies['prefixes'][number]>();
+  for (const { host = '', prefix, uses } of counts.usage().rows) {
+    const requests = uses.writes + uses.consistent;
+    if (requests === 0) continue;
+    const [place, needs] = [placeOf(hostName(host)) ?? region, ownerRegion(prefix)];
+    if (needs === undefined || needs === place) continue;
+    const id = `${place} ${prefix}`;
+    sums.set(id, { place, prefix, needs, requests: requests + (sums.get(id)?.requests ?? 0) });
+  }
+  const prefixes = [...sums.values()].toSorted((a, b) => b.requests - a.requests).slice(0, reportedMax);
+  return { region, hosts: [...hosts], prefixes };
+}
+
+/** Names that the caller may not read are hidden. Without other regions or far hosts the result has no region. */
+export function cutsOf(
+  view: ReadView,
+  fleet: Fleet,
+  { replies, missed }: Replies<Dependencies>,
+  { rights }: Caller,
+): Cuts {
+  const told = [...replies.values()];
+  const placeOf = placesOf(view, fleet, farNodes(told.flatMap(({ hosts }) => hosts)));
+  const nodeName = (node: string): string => (rights.allows('node', node, 'read') ? node : hidden);
+  const keyName = (key: string): string => (key === '' || rights.allows('key', key, 'read') ? key : hidden);
+
+  const hosts = told.flatMap(({ region, hosts: all }) =>
+    all.map(({ node, why }) => ({
+      place: why === 'far' ? farFrom(region) : (placeOf(node) ?? region),
+      item: { Node: nodeName(node), Attached: region, Why: why },
+    })),
+  );
+  const regions = fleet.members('lan').flatMap(({ state, facts }) => (state === 'left' ? [] : facts.region));
+  const places = [...new Set([...regions, ...hosts.map(({ place }) => place)])].toSorted();
+  if (places.length < 2) return { Regions: [], Missed: [] };
+
+  const ownerRegion = ownerRegions(fleet);
+  const locks = heldLocks(view).flatMap(({ key, node = '' }) => {
+    const [place, needs] = [placeOf(node), ownerRegion(key)];
+    if (place === undefined || needs === undefined || place === needs) return [];
+    const Node = rights.allows('session', node, 'read') ? nodeName(node) : hidden;
+    return { place, item: { Key: keyName(key), Node, Needs: needs } };
+  });
+  const sessionRegion = sessionRegions(fleet);
+  const sessions = [...view.live(Kind.session)].flatMap((row) => {
+    const { node, paired } = sessionValue(row);
+    const [place, needs] = [placeOf(node), sessionRegion(row)];
+    if (paired === true || place === undefined || needs === undefined || place === needs) return [];
+    const isShown = rights.allows('session', node, 'read');
+    const Keys = view.keysByIndex(Kind.kv, row.key).filter((key) => view.get(Kind.kv, key)?.value);
+    return {
+      place,
+      item: {
+        Node: isShown ? nodeName(node) : hidden,
+        Keys: Keys.slice(0, listedMax).map(keyName),
+        Needs: needs,
+      },
+    };
+  });
+  const sums = new Map<string, Dependencies['prefixes'][number]>();
+  for (const each of told.flatMap(({ prefixes }) => prefixes)) {
+    const id = `${each.place} ${each.prefix}`;
+    sums.set(id, { ...each, requests: each.requests + (sums.get(id)?.requests ?? 0) });
+  }
+  const prefixes = [...sums.values()]
+    .toSorted((a, b) => b.requests - a.requests)
+    .map(({ place, prefix, needs, requests }) => ({
+      place,
+      item: { Prefix: keyName(prefix), Requests: requests, Needs: needs },
+    }));
+
+  const root = fleet.zones().find(({ prefix }) => prefix === '')?.region ?? '';
+  const costOf = (place: string): CutCost => ({
+    Region: place,
+    HasGateways: regions.includes(place),
+    RootZoneIn: root,
+    Hosts: listed(hosts, place),
+    Locks: listed(locks, place),
+    Sessions: listed(sessions, place),
+    Prefixes: listed(prefixes, place),
+  });
+  return { Regions: places.map(costOf), Missed: missed };
+}
+
+const hidden = '<hidden>';
+
+function listed<T>(all: readonly { readonly place: string; readonly item: T }[], place: string): Listed<T> {
+  const items = all.filter((each) => each.place === place).map(({ item }) => item);
+  return { Count: items.length, First: items.slice(0, listedMax) };
+}
+
+function ownerRegions(fleet: Fleet): (key: string) => string | undefined {
+  const zones = fleet.zones();
+  const known = new Map<string, string | undefined>();
+  return (key) => {
+    if (!known.has(key)) known.set(key, zoneOfKey(zones, key)?.region || undefined);
+    return known.get(key);
+  };
+}
+
+function sessionRegions(fleet: Fleet): (session: Row) => string | undefined {
+  const regions = new Map([
+    ...fleet.members('lan').map(({ facts }) => [facts.id, facts.region] as const),
+    ...fleet.groups.list().map(({ id, region }) => [id, region] as const),
+  ]);
+  return (row) =>
+    regions.get(sessionValue(row).groupId ?? '') ?? (fleet.writer(row.origin)?.region || undefined);
+}

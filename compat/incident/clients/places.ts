@@ -1,0 +1,52 @@
+import { attachedHealth, homeRegion } from '../../../src/state/catalog/attached-nodes.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
+import type { ReadView } from '../../../src/state/store.ts';
+import type { FleetPort } from '../../fleet/fleet-port.ts';
+import type { DisplacedHost } from '../../light/displaced-host.ts';
+
+export type PlacesFleet = Pick<FleetPort, 'members' | 'writer'>;
+
+/** The region that a node is in now. Undefined: it is neither a host with a light agent nor a gateway. */
+export type PlaceOf = (node: string) => string | undefined;
+
+/** Stands for the region of hosts that are far from the nearest gateways. */
+export const farFrom = (region: string): string => `far from ${region}`;
+
+/** `far`: a result of `farNodes`. */
+export function placesOf(view: ReadView, fleet: PlacesFleet, far: ReadonlySet<string>): PlaceOf {
+  const gateways = new Map(fleet.members('lan').map(({ facts }) => [facts.name.toLowerCase(), facts.region]));
+  const known = new Map<string, string | undefined>();
+  const find = (node: string): string | undefined => {
+    const health = attachedHealth(view, node);
+    if (health === undefined) return gateways.get(node);
+    const region = homeRegion(view, node) ?? fleet.writer(health.origin)?.region;
+    return region !== undefined && far.has(node) ? farFrom(region) : region;
+  };
+  return (name) => {
+    const node = name.toLowerCase();
+    if (!known.has(node)) known.set(node, find(node));
+    return known.get(node);
+  };
+}
+
+export interface HeldLock {
+  readonly key: string;
+  readonly session: string;
+  /** Undefined: only Consul has the session. */
+  readonly node: string | undefined;
+}
+
+export function heldLocks(view: ReadView): readonly HeldLock[] {
+  return [...view.indexed(Kind.kv)].flatMap(({ key, value, ix: session }) => {
+    if (value === null || session === null) return [];
+    const row = getSession(view, session);
+    return { key, session, node: row?.value ? sessionValue(row).node : undefined };
+  });
+}
+
+/** The hosts that have chosen their gateway, and are far from it, in lower case. */
+export function farNodes(hosts: readonly DisplacedHost[]): ReadonlySet<string> {
+  return new Set(hosts.flatMap(({ node, why }) => (why === 'far' ? node.toLowerCase() : [])));
+}
