@@ -4,7 +4,7 @@ import { addClientFlags, type ClientFlags } from '../../compat/client/client-fla
 import { CommandFailure, exitCodeOf, Misuse } from '../../compat/client/failure.ts';
 import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
 import { terminalText } from '../../compat/text/format.ts';
-import type { Region } from '../../migration/init/separate.ts';
+import type { Region } from '../../migration/init/new-gateways.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Step } from '../../migration/init/way.ts';
 
@@ -15,13 +15,14 @@ export function registerInit(migrate: Command): void {
       .summary("Write the gateways' files from a running Consul, and print the next commands")
       .description(
         'Send it to Consul, with a management token. It creates the migration token with its policy, and changes nothing else there.\n' +
-          "It overwrites no file, and can be repeated. Without -region the gateways take the place of Consul's servers.",
+          "It overwrites no file, and can be repeated. Without -region the gateways take the place of Consul's servers.\n" +
+          'Sent to a gateway after "migrate finish", -region adds a region to its fleet.',
       )
       .addOption(
         listFlag(
           'region',
           'name=addresses',
-          'For separate gateways: a region, with the IP addresses of 1, 3 or 5 new machines.',
+          'For separate gateways, or to add to a fleet: a region, with the IP addresses of 1, 3 or 5 new machines.',
         ),
       )
       .addOption(textFlag('out', 'directory', 'Where the files go. Default: ./grapevine-files.'))

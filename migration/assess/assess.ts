@@ -22,7 +22,7 @@ import { defaultBounds, HttpConsulReader } from '../consul/read/http-consul-read
 import { countUncopied, uncopiedKey, uncopiedText, type UncopiedKey } from '../consul/rules/uncopied-keys.ts';
 import { countChanges } from './changes.ts';
 import { clientOf, makeContact, type AssessedConsul } from './contact.ts';
-import { distancesOf, networkForms, type Network } from './distances.ts';
+import { distancesOf, networkForms, type Network } from '../consul/cluster/distances.ts';
 import type { Assessment, PrefixUse } from './model.ts';
 import { lackText } from './permissions.ts';
 import { verdictOf } from './verdict.ts';

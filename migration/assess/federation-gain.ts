@@ -1,4 +1,4 @@
-import { siteMs } from './distances.ts';
+import { siteMs } from '../consul/cluster/distances.ts';
 import type { Distances } from './model.ts';
 
 /** What the datacenter gains as a part of a federation, a sentence each. Empty if no other datacenter is far away. */

@@ -1,7 +1,7 @@
 import { swapOrderText } from '../swap/swap-order.ts';
 import { msText } from '../report/number-text.ts';
 import { bytes, count, duration, plural, shellWord } from '../../compat/text/format.ts';
-import { commitMs, siteMs } from './distances.ts';
+import { commitMs, siteMs } from '../consul/cluster/distances.ts';
 import type { Assessment, PrefixUse, Suitability } from './model.ts';
 
 // An assessment in words. The text and the page are two layouts of this one outline.

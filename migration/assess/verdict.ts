@@ -1,6 +1,6 @@
 import { msText } from '../report/number-text.ts';
 import { count, plural } from '../../compat/text/format.ts';
-import { siteMs } from './distances.ts';
+import { siteMs } from '../consul/cluster/distances.ts';
 import { federationGain } from './federation-gain.ts';
 import type { Distances, Suitability } from './model.ts';
 

@@ -1,11 +1,12 @@
 import { join } from 'node:path';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
+import { addRegionSteps } from './far-hosts.ts';
 import { asRoot, hclList, installCommand, migrationSteps, type Basis, type Way } from './way.ts';
 
 /** One file for all servers. Each gateway takes the rest from its server's files. `flags`: those by which Consul was reached. */
 export function inPlace(
-  { site, datacenter, directory, gossipKey, token }: Basis,
+  { site, farPlaces, datacenter, directory, gossipKey, token }: Basis,
   flags: readonly string[],
 ): Way {
   const file = join(directory, 'grapevine-agent.hcl');
@@ -19,7 +20,7 @@ export function inPlace(
     `bootstrap_expect = ${site.servers.length}`,
     `retry_join       = ${hclList(peers.length > 1 ? peers.toSorted() : [])}`,
     `encrypt          = "${gossipKey}"`,
-    `grapevine { region = "${datacenter}" }`,
+    `grapevine { region = "${datacenter}", regional = true }`,
     ...(token === '' ? [] : [`migration { token = "${token}" }`]),
   ];
   const grapevine = (words: string): string => ['grapevine', words, ...flags].join(' ');
@@ -47,6 +48,7 @@ export function inPlace(
       text: 'When you no longer need a rollback, finish on one of the servers. It prints the commands that turn Consul off.',
       commands: [grapevine('migrate finish')],
     },
+    ...addRegionSteps(farPlaces, grapevine),
   ];
   return { files: new Map([[file, lines]]), steps };
 }

@@ -11,10 +11,13 @@ import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/r
 import { Api } from '../swap/server/api.ts';
 import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
 import { readSite, type Site } from '../swap/server/site.ts';
+import { addRegions } from './add-regions.ts';
+import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { inPlace } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
-import { separate, type Region, type SeparateBasis } from './separate.ts';
-import type { Step } from './way.ts';
+import type { Region } from './new-gateways.ts';
+import { separate, type SeparateBasis } from './separate.ts';
+import type { Step, Way } from './way.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;
@@ -22,27 +25,43 @@ export interface InitOptions extends ClientFlags {
   readonly regions: readonly Region[];
 }
 
+interface Made {
+  readonly files: readonly string[];
+  readonly steps: readonly Step[];
+}
+
 const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3';
 
 /** `migrate init`. It creates a token and its policy at Consul, overwrites no file, and prints no secret. @throws StartupError */
-export async function init(
-  options: InitOptions,
-  say: (line: string) => void,
-): Promise<{ readonly files: readonly string[]; readonly steps: readonly Step[] }> {
+export async function init(options: InitOptions, say: (line: string) => void): Promise<Made> {
   const { directory, regions } = options;
   const consul = new Api(options, process.env);
   const body = await consul.json('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
   const self = agentSelfOf(JSON.stringify(body));
   if (self === undefined) throw new StartupError('that address does not respond as an agent of Consul');
+  const written = ({ files, steps, warnings = [] }: Way): Made => {
+    for (const [path, lines] of files) say(writeOnce(path, `${lines.join('\n')}\n`));
+    for (const warning of warnings) say(`Warning: ${warning}.`);
+    return { files: [...files.keys()], steps };
+  };
+  if ('grapevine' in body.Stats && regions.length > 0) {
+    const way = await addRegions(consul, self, { directory, regions, flags: connectionFlags(options) });
+    say('A gateway responds at that address, so these files add to its fleet.');
+    return written(way);
+  }
   if ('grapevine' in body.Stats && !existsSync(join(directory, 'gossip.key')))
     throw new StartupError(
-      'a gateway responds at that address, so the migration has begun. New files would have another gossip key',
+      'a gateway responds at that address, so the migration has begun. New files would have another gossip key. After "migrate finish", -region adds a region',
     );
   const [site, datacenter] = [await readSite(consul), String(self.fields('Datacenter'))];
   const against = site.findings.filter(({ level }) => level !== 'note').map(({ text }) => text);
   say(
     `Consul has ${plural(site.servers.length, 'server')} and ${plural(site.hosts.length, 'host')} in ${datacenter}.`,
   );
+  const farPlaces = site.hosts.length === 0 ? [] : await readFarPlaces(consul, datacenter);
+  if (farPlaces === undefined) say(unknownDistances);
+  for (const place of farPlaces ?? [])
+    say(`Far from the servers: ${placeText(place)}. They need gateways of their own to work during a cut.`);
   if (against.length === 0)
     say(
       "It can be migrated in place: the gateways take the servers' machines, addresses and files, and no client changes.",
@@ -60,8 +79,16 @@ export async function init(
       ? await ensureMigrationToken(consul, reached === undefined)
       : undefined;
   if (made !== undefined) say(made.line);
-  const basis = { site, datacenter, fields: self.fields, directory, gossipKey, token: made?.secret ?? '' };
-  const { files, steps } =
+  const basis = {
+    site,
+    farPlaces: farPlaces ?? [],
+    datacenter,
+    fields: self.fields,
+    directory,
+    gossipKey,
+    token: made?.secret ?? '',
+  };
+  const way =
     reached === undefined
       ? inPlace(basis, connectionFlags(options))
       : separate({
@@ -71,8 +98,7 @@ export async function init(
           departures: self.departures,
           abroad: otherGateways(directory, datacenter),
         });
-  for (const [path, lines] of files) say(writeOnce(path, `${lines.join('\n')}\n`));
-  for (const caution of cautionsOf(reached ? self.departures : [])) say(`Warning: ${caution}.`);
+  const result = written({ ...way, warnings: cautionsOf(reached ? self.departures : []) });
   // That timeout is one second times `raft_multiplier`.
   const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
   if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))
@@ -81,7 +107,7 @@ export async function init(
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
-  return { files: [...files.keys()], steps };
+  return result;
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */

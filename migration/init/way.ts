@@ -1,10 +1,13 @@
 import { shellWord } from '../../compat/text/format.ts';
+import type { Site as Place } from '../assess/model.ts';
 import type { Fields } from '../consul/rules/settings-table.ts';
 import type { Site } from '../swap/server/site.ts';
 
 /** What both ways of a migration are written from. */
 export interface Basis {
   readonly site: Site;
+  /** Where hosts are that have none of Consul's servers near them. */
+  readonly farPlaces: readonly Place[];
   readonly datacenter: string;
   /** The settings of the agent that was asked. */
   readonly fields: Fields;
@@ -18,6 +21,8 @@ export interface Way {
   /** The lines of each file, by its path. */
   readonly files: ReadonlyMap<string, readonly string[]>;
   readonly steps: readonly Step[];
+  /** Sentences without their full stop. */
+  readonly warnings?: readonly string[];
 }
 
 export interface Step {
@@ -67,4 +72,15 @@ export function migrationSteps(
       commands: [grapevine('migrate run -to cutover -evidence 30m')],
     },
   ];
+}
+
+/** The last step of a fleet with several regions. */
+export function zonesStep(grapevine: (words: string) => string): Step {
+  return {
+    text:
+      'Give keys and locks to the regions that use them. Sessions follow by themselves. A host then reads the keys of other regions ' +
+      'from a copy, which lags by about the delay between them, and ?consistent covers the catalog of its own region only. ' +
+      'The status says what a cut would still cost each region.',
+    commands: [grapevine('migrate zones -apply'), grapevine('status')],
+  };
 }

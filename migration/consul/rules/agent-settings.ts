@@ -144,7 +144,7 @@ function comparable(value: unknown): unknown {
   return duration.ok ? duration.value : value.toLowerCase().replace(/\.$/, '');
 }
 
-function hclOf(value: unknown): string {
+export function hclOf(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(hclOf).join(', ')}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   const entries = Object.entries(value).map(([name, each]) => `${JSON.stringify(name)} = ${hclOf(each)}`);

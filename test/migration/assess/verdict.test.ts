@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { distancesOf } from '../../../migration/assess/distances.ts';
+import { distancesOf } from '../../../migration/consul/cluster/distances.ts';
 import { verdictOf } from '../../../migration/assess/verdict.ts';
 
 /** Nodes on a line, by their round trip from 0 in milliseconds. Servers are `s…`, and `s1` leads. */

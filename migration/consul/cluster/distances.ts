@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { vivaldiSeconds, type Coordinate } from '../../src/state/catalog/coordinates.ts';
-import type { Distances, Site } from './model.ts';
+import { vivaldiSeconds, type Coordinate } from '../../../src/state/catalog/coordinates.ts';
+import type { Distances, Site } from '../../assess/model.ts';
 
 /** Nodes within this round trip are one site. Availability zones of a cloud region are 1 to 2 ms apart. */
 export const siteMs = 10;

@@ -1,0 +1,139 @@
+import { z } from 'zod';
+import { joinHostPort } from '../../compat/config/ip-address.ts';
+import { shellWord } from '../../compat/text/format.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
+import { apiPortsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
+import type { Api } from '../swap/server/api.ts';
+import {
+  dnsTokenStep,
+  gatewayFile,
+  pathOf,
+  startSteps,
+  type GatewayBasis,
+  type Region,
+} from './new-gateways.ts';
+import { zonesStep, type Way } from './way.ts';
+
+// `migrate init -region`, sent to a gateway: new regions join a fleet that no longer needs Consul.
+
+const membersForm = z.array(
+  z.object({
+    Addr: z.string(),
+    Port: z.number(),
+    Datacenter: z.string(),
+    Region: z.string(),
+    State: z.string(),
+  }),
+);
+const keyringForm = z.array(z.object({ WAN: z.boolean(), Keys: z.record(z.string(), z.number()) }));
+const migrationForm = z.object({ rules: z.array(z.object({ phase: z.string() })) });
+const statusForm = z.object({ Regional: z.boolean().optional() });
+
+export interface AddedRegions {
+  readonly directory: string;
+  readonly regions: readonly Region[];
+  /** Those by which the gateway was reached. */
+  readonly flags: readonly string[];
+}
+
+/** It changes nothing at the fleet. @throws StartupError */
+export async function addRegions(
+  fleet: Api,
+  self: AgentSelf,
+  { directory, regions, flags }: AddedRegions,
+): Promise<Way> {
+  const { fields, departures, isServer } = self;
+  const datacenter = String(fields('Datacenter'));
+  if (!isServer)
+    throw new StartupError('new gateways need the settings of a server: point -http-addr at one');
+  if (apiPortsOf(fields).length === 0)
+    throw new StartupError(
+      'this gateway offers its API to no other machine, and a new region would: point -http-addr at a gateway that hosts use',
+    );
+  const { rules } = await fleet.json('/v1/grapevine/migration/status', migrationForm);
+  if (rules.some(({ phase }) => phase !== 'final'))
+    throw new StartupError(
+      'the migration is not finished, and a new gateway could not serve what Consul still has: run "grapevine migrate finish" first',
+    );
+  const present = async (query: string): Promise<z.infer<typeof membersForm>> =>
+    (await fleet.json(`/v1/grapevine/members${query}`, membersForm)).filter(({ State }) => State !== 'left');
+  const members = await present('');
+  for (const { name, addresses } of regions) {
+    const taken = members.find(({ Addr, Region }) => addresses.includes(Addr) !== (Region === name));
+    if (taken !== undefined)
+      throw new StartupError(
+        `the fleet has a gateway at ${taken.Addr} in the region ${taken.Region}: name a new region, with new machines`,
+      );
+  }
+  const added = regions.flatMap(({ addresses }) => addresses);
+  const others = members.filter(({ Addr }) => !added.includes(Addr));
+  const abroad = (await present('?wan')).filter(({ Datacenter }) => Datacenter !== datacenter);
+  const basis: GatewayBasis = {
+    datacenter,
+    fields,
+    departures,
+    directory,
+    gossipKey: await gossipKeyOf(fleet),
+  };
+  const hasAcls = fields('ACLsEnabled') === true;
+  const settings = {
+    retry_join: [...others.map(({ Addr, Port }) => joinHostPort(Addr, Port)).toSorted(), ...added],
+    retry_join_wan: abroad.map(({ Addr, Port }) => joinHostPort(Addr, Port)).toSorted(),
+    'grapevine.regional': true,
+  };
+  const grapevine = (words: string): string => ['grapevine', words, ...flags].join(' ');
+  const groups = regions.flatMap(({ name, addresses: { length } }) => [
+    ...(length > 1 ? [grapevine(`group create -region=${shellWord(name)}`)] : []),
+    ...(length > 3 ? [grapevine(`group resize ${shellWord(name)} ${length}`)] : []),
+  ]);
+  const { Regional } = await fleet.json('/v1/grapevine/status', statusForm);
+  return {
+    files: new Map(
+      regions.flatMap((region) =>
+        region.addresses.map((address) => [
+          pathOf(basis, `${address}.hcl`),
+          gatewayFile(basis, region, address, hasAcls, settings),
+        ]),
+      ),
+    ),
+    warnings: [
+      'The new files have the settings that a gateway shows. Copy keys of the block grapevine yourself, such as history and quotas',
+      ...(Regional === true
+        ? []
+        : [
+            'This gateway lacks grapevine { regional = true }, so its service discovery will depend on the new region. Add that at the present gateways, and restart one at a time',
+          ]),
+    ],
+    steps: [
+      ...startSteps(
+        basis,
+        added,
+        [...others, ...abroad].map(({ Port }) => Port),
+      ),
+      ...(groups.length === 0
+        ? []
+        : [
+            {
+              text: 'Make a group of each region right away. Hosts move to the nearest gateways by themselves, and until then their new sessions depend on one gateway.',
+              commands: groups,
+            },
+          ]),
+      ...(hasAcls ? [dnsTokenStep(basis, added)] : []),
+      zonesStep(grapevine),
+    ],
+  };
+}
+
+async function gossipKeyOf(fleet: Api): Promise<string> {
+  const ring = (await fleet.json('/v1/operator/keyring', keyringForm)).find(({ WAN }) => !WAN);
+  const [key, ...others] = Object.keys(ring?.Keys ?? {});
+  if (key === undefined)
+    throw new StartupError(
+      'the gateways have no gossip key, and gossip between machines needs one: set encrypt',
+    );
+  if (others.length > 0)
+    throw new StartupError(
+      'the gateways have several gossip keys: end the rotation with "grapevine keyring -remove", and repeat this command',
+    );
+  return key;
+}
