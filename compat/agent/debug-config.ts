@@ -52,6 +52,10 @@ export function debugConfig(
       DogstatsdTags: config.given.telemetry?.dogstatsd_tags ?? [],
       FilterDefault: config.telemetry.filterDefault,
       MetricsPrefix: config.telemetry.metricsPrefix,
+      PrometheusOpts: {
+        Expiration: duration(config.telemetry.prometheusRetentionMs),
+        Name: config.telemetry.metricsPrefix,
+      },
       PrometheusRetentionTime: duration(config.telemetry.prometheusRetentionMs),
       StatsdAddr: config.given.telemetry?.statsd_address ?? '',
       StatsiteAddr: config.given.telemetry?.statsite_address ?? '',
