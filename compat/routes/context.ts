@@ -74,6 +74,8 @@ export interface RouteContext {
   readonly tombstonesNeededFrom?: () => number | undefined;
   /** See `CertificateExpiry.warnings`. */
   readonly certificateWarnings?: () => readonly string[];
+  /** On a swapped server: why its API is open to more clients than Consul's was. */
+  readonly accessProblem?: () => string | undefined;
   readonly space?: () => SpaceStatus;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;

@@ -22,6 +22,8 @@ export interface ServerParts {
 export interface ServerHooks extends SwappedServer {
   /** It changes when the ports move. */
   readonly consulAddress: string;
+  /** What `grapevine status` is to say about the gateway's own file. */
+  readonly accessProblem: string | undefined;
   start(parts: ServerParts): Promise<void>;
   stop(): Promise<void>;
 }

@@ -6,6 +6,7 @@ import { followsConsul, type SwapState } from '../../migration/ports/swapped-ser
 import { AgentFileFollower } from '../../migration/swap/agent-file-follower.ts';
 import type { Results } from '../../migration/swap/host.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
+import { openStoreProblem } from '../../migration/swap/server/access-findings.ts';
 import { ClientPorts } from '../../migration/swap/server/client-ports.ts';
 import { persistedTokens } from '../../migration/swap/server/inspect-server.ts';
 import { socketOf, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
@@ -66,7 +67,13 @@ export class ServerGateway implements ServerHooks {
     return urlOf(this.#files[this.#ports.consulIs]);
   }
 
+  /** Release 0.7 advised such files. Clients depend on the gateway, so it keeps running. */
+  get accessProblem(): string | undefined {
+    return openStoreProblem(this.#files, followsConsul(this.state));
+  }
+
   async start(parts: ServerParts): Promise<void> {
+    if (this.accessProblem !== undefined) this.#log.warn({}, this.accessProblem);
     const { dataDir } = this.#files.consul;
     const follower = new AgentFileFollower(() => ({ ...parts.config(), dataDir }), parts.local);
     this.#started = { ...parts, follower };

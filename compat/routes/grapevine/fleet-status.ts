@@ -78,6 +78,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Totals: totals,
     Tombstones: { Count: view.tombstoneCount(), KeptForConsul: keptForConsul(context) },
     CertificateWarnings: context.certificateWarnings?.() ?? [],
+    AccessProblem: context.accessProblem?.() ?? null,
     Space: context.space?.(),
     RestoreLeft: partsLeft(view),
     Copies: copyRows(view, context.sharing),

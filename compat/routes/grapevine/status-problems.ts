@@ -39,6 +39,7 @@ export interface StatusView {
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];
   readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };
   readonly CertificateWarnings?: readonly string[];
+  readonly AccessProblem?: string | null;
   readonly Space?: SpaceStatus | undefined;
   readonly RestoreLeft?: readonly string[];
   readonly LinksDown?: readonly string[] | undefined;
@@ -82,6 +83,7 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
     ...unfinishedRestore(status),
     ...(status.Space ? spaceProblems(status.Space) : []),
     ...(status.CertificateWarnings ?? []),
+    ...(status.AccessProblem ? [status.AccessProblem] : []),
     ...linksDown(status),
     ...massFailure(status),
     ...plaintextHosts(status),

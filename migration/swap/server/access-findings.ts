@@ -1,9 +1,10 @@
 import { join, relative, resolve } from 'node:path';
-import type { AgentConfig, Listener } from '../../../compat/config/agent-config.ts';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { inNetworks } from '../../../compat/config/ip-address.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
 import { textOf } from '../processes.ts';
 import type { Self } from '../running-agent.ts';
+import { isReached, openings, safeAccessText } from './openings.ts';
 import { connectionsBehind, connectionsWanted, type ServerFiles } from './server-files.ts';
 
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
@@ -35,30 +36,46 @@ export function ownFileFindings({ consul, gateway }: ServerFiles): readonly Find
 }
 
 /** What the gateway's own file opens. `hasDefaultToken`: at the gateway. */
-export function openingFindings(
-  { consul, gateway }: ServerFiles,
-  hasDefaultToken: boolean,
-): readonly Finding[] {
-  const denies = ({ fleetAcl }: AgentConfig): boolean =>
-    fleetAcl.enabled && fleetAcl.defaultPolicy === 'deny';
+export function openingFindings(files: ServerFiles, hasDefaultToken: boolean): readonly Finding[] {
+  const { consul, gateway } = files;
+  const problem = openStoreProblem(files, true);
+  if (problem !== undefined) return [blocks(problem)];
   const isGuarded = (config: AgentConfig): boolean =>
     !isReached(config, config.httpListeners) && config.httpsTls.verifyIncoming;
   const isUnguarded = consul.httpsListeners.length > 0 && isGuarded(consul) && !isGuarded(gateway);
-  const writersOf = ({ http }: AgentConfig): number => http.allowWriteHttpFrom.length || Infinity;
-  const isExposed = (!isReached(consul) && isReached(gateway)) || writersOf(gateway) > writersOf(consul);
   if (isUnguarded && !denies(consul))
     return [
       blocks(
         "the gateway's file lets clients in without a certificate, which needs ACLs that deny by default",
       ),
     ];
-  if (!isUnguarded && !isExposed) return [];
-  const opens = `the gateway's file opens this server's API to ${isExposed ? 'other machines' : 'clients without a certificate'}`;
+  const [opening] = openings(files);
+  const hasApi = (config: AgentConfig): boolean =>
+    isReached(config, [...config.httpListeners, ...config.httpsListeners]);
+  const writersOf = ({ http }: AgentConfig): number => http.allowWriteHttpFrom.length || Infinity;
+  const isExposed = (!hasApi(consul) && hasApi(gateway)) || writersOf(gateway) > writersOf(consul);
+  if (opening === undefined && !isUnguarded && !isExposed) return [];
+  const opens = `the gateway's file opens this server's API ${opening ?? (isExposed ? 'to other machines' : 'to clients without a certificate')}`;
   if (hasDefaultToken)
-    return [loses(`${opens}, and their requests without a token get this server's default token`)];
+    return [loses(`${opens}, and requests without a token get this server's default token`)];
+  if (opening !== undefined) return [loses(`${opens}, so only ACLs guard it. ${safeAccessText(files)}`)];
   return gateway.checks.enableScriptChecks && !denies(consul)
     ? [loses(`${opens}, which can then run programs here because of enable_script_checks`)]
     : [note(opens)];
+}
+
+/** Why anybody may now read and write, who could not before. `needsConsul`: Consul's ACLs are still in force. */
+export function openStoreProblem(files: ServerFiles, needsConsul: boolean): string | undefined {
+  const opened = openings(files);
+  if (opened.length === 0 || denies(needsConsul ? files.consul : files.gateway)) return undefined;
+  return (
+    `the gateway's file opens all keys of ${files.gateway.nodeName} ${opened.join(', and ')}. Change addresses, client_addr, tls or ` +
+    `http_config in that file on every server, and restart the gateways that run, one at a time. ${safeAccessText(files)}`
+  );
+}
+
+function denies({ fleetAcl }: AgentConfig): boolean {
+  return fleetAcl.enabled && fleetAcl.defaultPolicy === 'deny';
 }
 
 /** Before Consul had `ports.grpc_tls`, it used TLS for gRPC only while it served HTTPS. */
@@ -88,33 +105,32 @@ export function connectionFindings({ consul, behind }: ServerFiles, filesMax: nu
 }
 
 /** Consul's agents use its RPC port. Light agents use the API. */
-export function attachFindings({ gateway }: ServerFiles): readonly Finding[] {
-  const { given, httpListeners, httpsListeners, httpsTls } = gateway;
+export function attachFindings(files: ServerFiles): readonly Finding[] {
+  const { given, httpListeners, httpsListeners, httpsTls, advertiseAddr } = files.gateway;
   const rpc = { ...given, ...given.tls?.defaults, ...given.tls?.internal_rpc };
   const needsTls = rpc.verify_outgoing === true || rpc.verify_server_hostname === true;
-  const cannot = "hosts could not attach to this server. Add this to the gateway's file on all servers";
-  if (!needsTls && isReached(gateway, httpListeners)) return [];
-  if (!isReached(gateway, httpsListeners)) {
-    const port = gateway.ports.https > 0 ? '' : 'ports { https = 8501 } ';
-    const keys =
-      needsTls || httpsListeners.length > 0
-        ? `${port}addresses { https = "0.0.0.0" }`
-        : 'addresses { http = "0.0.0.0" }';
-    return [blocks(`${cannot}: ${keys}`)];
-  }
+  if (!needsTls && isReached(files.gateway, httpListeners)) return [];
+  if (!isReached(files.gateway, httpsListeners))
+    return [
+      blocks(
+        `hosts could not attach to this server, because light agents use its API, which has no ${needsTls ? 'HTTPS ' : ''}listener at ${advertiseAddr}. ` +
+          `${safeAccessText(files)}. See "Let hosts reach a server" in docs/security.md`,
+      ),
+    ];
   if (!httpsTls.verifyIncoming || given.auto_encrypt?.allow_tls !== true) return [];
   return [
     loses(
-      `a light agent gets no certificate by auto_encrypt, so ${cannot}: tls { https { verify_incoming = false } }. Or give each host a certificate ("grapevine tls cert create -client")`,
+      'hosts could not attach to this server, because a light agent gets no certificate by auto_encrypt: give each host a certificate ("grapevine tls cert create -client")',
     ),
   ];
 }
 
 /** The gateway writes at Consul from this machine, and a host attaches to the gateway by a write. */
 export function writeFindings(
-  { consul, gateway, front }: ServerFiles,
+  files: ServerFiles,
   hosts: readonly { readonly address: string }[],
 ): readonly Finding[] {
+  const { consul, gateway, front } = files;
   const own = refusedBy(consul, [
     '127.0.0.1',
     ...(inNetworks(front.host, ['127.0.0.0/8']) ? [] : [front.host]),
@@ -130,7 +146,7 @@ export function writeFindings(
         `Consul would refuse the gateway's writes: add ${own.join(' and ')} to ${key}, and restart Consul`,
       ),
     host !== undefined &&
-      blocks(`hosts such as ${host} could not attach: add their networks to ${key} in the gateway's file`),
+      blocks(`hosts such as ${host} could not attach, because ${key} in the gateway's file lacks their networks. ${safeAccessText(files)}`),
   ].filter((each) => each !== false);
 }
 
@@ -139,13 +155,4 @@ function refusedBy(
   addresses: readonly string[],
 ): readonly string[] {
   return addresses.filter((address) => allowed.length > 0 && !inNetworks(address, allowed));
-}
-
-/** Whether other machines reach one of the listeners at the server's address. */
-function isReached(
-  config: AgentConfig,
-  listeners: readonly Listener[] = [...config.httpListeners, ...config.httpsListeners],
-): boolean {
-  const reached = new Set(['0.0.0.0', '::', config.advertiseAddr, config.bindAddr]);
-  return listeners.some((each) => each.kind === 'tcp' && reached.has(each.host));
 }

@@ -10,6 +10,7 @@ import {
   connectionFindings,
   grpcFindings,
   openingFindings,
+  openStoreProblem,
   ownFileFindings,
   writeFindings,
 } from '../../../migration/swap/server/access-findings.ts';
@@ -121,7 +122,7 @@ test.each([
     'hosts that insist on TLS',
     { verify_outgoing: true, ca_file: 'ca' },
     {},
-    /^blocks .*ports \{ https = 8501 \}/,
+    /^blocks .*no HTTPS listener at 192.0.2.1/,
   ],
   [
     'hosts without certificates',
@@ -129,7 +130,7 @@ test.each([
     {},
     /^loses .*auto_encrypt/,
   ],
-  ['no certificates and no ACLs', mutual, unverified, /^blocks .*deny by default/],
+  ['no certificates and no ACLs', mutual, unverified, /^blocks .*without the certificate/],
   ['no certificates and a default token', { ...mutual, ...denying }, unverified, /^loses .*default token/],
   ['nothing unusual', { ...mutual, ...denying }, {}, /^$/],
 ])('the swap of a server judges %s', async (_, consul, own, text) => {
@@ -146,6 +147,58 @@ test.each([
       .map((each) => `${each.level} ${each.text}`)
       .join('\n'),
   ).toMatch(text);
+});
+
+const local = { client_addr: '127.0.0.1' };
+const certificates = { ca_file: 'ca', cert_file: 'cert', key_file: 'key' };
+const https = (host: string, tls: object = {}): object => ({
+  ports: { https: 8501 },
+  addresses: { https: host },
+  tls: { https: tls },
+});
+const rpcGuards = [
+  { verify_incoming_rpc: true },
+  { tls: { internal_rpc: { verify_incoming: true } } },
+  { tls: { defaults: { verify_incoming: true }, https: { verify_incoming: false } } },
+].map((guard) => ({ ...local, ...certificates, ...guard }));
+const onlyLocalWrites = { http_config: { allow_write_http_from: ['127.0.0.0/8'] } };
+
+test.each<readonly [object, object]>([
+  [local, { addresses: { http: '0.0.0.0' } }],
+  [local, { client_addr: '::' }],
+  [local, { addresses: { http: '127.0.0.1 198.51.100.1' } }],
+  [{ client_addr: '192.0.2.1' }, { addresses: { http: '0.0.0.0' } }],
+  [
+    { ...rpcGuards[0], client_addr: '0.0.0.0', ...onlyLocalWrites },
+    { http_config: { allow_write_http_from: ['10.0.0.0/8'] } },
+  ],
+  ...rpcGuards.flatMap((consul) =>
+    [
+      https('192.0.2.1'),
+      https('0.0.0.0', { verify_incoming: true }),
+      https('192.0.2.1', { verify_incoming: true, ca_file: 'another' }),
+      { addresses: { http: '192.0.2.1' } },
+    ].map((own) => [consul, own] as const),
+  ),
+])('a file that lets more clients in is refused, or with ACLs needs -force: %j with %j', async (consul, own) => {
+  const levels = async (acl: object): Promise<readonly string[]> =>
+    openingFindings(await filesOf({ ...consul, ...acl }, own), false).map(({ level }) => level);
+  expect(await levels({})).toEqual(['blocks']);
+  expect(await levels(denying)).toEqual(['loses']);
+  expect(openStoreProblem(await filesOf(consul, own), false)).toMatch(/opens all keys .*It is safe .*192\.0\.2\.1/);
+});
+
+test.each<readonly [object, object]>([
+  [local, { addresses: { http: '127.0.0.1 192.0.2.1' } }],
+  ...rpcGuards.map((consul) => [consul, https('192.0.2.1', { verify_incoming: true })] as const),
+])('the way that the refusal calls safe is accepted: %j with %j', async (consul, own) => {
+  const [refusal] = attachFindings(await filesOf(consul));
+  expect(refusal?.text).toMatch(/It is safe .*192\.0\.2\.1/);
+  expect(refusal?.text).not.toContain('0.0.0.0');
+  const files = await filesOf(consul, own);
+  const findings = [...attachFindings(files), ...openingFindings(files, false)];
+  expect(findings.map(({ level }) => level)).toEqual(['note']);
+  expect(openStoreProblem(files, true)).toBeUndefined();
 });
 
 test.each([
