@@ -8,6 +8,7 @@ import { ownFileFindings } from '../../migration/swap/server/access-findings.ts'
 import { inspectServer, joinFindings } from '../../migration/swap/server/inspect-server.ts';
 import { loadServerFiles, socketOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
+import { userFindings } from '../../migration/swap/user.ts';
 import { notifyProblem } from '../../src/io/host/service-manager.ts';
 import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -34,6 +35,7 @@ export async function swapServer(
   options: MoveOptions & { readonly takePorts?: boolean },
 ): Promise<number> {
   const { dryRun = false, force = false, undo = false, takePorts = false } = options;
+  // These two need root for the units. They run no script, and write as the gateway's user.
   if (undo || takePorts) actAsConsul();
   const files = await loadServerFiles(config.loadOptions);
   const { consul, gateway } = files;
@@ -47,6 +49,7 @@ export async function swapServer(
   if (!undo && (record.read() ?? 'joined') === 'joined' && !passes(ofFile, force)) return refusedCode;
   if (undo || takePorts) return movePorts(files, settings, options);
   if (await isListening({ path: socketOf(files) })) return done('The gateway of this server runs already.');
+  if (!passes(userFindings(consul, record.file), force)) return refusedCode;
 
   const first = record.read() === undefined ? await inspectFirstStart(files, settings) : undefined;
   if (!passes(first?.findings ?? [], force)) return refusedCode;

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import { agentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { plural, terminalText } from '../../compat/text/format.ts';
@@ -22,6 +23,8 @@ import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { packageVersion } from '../package-version.ts';
 import { findGateways, rememberGateways } from '../../migration/swap/find-gateways.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
+import { userFindings } from '../../migration/swap/user.ts';
+import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
 import { ok } from '../../src/kernel/result.ts';
 
 export interface SwapOptions extends TokenFlags {
@@ -57,6 +60,10 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   const isConsulRunning = isListening && !isLight;
   if (options.undo === true && isConsulRunning)
     return done("Consul's agent runs on this host: there is nothing to undo.");
+  if (options.undo !== true && isLight)
+    return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
+  if (!passes(userFindings(given, join(given.dataDir ?? '', agentDatabaseFile)), isForced))
+    return isConsulRunning ? refusedCode : 1;
   const found =
     given.gateways.length > 0 ? ok(given) : await findGateways(given, isConsulRunning ? agent : undefined);
   if (!found.ok) return refusal(found.error);
@@ -88,7 +95,6 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
       () => wholeStep(async () => done((await undo(sides, isLight, timeoutMs)).join('\n'))),
     );
   }
-  if (isLight) return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   const placeholder = new Placeholder(config);
   if (!isConsulRunning && !dryRun) placeholder.assertOwner();
 

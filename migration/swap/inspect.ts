@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
@@ -115,7 +115,6 @@ export async function inspect(
     ? [note('-keep-node has no effect, because Consul does not serve a catalog that is migrated')]
     : [];
   const findings = [
-    ...userFindings(config),
     ...ofGateways,
     ...(isBlocked
       ? []
@@ -129,19 +128,6 @@ export async function inspect(
     ...checkFindings(running.results, probed),
   ];
   return { findings, host, results, facts, consul: keeping?.consul };
-}
-
-/** Another user, such as root, would run the checks with its permissions, and write files that Consul's agent cannot read. */
-export function userFindings({ dataDir = '' }: AgentConfig): readonly Finding[] {
-  const owner = statSync(join(dataDir, 'node-id'), { throwIfNoEntry: false })?.uid;
-  const own = process.getuid?.();
-  return owner === undefined || own === undefined || owner === own
-    ? []
-    : [
-        loses(
-          `Consul's files belong to user ${owner}, and this command runs as user ${own}: run it with "sudo -u '#${owner}'"`,
-        ),
-      ];
 }
 
 export function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {

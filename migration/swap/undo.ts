@@ -13,7 +13,7 @@ import { authorityOf } from '../../src/state/migration/phases.ts';
 import { HostStore } from '../../compat/host/host-store.ts';
 import { writeConsulFiles, type Registrations } from './consul-files.ts';
 import { blocks, type Finding, joinFindings, lightSessionFindings, loses, note } from './findings.ts';
-import { nodeToken, userFindings, type Sides } from './inspect.ts';
+import { nodeToken, type Sides } from './inspect.ts';
 import { Placeholder } from './placeholder.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 import { lastRunFile } from '../../compat/agent/last-run.ts';
@@ -30,7 +30,6 @@ export async function undoFindings(
   if (problem !== undefined) return [blocks(problem)];
   const facts = await gateways.hostFacts(nodeToken(tokens));
   const ofHost = [
-    ...userFindings(config),
     ...joinFindings(config),
     ...(isRunning
       ? lightSessionFindings(facts.ok ? facts.value : undefined, await gateways.holders(agent.tokens))

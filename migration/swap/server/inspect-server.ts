@@ -15,7 +15,7 @@ import {
   type Finding,
 } from '../findings.ts';
 import { hostRegistrations, probeOnce, type Results } from '../host.ts';
-import { nodeIdOf, nodeToken, userFindings } from '../inspect.ts';
+import { nodeIdOf, nodeToken } from '../inspect.ts';
 import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
 import { textOf } from '../processes.ts';
 import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../running-agent.ts';
@@ -89,7 +89,7 @@ export async function inspectServer(
   return { findings, results: running.results };
 }
 
-/** For the first round only. It runs each check once, so it must not run as root. */
+/** For the first round only. It runs each check once. */
 export async function joinFindings(
   { consul, gateway }: ServerFiles,
   results: Results,
@@ -103,8 +103,6 @@ export async function joinFindings(
       taken.push(
         blocks(`the gateway's gossip port ${port} is in use: set ports.${key} and retry_join in its file`),
       );
-  const ofUser = userFindings(consul);
-  if (ofUser.length > 0) return [...taken, ...ofUser];
   const { checks } = hostRegistrations(consul, readConsulFiles(consul));
   const hasScripts = checks.some(({ definition }) => definition.args.length > 0);
   return [

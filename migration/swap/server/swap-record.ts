@@ -8,22 +8,22 @@ import { textOf } from '../processes.ts';
 /** The state of a server's swap, in the gateway's data directory. A command asks for a move there, and the gateway completes it. */
 export class SwapRecord {
   readonly #directory: string;
-  readonly #file: string;
+  readonly file: string;
   #last: SwapState | undefined;
 
   constructor({ dataDir = '' }: AgentConfig) {
     this.#directory = dataDir;
-    this.#file = join(dataDir, 'swap-state');
+    this.file = join(dataDir, 'swap-state');
   }
 
   /** Undefined: the gateway has never run. A read that fails, as for lack of file descriptors, changes nothing. */
   read(): SwapState | undefined {
-    const text = textOf(this.#file).trim();
+    const text = textOf(this.file).trim();
     return (this.#last = swapStates.find((state) => state === text) ?? this.#last);
   }
 
   get ageMs(): number {
-    return Date.now() - (statSync(this.#file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
+    return Date.now() - (statSync(this.file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
   }
 
   /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */
@@ -32,7 +32,7 @@ export class SwapRecord {
     if (isRoot) process.seteuid?.(statSync(this.#directory).uid);
     try {
       // The command and the gateway both record that Consul has its ports again, at about the same time.
-      replaceFile(this.#file, `${state}\n`, `${this.#file}.${process.pid}.new`);
+      replaceFile(this.file, `${state}\n`, `${this.file}.${process.pid}.new`);
       this.#last = state;
     } finally {
       if (isRoot) process.seteuid?.(0);
