@@ -1,6 +1,6 @@
-import { spawn, type ChildProcess } from 'node:child_process';
 import { constants } from 'node:os';
 import { CommandFailure } from '../../compat/client/failure.ts';
+import { startProgram } from '../../src/io/host/start-program.ts';
 
 export interface ChildOptions {
   readonly command: readonly string[];
@@ -22,30 +22,18 @@ export interface Child {
 
 /** Starts the command that the user gave to `lock` or `watch`. It prints where this process prints. */
 export async function startChild({ command, shell, env, stdin }: ChildOptions): Promise<Child> {
-  const [program = '', ...args] = shell
-    ? [process.env['SHELL'] || '/bin/sh', '-c', command.join(' ')]
-    : command;
-  const child = spawn(program, args, {
-    env: { ...process.env, ...env },
-    stdio: [stdin === undefined ? 'ignore' : stdin === 'inherit' ? stdin : 'pipe', 'inherit', 'inherit'],
+  const args = shell ? [process.env['SHELL'] || '/bin/sh', '-c', command.join(' ')] : command;
+  const program = await startProgram(args, { env, input: stdin }).catch((error: NodeJS.ErrnoException) => {
+    throw notStarted(args[0] ?? '', error);
   });
-  const failure = new Promise<string | undefined>((resolve) => {
-    child.once('exit', (code, signal) => resolve(howItFailed(code, signal)));
-  });
-  await new Promise<void>((resolve, reject) => {
-    child.once('spawn', resolve);
-    child.once('error', (error: NodeJS.ErrnoException) => reject(notStarted(program, error)));
-  });
-  if (child.stdin !== null && typeof stdin === 'object') {
-    // A child need not read what it is given.
-    child.stdin.on('error', () => undefined);
-    child.stdin.end(stdin.text);
-  }
   return {
-    pid: child.pid ?? 0,
-    failure,
-    signal: (signal) => void child.kill(signal),
-    leave: () => leave(child),
+    pid: program.process.pid ?? 0,
+    failure: program.exited.then(({ code, signal }) => howItFailed(code, signal)),
+    signal: (signal) => void program.process.kill(signal),
+    leave: () => {
+      program.process.unref();
+      program.closePipes();
+    },
   };
 }
 
@@ -66,8 +54,3 @@ const signalTexts: Readonly<Partial<Record<NodeJS.Signals, string>>> = {
   SIGKILL: 'killed',
   SIGTERM: 'terminated',
 };
-
-function leave(child: ChildProcess): void {
-  child.unref();
-  (child.stdin as { destroy?: () => void } | null)?.destroy?.();
-}

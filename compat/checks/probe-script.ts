@@ -1,5 +1,5 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import type { ChildProcess } from 'node:child_process';
+import { startProgram, type Program } from '../../src/io/host/start-program.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { formatGoDuration, nsPerSecond } from '../wire/go-duration.ts';
 import { startDeadline } from './deadline.ts';
@@ -32,57 +32,33 @@ async function runOnce(
   outputBytesMax: number,
   signal: AbortSignal,
 ): Promise<ProbeResult> {
-  const [command = '', ...rest] = args;
-  const started = await start(command, rest);
-  if ('problem' in started) return { status: 'critical', output: started.problem };
-  const { child } = started;
   const output = new TailBuffer(outputBytesMax);
-  child.stdout?.on('data', (chunk: Buffer) => output.push(chunk));
-  child.stderr?.on('data', (chunk: Buffer) => output.push(chunk));
-  child.on('error', () => undefined);
-  // 'exit' may come long before 'close'. If a descendant left the group, 'close' may never come.
-  const exited = new Promise<void>((resolve) => {
-    child.once('exit', () => resolve());
-  });
+  let program: Program;
+  try {
+    program = await startProgram(args, { isGroup: true, onOutput: (chunk) => output.push(chunk) });
+  } catch (error) {
+    return { status: 'critical', output: startProblem(args[0] ?? '', error) };
+  }
   return new Promise((resolve) => {
     const kill = (): void => {
-      killGroup(child);
+      killGroup(program.process);
       const text = output.textWithNote();
       const head = `Timed out (${formatGoDuration(timeoutNs)}) running check`;
       resolve({
         status: 'critical',
         output: text === '' ? head : `${head}\n\n${text}`,
-        settled: release(child, exited),
+        // A process that left the group may still hold the pipe.
+        settled: program.exited.then(() => program.closePipes()),
       });
     };
-    child.once('close', (code) => {
+    void program.closed.then(({ code }) => {
       signal.removeEventListener('abort', kill);
       const status = code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical';
-      resolve({ status, output: output.textWithNote() });
+      return resolve({ status, output: output.textWithNote() });
     });
     if (signal.aborted) kill();
     else signal.addEventListener('abort', kill, { once: true });
   });
-}
-
-/** Closes the pipes after the process has ended: a process that left the group may still hold them. */
-async function release(child: ChildProcess, exited: Promise<void>): Promise<void> {
-  await exited;
-  child.stdout?.destroy();
-  child.stderr?.destroy();
-}
-
-async function start(
-  command: string,
-  args: readonly string[],
-): Promise<{ readonly child: ChildProcess } | { readonly problem: string }> {
-  try {
-    const child = spawn(command, args, { detached: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    await once(child, 'spawn');
-    return { child };
-  } catch (error) {
-    return { problem: startProblem(command, error) };
-  }
 }
 
 /**

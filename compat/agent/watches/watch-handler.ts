@@ -1,6 +1,5 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { startProgram } from '../../../src/io/host/start-program.ts';
 import { TailBuffer } from '../../checks/bounded-output.ts';
 import { fromByteString } from '../../checks/go-url.ts';
 import { checkTarget, redirectHop, type Hop } from '../../checks/http-redirect.ts';
@@ -24,19 +23,14 @@ export function runHandler(handler: WatchHandler, json: string, index: string): 
   }
 }
 
-async function runProgram(
-  [command = '', ...args]: readonly string[],
-  json: string,
-  index: string,
-): Promise<string> {
-  const child = spawn(command, args, { env: { ...process.env, CONSUL_INDEX: index } });
+async function runProgram(args: readonly string[], json: string, index: string): Promise<string> {
   const output = new TailBuffer(outputBytesMax);
-  child.stdout.on('data', (chunk: Buffer) => output.push(chunk));
-  child.stderr.on('data', (chunk: Buffer) => output.push(chunk));
-  // A program need not read what it is told.
-  child.stdin.on('error', () => undefined);
-  child.stdin.end(json);
-  const [code, signal] = (await once(child, 'close')) as [number | null, string | null];
+  const program = await startProgram(args, {
+    env: { CONSUL_INDEX: index },
+    input: { text: json },
+    onOutput: (chunk) => output.push(chunk),
+  });
+  const { code, signal } = await program.closed;
   if (code !== 0) throw new Error(`${signal ?? `exit status ${code}`}: ${output.textWithNote()}`);
   return output.textWithNote();
 }
