@@ -8,7 +8,14 @@ export const eventsTopic = 'events';
 /** Number of events kept, as in Consul. */
 const eventsMax = 256;
 
+export interface KeptTime {
+  read(): number;
+  write(time: number): void;
+}
+
 export interface EventLogOptions {
+  /** Left out: the Lamport time starts again with the process. */
+  readonly keptTime?: KeptTime | undefined;
   /** What the filters of an event are matched against. Called for each event. */
   readonly here: () => EventPlace;
   /** Sends an event that was fired here to all other gateways. */
@@ -19,35 +26,55 @@ export interface EventLogOptions {
   readonly onReceived?: (event: UserEvent) => void;
 }
 
-/** The latest events that reached this gateway. Kept in memory only, as in Consul. */
+/**
+ * The latest events that reached this agent. They are kept in memory only, as in Consul.
+ *
+ * Handlers skip old events by their `LTime`. So each event gets a higher one than all before it here, also if its sender's clock is
+ * behind, as after a restart or a rollback.
+ */
 export class EventLog {
   readonly #options: EventLogOptions;
   readonly #ring: UserEvent[] = [];
   readonly #seen = new SeenEvents();
   /** Lamport clock. As in Serf, it starts at 1 and is advanced before each use. */
-  #clock = 1;
+  #clock: number;
 
   constructor(options: EventLogOptions) {
     this.#options = options;
+    this.#clock = Math.max(1, options.keptTime?.read() ?? 0);
   }
 
   /** Delivers an event to this gateway and all others. */
   fire(event: UserEvent): void {
-    const timed = { ...event, lTime: event.lTime || this.#clock + 1 };
-    this.receive(timed);
-    this.#options.tell?.(timed);
+    this.receive(event);
+    this.#options.tell?.({ ...event, lTime: event.lTime || this.#clock });
+  }
+
+  /** Later events get a higher time than this one. */
+  witness(lTime: number): void {
+    if (!(lTime > this.#clock)) return;
+    this.#clock = lTime;
+    this.#options.keptTime?.write(lTime);
   }
 
   /** Takes an event in, once. If its filters exclude this gateway, it only advances the clock. */
   receive(given: UserEvent): void {
-    if (!this.#seen.add(given.id)) return;
-    const event = { ...given, payload: unpooled(given.payload) };
-    this.#clock = Math.max(this.#clock, event.lTime);
+    if (!this.#seen.add(given.id)) return this.#repeated(given);
+    this.witness(Math.max(given.lTime, this.#clock + 1));
+    const event = { ...given, lTime: this.#clock, payload: unpooled(given.payload) };
     this.#options.onReceived?.(event);
     if (!eventReaches(event, this.#options.here())) return;
     if (this.#ring.length === eventsMax) this.#ring.shift();
     this.#ring.push(event);
     this.#options.onChange();
+  }
+
+  /** Consul's own copy of an event can arrive second. */
+  #repeated({ id, lTime, isFromConsul }: UserEvent): void {
+    this.witness(lTime);
+    const at = this.#ring.findIndex((each) => each.id === id);
+    const listed = this.#ring[at];
+    if (listed !== undefined && isFromConsul === true) this.#ring[at] = { ...listed, isFromConsul };
   }
 
   /** Oldest first; with a name, only events of exactly that name. */

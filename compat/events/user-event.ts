@@ -13,6 +13,8 @@ export interface UserEvent {
   readonly version: number;
   /** Lamport time of the event; 0 until it is fired. */
   readonly lTime: number;
+  /** It was fired at Consul, so Consul's agents have it too. Gateways up to 0.7 do not tell. */
+  readonly isFromConsul?: boolean | undefined;
 }
 
 /** What filters are matched against: the node's name and the services of its agent. */

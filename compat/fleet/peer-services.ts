@@ -59,6 +59,7 @@ const eventForm = z.object({
   tagFilter: text(1024),
   version: z.number(),
   lTime: z.int().check(z.nonnegative()),
+  isFromConsul: z.optional(z.boolean()),
 });
 
 const grantForm = z.object({ prefix: z.string(), term: z.number() });

@@ -15,7 +15,8 @@ export interface ServerParts {
   /** Serves the API at a Unix socket that only the gateway's user may open. */
   readonly listenAt: (path: string) => Promise<unknown>;
   readonly reload: () => Promise<unknown>;
-  readonly restartWatches: () => void;
+  /** Runs the watches that Consul's agent has run. No handler gets an event again. */
+  readonly takeOverWatches: () => void;
 }
 
 /** Decides when a gateway on the machine of a Consul server opens its client ports. */

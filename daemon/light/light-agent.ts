@@ -10,6 +10,7 @@ import { renderProblems } from '../../compat/config/problems.ts';
 import { keysForRestart, reloaded } from '../../compat/config/reload.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { EventLog, eventsTopic } from '../../compat/events/event-log.ts';
+import { eventTimeFile } from '../../compat/events/event-time-file.ts';
 import { BodyStore } from '../../compat/http/body-store.ts';
 import type { HttpServer } from '../../compat/http/server.ts';
 import { GatewayLink, type Publication } from '../../compat/light/gateway-link.ts';
@@ -45,6 +46,7 @@ import { unwritableFile } from '../../migration/swap/agent-paths.ts';
 export interface LightAgent extends RunningAgent {
   readonly local: LocalAgent;
   readonly tokens: AgentTokens;
+  readonly events: EventLog;
   attach(): void;
   /** Resolves after the next attempt to publish all that the agent has. */
   published(): Promise<Publication>;
@@ -116,6 +118,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     onEvent: (event) => {
       // Until a swap takes the ports, Consul's agent gives the events to the host's programs.
       if (hasPorts) events.receive({ ...event, payload: Buffer.from(event.payload, 'base64') });
+      else events.witness(event.lTime);
     },
     onMoved: (move) => proxy.moved(move),
     ports: systemPorts,
@@ -173,6 +176,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     onDefect: (error) => logDefect(log, 'in a read', error),
   });
   const events = new EventLog({
+    keptTime: eventTimeFile(config, log),
     here: () => ({ nodeName: gateway.nodeName, services: publishedServices }),
     onChange: () => live.touch([eventsTopic]),
   });
@@ -281,6 +285,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   return {
     local,
     tokens,
+    events,
     attach: () => {
       placeholder.hold(log);
       lastRun.start();

@@ -112,7 +112,7 @@ export class ServerGateway implements ServerHooks {
       this.#isConsulOff ? 'Consul is off on this machine' : "the gateway no longer follows Consul's agent",
     );
     // Also when Consul is off: the last runs of its own watches had outdated data.
-    this.#started?.restartWatches();
+    this.#started?.takeOverWatches();
   }
 
   async #openSocket(): Promise<void> {

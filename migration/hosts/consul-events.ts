@@ -47,7 +47,9 @@ const eventForm = z
     tagFilter: event.TagFilter,
     version: event.Version,
     lTime: event.LTime,
+    isFromConsul: true,
   }));
+const selfForm = z.object({ Stats: z.object({ serf_lan: z.object({ event_time: z.string() }) }) });
 
 export class ConsulEvents {
   /** The migration token may not read events. Clients then get the list of Consul's server, or they would miss events. */
@@ -83,6 +85,7 @@ export class ConsulEvents {
   async #round(signal: AbortSignal): Promise<number> {
     const { consul, phases, copier } = this.#context;
     if (isOver(phases)) return Infinity;
+    if (this.#index === undefined) await this.#learnTime(signal);
     await this.#checkPermission(signal);
     this.#index ??= await this.#skipOldEvents(signal);
     // The watch stands for those of clients, and takes no connection from replication.
@@ -92,7 +95,7 @@ export class ConsulEvents {
       blocksMs: waitSeconds * 1000,
       signal,
     });
-    if (!isList(answer)) throw new Error(describeAnswer(answer));
+    if (!isOk(answer)) throw new Error(describeAnswer(answer));
     this.#index = answer.header('x-consul-index') ?? '1';
     for (const event of this.#newEvents(answer)) {
       // The copier also tells the gateways that do not reach Consul.
@@ -100,6 +103,17 @@ export class ConsulEvents {
       else this.#log.receive(event);
     }
     return pauseMs;
+  }
+
+  /** Consul's list may be empty or filtered, so only its agent tells the time of the next event. Without an answer, the list must do. */
+  async #learnTime(signal: AbortSignal): Promise<void> {
+    const answer = await this.#context.consul.forClient.ask({
+      method: 'GET',
+      path: '/v1/agent/self',
+      signal,
+    });
+    const self = isOk(answer) ? selfForm.safeParse(JSON.parse(answer.body.toString())).data : undefined;
+    this.#log.witness(Number(self?.Stats.serf_lan.event_time) - 1);
   }
 
   async #checkPermission(signal: AbortSignal): Promise<void> {
@@ -121,8 +135,8 @@ export class ConsulEvents {
     const { consul, settings, gateway } = this.#context;
     const lists = settings.source.addresses.map(async (_, at) => {
       const answer = await consul.forClient.ask({ method: 'GET', path, at, signal });
-      if (!isList(answer)) throw new Error(describeAnswer(answer));
-      this.#newEvents(answer);
+      if (!isOk(answer)) throw new Error(describeAnswer(answer));
+      for (const { lTime } of this.#newEvents(answer)) this.#log.witness(lTime);
     });
     await inTime(gateway.clock, retryMs, Promise.allSettled(lists));
     await Promise.any(lists).catch(() => Promise.all(lists));
@@ -137,6 +151,6 @@ export class ConsulEvents {
   }
 }
 
-function isList(answer: SourceAnswer | NoAnswer): answer is SourceAnswer & { readonly status: 200 } {
+function isOk(answer: SourceAnswer | NoAnswer): answer is SourceAnswer & { readonly status: 200 } {
   return answer.kind === 'answer' && answer.status === 200;
 }

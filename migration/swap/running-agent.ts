@@ -30,7 +30,7 @@ export const selfForm = z.object({
   Member: z.object({ Addr: z.string() }),
   Stats: z.object({
     agent: z.object({ services: z.string(), checks: z.string() }),
-    serf_lan: z.optional(z.object({ encrypted: z.optional(z.string()) })),
+    serf_lan: z.optional(z.object({ encrypted: z.optional(z.string()), event_time: z.optional(z.string()) })),
   }),
 });
 export type Self = z.infer<typeof selfForm>;

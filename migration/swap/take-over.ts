@@ -14,6 +14,7 @@ import { sessionFindings } from './findings.ts';
 import { AgentFileFollower } from './agent-file-follower.ts';
 import { nodeToken, type Inspection, type Sides } from './inspect.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
+import type { EventLog } from '../../compat/events/event-log.ts';
 import type { Publication } from '../../compat/light/gateway-link.ts';
 import type { Placeholder } from './placeholder.ts';
 import { lastRunFile } from '../../compat/agent/last-run.ts';
@@ -42,6 +43,7 @@ import { lastRunFile } from '../../compat/agent/last-run.ts';
 /** A light agent that has opened its database, and neither publishes nor listens yet. */
 export interface NewAgent {
   readonly local: LocalAgent;
+  readonly events: Pick<EventLog, 'witness'>;
   /** Starts to publish at the gateways. It may be called again. */
   attach(): void;
   /** Resolves after the next attempt to publish all that the agent has. */
@@ -91,11 +93,14 @@ export async function takeOver<Agent extends NewAgent>(
   try {
     await follower.begin(inspection.results);
     checkNotInterrupted(options);
-    if (inspection.consul !== undefined) await replaceConsul(inspection.consul.pid, options, log);
-    else if (!placeholder.isKept) {
+    if (inspection.consul !== undefined) {
+      await continueEventTime(light, options);
+      await replaceConsul(inspection.consul.pid, options, log);
+    } else if (!placeholder.isKept) {
       light.attach();
       if (isConsulRunning) {
         await untilPublished(light, follower, options, log);
+        await continueEventTime(light, options);
         await dismissConsul(follower, options, log);
       }
     }
@@ -124,6 +129,12 @@ export async function takeOver<Agent extends NewAgent>(
 
 function checkNotInterrupted({ interrupted }: TakeOverOptions): void {
   if (interrupted.aborted) throw new StartupError(`it was interrupted by ${String(interrupted.reason)}`);
+}
+
+/** The host's handlers may remember the `LTime` of events that no gateway has seen. Serf tells the time of the next event. */
+async function continueEventTime({ events }: NewAgent, { agent }: TakeOverOptions): Promise<void> {
+  const { Stats } = await agent.identify();
+  events.witness(Number(Stats.serf_lan?.event_time) - 1);
 }
 
 /** It throws only while Consul's agent runs. */

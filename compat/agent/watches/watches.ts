@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { WatchConfig } from '../../config/resolve-watches.ts';
-import { parseJson, renderJson } from '../../wire/go-json.ts';
+import { parseJson, renderJson, type JsonObject } from '../../wire/go-json.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
 import { isSameAcrossStep, type Watched } from '../../watch/across-step.ts';
@@ -18,6 +18,8 @@ export interface OwnAnswer {
 /** Asks this gateway's own API, until `signal` aborts. */
 export type AskOwnApi = (url: string, token: string, signal: AbortSignal) => Promise<OwnAnswer>;
 
+type IsHandled = (eventId: string) => boolean;
+
 /** After the n-th failure in a row a watch pauses for n² times this, up to the maximum: as in Consul. */
 const retryMs = 5000;
 const retryMsMax = 180_000;
@@ -27,7 +29,9 @@ export class Watches {
   readonly #ask: AskOwnApi;
   readonly #log: Logger;
   readonly #rollbacks: () => Promise<readonly Rollback[]>;
-  #running = new AbortController();
+  #ofData = new AbortController();
+  /** Undefined: no watch of events runs. */
+  #ofEvents: AbortController | undefined;
 
   constructor(ask: AskOwnApi, log: Logger, rollbacks: () => Promise<readonly Rollback[]>) {
     this.#rollbacks = rollbacks;
@@ -38,20 +42,39 @@ export class Watches {
   /** Starts these in place of those that ran before. Each handler is told at once what there is. */
   replace(watches: readonly WatchConfig[]): void {
     this.stop();
-    this.#running = new AbortController();
-    for (const watch of watches) void this.#run(watch, this.#running.signal);
+    this.#start(watches, undefined);
+  }
+
+  /**
+   * As `replace`, for watches that another agent has run. Data can be told again, but an event must run its handler once. So a watch
+   * of events that runs here already goes on, and a new one skips the events that `isHandled`.
+   */
+  takeOver(watches: readonly WatchConfig[], isHandled: IsHandled): void {
+    this.#start(watches, isHandled);
   }
 
   /** Handlers that run already come to their end. */
   stop(): void {
-    this.#running.abort();
+    this.#ofData.abort();
+    this.#ofEvents?.abort();
+    this.#ofEvents = undefined;
   }
 
-  async #run(watch: WatchConfig, signal: AbortSignal): Promise<void> {
+  #start(watches: readonly WatchConfig[], isHandled: IsHandled | undefined): void {
+    this.#ofData.abort();
+    this.#ofData = new AbortController();
+    for (const watch of watches) if (watch.type !== 'event') void this.#run(watch, this.#ofData.signal);
+    const ofEvents = watches.filter(({ type }) => type === 'event');
+    if (this.#ofEvents !== undefined || ofEvents.length === 0) return;
+    this.#ofEvents = new AbortController();
+    for (const watch of ofEvents) void this.#run(watch, this.#ofEvents.signal, isHandled);
+  }
+
+  async #run(watch: WatchConfig, signal: AbortSignal, isHandled?: IsHandled): Promise<void> {
     let seen: Seen | undefined;
     for (let failures = 0; !signal.aborted;) {
       try {
-        seen = await this.#look(watch, seen, signal);
+        seen = await this.#look(watch, seen, signal, isHandled);
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
@@ -65,7 +88,12 @@ export class Watches {
   }
 
   /** Waits for a change and tells the handler of it. */
-  async #look(watch: WatchConfig, before: Seen | undefined, signal: AbortSignal): Promise<Seen> {
+  async #look(
+    watch: WatchConfig,
+    before: Seen | undefined,
+    signal: AbortSignal,
+    isHandled: IsHandled | undefined,
+  ): Promise<Seen> {
     const waited = watch.type === 'agent_service' ? 'hash' : 'index';
     const url = `${pathOf(watch)}&${before === undefined ? '' : `${waited}=${before.index}`}`;
     const { status, headers, text } = await this.#ask(url, watch.token, signal);
@@ -76,8 +104,12 @@ export class Watches {
     if (index === before?.index) return before;
     const answer = isAbsentKey ? { ok: true as const, value: null } : parseJson(text);
     if (!answer.ok) throw new Error(answer.error);
-    const data = dataOf(watch.type, answer.value, before?.index);
+    const all = dataOf(watch.type, answer.value, before?.index);
+    const unhandled =
+      isHandled && (all as readonly JsonObject[]).filter(({ ID }) => !isHandled(ID as string));
+    const data = unhandled ?? all;
     const now = { index, data, json: `${renderJson(data)}\n` };
+    if (unhandled?.length === 0) return now;
     if (
       before !== undefined &&
       (now.json === before.json || (await isSameAcrossStep(before, now, this.#rollbacks)))

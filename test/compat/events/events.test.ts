@@ -1,6 +1,10 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from '@jest/globals';
 import { EventLog } from '../../../compat/events/event-log.ts';
+import { eventTimeFile } from '../../../compat/events/event-time-file.ts';
 import {
   eventIndex,
   eventProblem,
@@ -91,7 +95,35 @@ describe('the event log', () => {
     log.receive(event({ nodeFilter: 'elsewhere', lTime: 40 }));
     log.receive(event({ lTime: 7 }));
     log.fire(event());
-    expect(log.list().map(({ lTime }) => lTime)).toEqual([2, 7, 41]);
+    expect(log.list().map(({ lTime }) => lTime)).toEqual([2, 41, 42]);
     expect(changes).toBe(3);
+  });
+
+  test('the Lamport time goes on after a restart', () => {
+    const dataDir = mkdtempSync(join(tmpdir(), 'grapevine-events-'));
+    const start = (): EventLog =>
+      new EventLog({
+        keptTime: eventTimeFile({ dataDir, stateInMemory: false }, { warn: () => undefined }),
+        here: () => place,
+        onChange: () => undefined,
+      });
+    start().receive(event({ nodeFilter: 'elsewhere', lTime: 99 }));
+    start().fire(event());
+    const log = start();
+    log.receive(event({ lTime: 2 }));
+    rmSync(dataDir, { recursive: true });
+    expect(log.list().map(({ lTime }) => lTime)).toEqual([101]);
+  });
+
+  test("an event that a gateway of 0.7 has sent is Consul's once Consul lists it", () => {
+    const log = new EventLog({ here: () => place, onChange: () => undefined });
+    const sent = event({ lTime: 5 });
+    log.receive(sent);
+    log.receive({ ...sent, lTime: 30, isFromConsul: true });
+    log.fire(event());
+    expect(log.list().map(({ lTime, isFromConsul }) => [lTime, isFromConsul])).toEqual([
+      [5, true],
+      [31, undefined],
+    ]);
   });
 });
