@@ -25,6 +25,7 @@ import { watchConsulOff } from './fleet/consul-off.ts';
 import { openCatalogReverseReplication } from './reverse/catalog/catalog-reverse-replication.ts';
 import { openKeyReverseReplication } from './reverse/keys/key-reverse-replication.ts';
 import { openSessionPairs } from './locks/session-pairs.ts';
+import { StrandedLocks } from './locks/stranded-locks.ts';
 import { openConsulReplication } from './replication/consul-replication.ts';
 import { openBypass } from './report/bypass/bypass.ts';
 import { openShadow, type Shadow, type ShadowOptions } from './report/shadow/shadow.ts';
@@ -220,6 +221,10 @@ export function openMigrator(
     ...(exported && { catalog: exported }),
     ...(writing && {
       fences: openTermKeyRestore(writing, pauses, zones, (): boolean => coordinator.isMoving),
+      strandedLocks: new StrandedLocks(writing, {
+        ownWrites: requests.dual?.ownWrites,
+        isStepping: (): boolean => coordinator.isMoving || pauses.size > 0,
+      }),
     }),
     ...(reading && { founding: openFounding(reading) }),
   };

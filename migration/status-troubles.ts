@@ -1,5 +1,6 @@
 import { count, printable } from '../compat/text/table.ts';
-import { uncopiedText } from './consul/rules/uncopied-keys.ts';
+import { keeperName } from './consul/rules/keeper.ts';
+import { uncopiedText, type UncopiedKeys } from './consul/rules/uncopied-keys.ts';
 import type { RuleStatus, SettingsStatus, StatusBody } from './status.ts';
 import { settings as allSettings } from './consul/rules/settings-table.ts';
 
@@ -25,7 +26,16 @@ export function clientTroubles({ rules, gateways, hosts, settings }: StatusBody)
   const crowded = gateways.flatMap(({ name, status }) =>
     status?.parts?.dual?.source?.takesTurns === true ? [name] : [],
   );
+  const stranded = gateways.flatMap(({ status }) => status?.parts?.strandedLocks ?? []);
   return [
+    ...stranded.map(
+      ({ count: locks, problem }) =>
+        locks > 0 &&
+        `the session "${keeperName}" holds ${count(locks, 'lock')} that Consul owns, as after the restore of a backup from a cutover. ` +
+          (problem === null
+            ? 'Each goes back to its last holder, or is freed after a lock-delay'
+            : `The gateways keep trying to return or free each: ${problem}`),
+    ),
     late !== undefined &&
       late.count > 0 &&
       `Consul's agent runs on ${count(late.count, 'host')} after the catalog's cutover${late.names.length === 0 ? '' : ` (${some(late.names)})`}, ` +
@@ -75,6 +85,7 @@ function ruleTroubles({ rules, gateways }: StatusBody): readonly string[] {
       ...(isSet(tail?.breaker) ? [`asks whether to delete: ${tail?.breaker ?? ''}`] : []),
       ...(isSet(tail?.problem) ? [`is not fully replicated: ${tail?.problem ?? ''}`] : []),
       ...uncopiedLines(tail, reverse),
+      ...leftOutLines(reverse?.leftOut),
       ...(phase === 'cutover' && reverse?.lost === true ? ['cannot be rolled back at the moment'] : []),
       ...(isSet(reverse?.problem) ? [`is not fully replicated to Consul: ${reverse?.problem ?? ''}`] : []),
     ]);
@@ -85,6 +96,14 @@ function ruleTroubles({ rules, gateways }: StatusBody): readonly string[] {
       ...[...new Set(problems)].map((problem) => `migration of ${name}: ${printable(problem)}`),
     ];
   });
+}
+
+function leftOutLines(leftOut: UncopiedKeys | undefined): readonly string[] {
+  if (leftOut === undefined || leftOut.count === 0) return [];
+  const names = leftOut.some.map(({ key }) => JSON.stringify(key)).join(', ');
+  return [
+    `Consul refuses the name of ${count(leftOut.count, 'key')}, which its snapshots and a rollback therefore lack: ${names}. Rename or delete each`,
+  ];
 }
 
 export function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse']): readonly string[] {

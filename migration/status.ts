@@ -161,6 +161,8 @@ export interface RuleStatus {
         /** The number of contested keys. */
         readonly quarantined: number;
         readonly lost: boolean;
+        /** Keys whose names Consul refuses. Release 0.7 does not tell. */
+        readonly leftOut?: UncopiedKeys | undefined;
         readonly uncopied?: UncopiedKeys | null | undefined;
         readonly problem?: string | null | undefined;
         readonly cause?: Cause | null | undefined;
@@ -187,6 +189,8 @@ export interface PartsStatus {
     readonly complete: boolean;
     readonly problem: string | null;
   };
+  /** Locks that the keeper holds although Consul owns their keys. `problem`: why one cannot be taken from it. */
+  readonly strandedLocks: { readonly count: number; readonly problem: string | null };
   /** `source` is null without `migration.source`. */
   readonly dual: {
     readonly source?: {

@@ -41,7 +41,14 @@ export class Keeper {
   }
 }
 
-function isKeeper({ name, ttl, lockDelayNs, behavior, nodeChecks, serviceChecks }: SourceSession): boolean {
+export function isKeeper({
+  name,
+  ttl,
+  lockDelayNs,
+  behavior,
+  nodeChecks,
+  serviceChecks,
+}: SourceSession): boolean {
   const isLasting = ttl === '' && nodeChecks.length + serviceChecks.length === 0;
   return name === keeperName && isLasting && lockDelayNs === 0 && behavior === 'release';
 }

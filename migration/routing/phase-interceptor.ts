@@ -12,7 +12,7 @@
 // P2. A request counts as under way until it is answered, so that a step can wait for those that were routed before it.
 // P3. A transaction or tree deletion whose keys have different authoritative sides is refused.
 
-import type { AnsweredRequest, Interceptor } from '../../compat/http/interceptor.ts';
+import type { AnsweredRequest, Interceptor, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
 import { renewed } from '../../compat/acl/rights.ts';
@@ -34,6 +34,7 @@ import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-loca
 import { type Routed } from './routed-request.ts';
 import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
+import { completeBackup } from './complete-backup.ts';
 import { consulLocks } from './consul-locks.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
@@ -282,8 +283,10 @@ export class PhaseInterceptor implements Interceptor {
     // The backup jobs of a swapped server have not been changed, and reverse replication keeps Consul complete.
     const isConsulComplete =
       asked.context.acl?.isOn !== true && clientRules(phases.rules).every(({ phase }) => phase !== 'final');
-    if (settings.server !== undefined && isConsulComplete && asked.request.method === 'GET')
-      return this.#source.pass(asked);
+    if (settings.server !== undefined && isConsulComplete && asked.request.method === 'GET') {
+      const pass = (): ProxiedRequest | Reply => this.#source.pass(asked);
+      return asked.request.query.has('stale') ? pass() : completeBackup(this.#context, pass);
+    }
     const authorities = new Set(
       clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),
     );

@@ -69,6 +69,8 @@ export interface KeyReverseState {
   readonly cause?: Cause | undefined;
   /** Keys that only Consul has, as the last sweep found them. */
   readonly uncopied: UncopiedKeys;
+  /** Keys that only the gateways have, because Consul refuses their names. */
+  readonly leftOut: UncopiedKeys;
 }
 
 /**
@@ -201,6 +203,11 @@ export class RuleReverseReplication {
         ],
       ),
       uncopied: this.#uncopied,
+      leftOut: countUncopied(
+        [...this.#unnameable]
+          .filter((key) => this.#options.gateway.view.get(Kind.kv, key)?.value)
+          .map((key) => ({ key, why: 'unnameable' })),
+      ),
     };
   }
 

@@ -104,16 +104,19 @@ export class InPlaceSite {
     return site;
   }
 
-  /** A command with the environment that the operator has for `consul`. */
-  command(args: readonly string[], { machine } = this.servers[0]): Promise<CommandResult> {
-    const [program, ...first] = gatewayCommand();
-    const env = {
+  /** The environment that the operator has for `consul`. */
+  env({ machine } = this.servers[0]): Record<string, string> {
+    return {
       CONSUL_HTTP_ADDR: machine.url,
       CONSUL_HTTP_TOKEN: this.fleet.tokens.root,
       CONSUL_CACERT: this.fleet.caFile,
       CONSUL_TLS_SERVER_NAME: must(machine.servername),
     };
-    return runCommand(program, [...first, ...args], { env });
+  }
+
+  command(args: readonly string[], at?: Server): Promise<CommandResult> {
+    const [program, ...first] = gatewayCommand();
+    return runCommand(program, [...first, ...args], { env: this.env(at) });
   }
 
   async run(args: readonly string[], at?: Server): Promise<string> {
