@@ -22,6 +22,7 @@ import {
 } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf, inspectServer, restartFindings } from '../../migration/swap/server/inspect-server.ts';
 import { behindHcl, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
+import { nodeSessions, sessionText, type NodeSession } from '../../migration/swap/server/sessions-at-risk.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { reconnectText } from '../../migration/swap/swap-order.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
@@ -48,12 +49,15 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   const { undo = false, force = false } = options;
   const record = new SwapRecord(files.gateway);
   const before = record.read();
-  if (before === undefined || (undo && before === 'joined'))
-    return undo
-      ? done('Consul has the client ports of this server: there is nothing to undo.')
-      : refusal(
-          'no gateway has joined on this server: run "sudo systemctl start grapevine-agent" on every server first',
-        );
+  if (before === undefined || (undo && before === 'joined')) {
+    if (!undo)
+      return refusal(
+        'no gateway has joined on this server: run "sudo systemctl start grapevine-agent" on every server first',
+      );
+    // The gateway may have completed an undo whose restart was made by hand.
+    if (options.dryRun !== true) await nameEndedSessions(files, 'front');
+    return done('Consul has the client ports of this server: there is nothing to undo.');
+  }
   if (!followsConsul(before))
     return undo
       ? refusal("the migration is finished, and Consul's data is outdated")
@@ -68,6 +72,7 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
+  const sessions = consul === undefined ? [] : await nodeSessions(files.consul, consul);
   if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {
     // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
@@ -83,17 +88,41 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
       record.write(before);
       return refusedCode;
     }
+    record.sessions = sessions.map(sessionText);
     await delay(2 * idleMs);
   }
   if (hasUnits()) await restartConsul(undo ? undefined : flagOf(files));
   else if (place !== goal) return done(byHandText(files, undo));
   const returns = !undo && hasUnits() && (place === 'front' || before !== 'swapped');
-  await untilMoved(files, goal, options.timeoutMs, returns);
+  await untilMoved(files, goal, options.timeoutMs, returns).finally(async () =>
+    nameEndedSessions(files, await findConsul(files)),
+  );
   return done(
     undo
       ? undoneText
       : `${files.gateway.nodeName} is swapped. Consul listens behind the gateway, at ${urlOf(files.behind)}.`,
   );
+}
+
+/** Compares with the sessions from before Consul's restart. If Consul does not tell, a repetition of the command asks again. */
+async function nameEndedSessions(files: ServerFiles, place: Place | undefined): Promise<void> {
+  const record = new SwapRecord(files.gateway);
+  const before = record.sessions;
+  if (before.length === 0) return;
+  let now: readonly NodeSession[] | undefined;
+  if (place !== undefined)
+    await lasting(async () => {
+      now = await nodeSessions(files.consul, apiOf(files, place)).catch(() => undefined);
+      return now === undefined ? 'Consul does not list its sessions yet' : undefined;
+    }, turnMsMax);
+  const alive = new Set(now?.map(sessionText));
+  const ended = before.filter((each) => !alive.has(each)).join(', ');
+  if (now !== undefined) record.sessions = [];
+  const text =
+    now === undefined
+      ? `Consul does not tell whether these sessions have outlasted its restart: ${ended}`
+      : `these sessions have ended during Consul's restart, and their locks were released: ${ended}. Check their programs before you go on`;
+  if (ended !== '') passes([note(text)], false);
 }
 
 const undoneText =

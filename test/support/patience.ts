@@ -22,8 +22,8 @@ export const patientFlags: readonly string[] = isPatient
   ? ['-skip=report-staleness', '-skip=report-tail-lag', '-reason=shared-machine']
   : [];
 
-/** For `swap -keep-node`. Consul waits 10 s for a silent member and not 4 s, so the machine's speed does not decide. The drill has the default. */
-export const patientConsulConfig = { gossip_lan: { suspicion_mult: 10 } };
+/** For `swap -keep-node`. Consul waits 10 s for a silent member and not 4 s, so the machine's speed does not decide. Drills have the default. */
+export const patientConsulConfig = isPatient ? { gossip_lan: { suspicion_mult: 10 } } : {};
 
 /** For a Consul that a test finishes. `finish` waits for `max_query_time` after the last client that it has seen there. */
 export const shortQueries = { max_query_time: '45s' };

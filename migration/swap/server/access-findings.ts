@@ -146,7 +146,9 @@ export function writeFindings(
         `Consul would refuse the gateway's writes: add ${own.join(' and ')} to ${key}, and restart Consul`,
       ),
     host !== undefined &&
-      blocks(`hosts such as ${host} could not attach, because ${key} in the gateway's file lacks their networks. ${safeAccessText(files)}`),
+      blocks(
+        `hosts such as ${host} could not attach, because ${key} in the gateway's file lacks their networks. ${safeAccessText(files)}`,
+      ),
   ].filter((each) => each !== false);
 }
 

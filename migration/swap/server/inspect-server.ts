@@ -22,6 +22,7 @@ import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../r
 import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
+import { nodeSessions, slowRestartFindings } from './sessions-at-risk.ts';
 import { readSite } from './site.ts';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 
@@ -114,14 +115,6 @@ export async function joinFindings(
   ];
 }
 
-const sessionsForm = z.array(
-  z.object({
-    Name: z.string(),
-    NodeChecks: z.array(z.string()).nullish(),
-    ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
-  }),
-);
-
 /** What a restart of Consul costs. It forgets the results of all checks but TTLs. */
 export async function restartFindings(
   { consul, gateway }: ServerFiles,
@@ -134,7 +127,7 @@ export async function restartFindings(
       return !maintenance && definition.ttlNs === 0 && !startsPassing;
     })
     .map(({ definition }) => definition);
-  const sessions = await api.json(`/v1/session/node/${encodeURIComponent(consul.nodeName)}`, sessionsForm);
+  const sessions = await nodeSessions(consul, api);
   const ending = sessions.flatMap(({ Name, NodeChecks, ServiceChecks }) => {
     const ids = [...(NodeChecks ?? []), ...(ServiceChecks ?? []).map(({ ID }) => ID)];
     const probe = probes.find(({ checkId }) => ids.includes(checkId));
@@ -145,13 +138,14 @@ export async function restartFindings(
         );
   });
   const longestMs = Math.max(0, ...probes.map(({ intervalNs }) => intervalNs / nsPerMs));
-  const hasSessions = sessions.some(({ Name }) => !Name.startsWith('grapevine'));
   return [
     ...ending,
+    // Nobody judges the only server.
+    ...(gateway.bootstrap ? [] : await slowRestartFindings(consul, api, sessions)),
     gateway.bootstrap &&
       loses("this is Consul's only server, so the whole datacenter has no leader for about 10 s"),
     bound.length > 0 &&
-      (hasSessions ? loses : note)(
+      (sessions.length > 0 ? loses : note)(
         `${bound.join(', ')} restart with Consul (BindsTo=), and give up their locks`,
       ),
     probes.length > 0 &&

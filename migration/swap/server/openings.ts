@@ -16,7 +16,8 @@ const wildcards = new Set(['0.0.0.0', '::']);
 /** The gateway's listeners that open the server, each as `ADDRESS, where …`. */
 export function openings({ consul, gateway }: ServerFiles): readonly string[] {
   const [before, after] = [consul.http.allowWriteHttpFrom, gateway.http.allowWriteHttpFrom];
-  const hasMoreWriters = before.length > 0 && (after.length === 0 || after.some((net) => !before.includes(net)));
+  const hasMoreWriters =
+    before.length > 0 && (after.length === 0 || after.some((net) => !before.includes(net)));
   const ofConsul = [rpcOf(consul), ...(hasMoreWriters ? [] : apiOf(consul))];
   return apiOf(gateway).flatMap(({ host, port, authority }) => {
     const there = ofConsul.filter((each) => wildcards.has(each.host) || each.host === host);

@@ -26,14 +26,27 @@ export class SwapRecord {
     return Date.now() - (statSync(this.file, { throwIfNoEntry: false })?.mtimeMs ?? 0);
   }
 
-  /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */
   write(state: SwapState): void {
+    this.#replace(this.file, `${state}\n`);
+    this.#last = state;
+  }
+
+  /** The sessions of the server's node before Consul's restart, each as a line. A later command may complete the move. */
+  get sessions(): readonly string[] {
+    return textOf(`${this.file}-sessions`).split('\n').filter(Boolean);
+  }
+
+  set sessions(lines: readonly string[]) {
+    this.#replace(`${this.file}-sessions`, lines.join('\n'));
+  }
+
+  /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */
+  #replace(file: string, text: string): void {
     const isRoot = process.geteuid?.() === 0;
     if (isRoot) process.seteuid?.(statSync(this.#directory).uid);
     try {
       // The command and the gateway both record that Consul has its ports again, at about the same time.
-      replaceFile(this.file, `${state}\n`, `${this.file}.${process.pid}.new`);
-      this.#last = state;
+      replaceFile(file, text, `${file}.${process.pid}.new`);
     } finally {
       if (isRoot) process.seteuid?.(0);
     }

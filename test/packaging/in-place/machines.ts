@@ -8,7 +8,6 @@ import { layOut, type Arch } from '../../../scripts/package/tree.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
-import { patientConsulConfig } from '../../support/patience.ts';
 import { consulBinary, withoutGrpc } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { loopbackSite, type Site } from '../../support/reference/site.ts';
@@ -221,7 +220,6 @@ export class Machines {
       }),
     };
     return {
-      ...patientConsulConfig,
       node_name: machine.name,
       bind_addr: machine.address,
       client_addr: machine.address,

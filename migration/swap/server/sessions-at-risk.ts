@@ -1,0 +1,78 @@
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
+import { count } from '../../../compat/text/table.ts';
+import { loses, note, type Finding } from '../findings.ts';
+import type { Api } from './api.ts';
+
+// Consul loads its data before it gossips. If that takes longer than the other servers wait, about 5 s by default, they count this
+// server as failed, and Consul ends the sessions of its node.
+
+/** With 100,000 keys, a restart on a busy machine has taken too long. */
+const largeKeys = 50_000;
+/** About as much as those keys take in a snapshot. */
+const largeBytes = 10 * 1024 * 1024;
+
+const sessionsForm = z.array(
+  z.object({
+    ID: z.string(),
+    Name: z.string(),
+    NodeChecks: z.array(z.string()).nullish(),
+    ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
+  }),
+);
+export type NodeSession = z.infer<typeof sessionsForm>[number];
+
+/** The sessions of this server's node, without those of the gateways. */
+export async function nodeSessions({ nodeName }: AgentConfig, consul: Api): Promise<readonly NodeSession[]> {
+  const sessions = await consul.json(`/v1/session/node/${encodeURIComponent(nodeName)}`, sessionsForm);
+  return sessions.filter(({ Name }) => !Name.startsWith('grapevine'));
+}
+
+/** The ID is shortened, because it lets a client release the session's locks. */
+export function sessionText({ ID, Name }: Pick<NodeSession, 'ID' | 'Name'>): string {
+  return `${JSON.stringify(Name)} (${ID.slice(0, 8)})`;
+}
+
+export async function slowRestartFindings(
+  config: AgentConfig,
+  consul: Api,
+  sessions: readonly NodeSession[],
+): Promise<readonly Finding[]> {
+  const size = await largeSize(config, consul);
+  if (size === undefined) return [];
+  const risk = `Consul has ${size}, so its restart can take so long that the other servers count this one as failed`;
+  const bound = sessions.filter(
+    ({ NodeChecks, ServiceChecks }) => NodeChecks?.length || ServiceChecks?.length,
+  );
+  return [
+    bound.length === 0
+      ? note(`${risk}. Its services are then critical until it is back`)
+      : loses(
+          `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. Make a switchover to another machine first`,
+        ),
+  ];
+}
+
+/** Undefined: the store is small. The snapshot comes first, which spares a very large store the list of its keys. */
+async function largeSize({ dataDir = '' }: AgentConfig, consul: Api): Promise<string | undefined> {
+  const bytes = snapshotBytes(join(dataDir, 'raft/snapshots'));
+  if (bytes >= largeBytes) return `${Math.round(bytes / 1024 / 1024)} MiB of data`;
+  const answer = await consul.ask({ method: 'GET', path: '/v1/kv/?keys&stale' });
+  if (answer.kind === 'answer' && answer.status === 404) return undefined;
+  if (answer.kind !== 'answer' || answer.status !== 200) return 'keys that could not be counted';
+  const { length } = JSON.parse(answer.body.toString()) as readonly unknown[];
+  return length >= largeKeys ? count(length, 'key') : undefined;
+}
+
+/** Of the newest snapshot. Raft names each TERM-INDEX-MILLISECONDS. 0: there is none, or it cannot be read. */
+function snapshotBytes(directory: string): number {
+  try {
+    const names = readdirSync(directory).filter((name) => /^\d+-\d+-\d+$/.test(name));
+    const newest = names.toSorted(new Intl.Collator('en', { numeric: true }).compare).at(-1) ?? '';
+    return statSync(join(directory, newest, 'state.bin')).size;
+  } catch {
+    return 0;
+  }
+}
