@@ -1,19 +1,42 @@
 # Installs Grapevine and swaps Consul: the group consul_servers one at a time, and then consul_clients in batches. Nothing starts after a
-# refusal (docs/light-agents.md#with-ansible). Servers are swapped only with the file of `grapevine migrate init`.
+# refusal (docs/light-agents.md#with-ansible). Servers are swapped or upgraded only with the file of `grapevine migrate init`.
 #
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e server_file=$PWD/grapevine-files/grapevine-agent.hcl
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
 #   ansible-playbook … -e swap_flags=    # in place of -keep-node: the hosts get other names at Consul, and lose their sessions
 #   ansible-playbook -i INVENTORY swap.yml -e undo=true    # hosts, then servers. -e force=true: also where that releases a lock
-- name: Start a gateway beside each of Consul's servers
+- name: Install on Consul's servers. An upgrade restarts the gateway
   hosts: &swapped "{{ 'consul_servers' if server_file is defined and not undo | default(false) | bool else '!all' }}"
   become: true
   gather_subset: [min]
+  serial: 1
   any_errors_fatal: true
   vars: &package
     format: "{{ 'deb' if ansible_facts.pkg_mgr == 'apt' else 'rpm' }}"
     pattern: '{{ packages }}/grapevine-*-{{ ansible_facts.architecture }}.{{ format }}'
   tasks:
+    # Also before the installation: a server that is down, or that an interrupted run has restarted, is the one that the group can lose.
+    - &whole
+      name: Wait until the gateways' group can lose a server
+      ansible.builtin.shell: |
+        systemctl is-enabled --quiet grapevine-agent || exit 0
+        pid=$(systemctl show --value --property=MainPID grapevine-agent)
+        database=$(readlink /proc/"$pid"/fd/* | grep -m 1 '/grapevine\.db$') || { echo 'the gateway does not run'; exit 1; }
+        cd "${database%/*}" && exec /opt/grapevine/node/bin/node -e '
+          http.get({ socketPath: "api.sock", path: "/v1/grapevine/ready", signal: AbortSignal.timeout(5000) }, async (response) => {
+            const why = (await response.toArray()).join("");
+            // Until all servers have joined there is no group, and no client.
+            const isUnused = fs.readFileSync("swap-state", "utf8").trim() === "joined" && why.includes("does not have the data");
+            console.log(why);
+            process.exit(response.statusCode === 200 || isUnused ? 0 : 1);
+          })'
+      delegate_to: '{{ item }}'
+      loop: '{{ groups.consul_servers }}'
+      register: ready
+      until: ready.rc == 0
+      retries: 60
+      delay: 2
+      changed_when: false
     - &install
       block:
         - name: Find the package
@@ -31,6 +54,14 @@
         - name: Install the .rpm, which is not signed
           ansible.builtin.dnf: { name: /var/cache/grapevine.rpm, disable_gpg_check: true }
           when: format == 'rpm'
+    - *whole
+
+- name: Start a gateway beside each of Consul's servers
+  hosts: *swapped
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
     - name: Look for the gateway's file
       ansible.builtin.stat: { path: /etc/grapevine-agent.hcl }
       register: own
