@@ -27,7 +27,10 @@ export function userFindings({ dataDir = '', sources }: AgentConfig, ownFile: st
 }
 
 /** Undefined: the file is missing or hidden. By default a link counts itself, because anybody can link to a file of root. */
-function ownerOf(file: string, stat: (file: string) => { readonly uid: number } = lstatSync): number | undefined {
+function ownerOf(
+  file: string,
+  stat: (file: string) => { readonly uid: number } = lstatSync,
+): number | undefined {
   try {
     return stat(file).uid;
   } catch {

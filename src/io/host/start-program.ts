@@ -57,7 +57,11 @@ export async function startProgram(
     if (onOutput) stdout = makePipe?.();
     const from = typeof input === 'object' ? (stdin?.[0] ?? 'pipe') : (input ?? 'ignore');
     const to = onOutput ? (stdout?.[1] ?? 'pipe') : 'inherit';
-    child = spawn(command, args, { env: { ...process.env, ...env }, detached: isGroup, stdio: [from, to, to] });
+    child = spawn(command, args, {
+      env: { ...process.env, ...env },
+      detached: isGroup,
+      stdio: [from, to, to],
+    });
   } catch (error) {
     close(stdin?.[1], stdout?.[0]);
     throw error;
@@ -75,7 +79,9 @@ export async function startProgram(
   for (const each of [writer, ...readers]) each?.on('error', () => undefined);
   for (const reader of readers) reader.on('data', (chunk: Buffer) => onOutput?.(chunk));
   const drained = readers.map((reader) => new Promise((resolve) => reader.once('close', resolve)));
-  const exited = new Promise<Ending>((resolve) => child.once('exit', (code, signal) => resolve({ code, signal })));
+  const exited = new Promise<Ending>((resolve) =>
+    child.once('exit', (code, signal) => resolve({ code, signal })),
+  );
   await once(child, 'spawn').catch((error: unknown) => {
     closePipes();
     throw error;

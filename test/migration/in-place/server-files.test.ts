@@ -180,13 +180,18 @@ test.each<readonly [object, object]>([
       { addresses: { http: '192.0.2.1' } },
     ].map((own) => [consul, own] as const),
   ),
-])('a file that lets more clients in is refused, or with ACLs needs -force: %j with %j', async (consul, own) => {
-  const levels = async (acl: object): Promise<readonly string[]> =>
-    openingFindings(await filesOf({ ...consul, ...acl }, own), false).map(({ level }) => level);
-  expect(await levels({})).toEqual(['blocks']);
-  expect(await levels(denying)).toEqual(['loses']);
-  expect(openStoreProblem(await filesOf(consul, own), false)).toMatch(/opens all keys .*It is safe .*192\.0\.2\.1/);
-});
+])(
+  'a file that lets more clients in is refused, or with ACLs needs -force: %j with %j',
+  async (consul, own) => {
+    const levels = async (acl: object): Promise<readonly string[]> =>
+      openingFindings(await filesOf({ ...consul, ...acl }, own), false).map(({ level }) => level);
+    expect(await levels({})).toEqual(['blocks']);
+    expect(await levels(denying)).toEqual(['loses']);
+    expect(openStoreProblem(await filesOf(consul, own), false)).toMatch(
+      /opens all keys .*It is safe .*192\.0\.2\.1/,
+    );
+  },
+);
 
 test.each<readonly [object, object]>([
   [local, { addresses: { http: '127.0.0.1 192.0.2.1' } }],

@@ -1,11 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Rng } from '../../sim/lib/rng.ts';
 import { until } from '../../support/until.ts';
+import { observeChildren } from './children.ts';
+import type { ServerSite } from './server-site.ts';
 import { put, send, tokens, type Site } from './site.ts';
 import { read } from './view.ts';
 
 /** It is done at both sites. What it returns must be equal at once; everything else may take a moment. */
-export type Action = readonly [name: string, run: (site: Site) => Promise<unknown>];
+export type Action<S extends Site = Site> = readonly [name: string, run: (site: S) => Promise<unknown>];
 
 /** For how long a handler that should not run is given the chance. */
 const quietMs = 600;
@@ -48,11 +50,7 @@ const fire: Draw = (rng, n) => {
       const hasJob = (await send('GET', `${site.url}/v1/agent/service/job`))[0] === 200;
       for (const filter of filters) {
         const { ID } = (await put(`${site[where]}/v1/event/fire/deploy?${filter}`, n)) as { ID: string };
-        if (
-          site.gateway === undefined &&
-          !/consul|green/.test(filter) &&
-          (hasJob || filter !== 'service=job')
-        )
+        if (!site.isMigrated && !/consul|green/.test(filter) && (hasJob || filter !== 'service=job'))
           await until(() => JSON.stringify(site.runs.get('event')).includes(ID));
       }
     },
@@ -61,8 +59,21 @@ const fire: Draw = (rng, n) => {
 
 const fireAtConsul: Draw = (_, n) => [
   'fire an event directly at Consul',
-  (site) => put(`${site.server.url}/v1/event/fire/deploy`, n),
+  (site) => put(`${site.consulUrl}/v1/event/fire/deploy`, n),
 ];
+
+/** Only the host sees these, so only its agent can tell their `LTime`. */
+const fireAtHost: Draw = (_, n) => [
+  'fire events for the host alone',
+  async (site) => {
+    for (let round = 0; round < 5; round += 1) {
+      const { ID } = (await put(`${site.url}/v1/event/fire/deploy?node=web-1`, n)) as { ID: string };
+      await until(() => JSON.stringify(site.runs.get('event')).includes(ID));
+    }
+  },
+];
+
+const runScripts: Draw = (_, n) => ['run a handler and script checks', (site) => observeChildren(site, n)];
 
 const write: Draw = (_, n) => ['write a key', (site) => put(`${site.url}/v1/kv/app/release`, n)];
 
@@ -131,7 +142,7 @@ const reload: Draw = (_, n) => [
 
 /** Neither agent leaves. */
 async function restartAgent(site: Site): Promise<void> {
-  await site.stopAgent(site.gateway ? 'SIGALRM' : 'SIGINT');
+  await site.stopAgent(site.isMigrated ? 'SIGALRM' : 'SIGINT');
   await site.startAgent();
 }
 
@@ -155,12 +166,12 @@ const move: Draw = () => [
   async (site) => {
     site.configure({ bind_addr: '127.0.0.2' });
     // These are the signals of `systemctl restart`.
-    await site.stopAgent(site.gateway ? 'SIGALRM' : 'SIGTERM');
+    await site.stopAgent(site.isMigrated ? 'SIGALRM' : 'SIGTERM');
     await site.startAgent();
   },
 ];
 
-const swap: Draw = () => ['swap', (site) => (site.gateway ? site.swap() : restartAgent(site))];
+const swap: Draw = () => ['swap', (site) => (site.isMigrated ? site.swap() : restartAgent(site))];
 
 const step =
   (phase: string): Draw =>
@@ -169,7 +180,7 @@ const step =
     async (site) => {
       await delay(quietMs);
       const before = new Map([...site.runs].map(([type, { length }]) => [type, length]));
-      if (site.gateway) await site.step(phase);
+      if (site.isMigrated) await site.step(phase);
       await delay(quietMs);
       return [...site.runs]
         .filter(([type, { length }]) => length !== before.get(type))
@@ -210,7 +221,15 @@ export function scriptOf(seed: number): readonly Action[] {
   ])
     rng.pick(visits).draws.push(draw);
   rng.pick(visits.slice(0, -1)).draws.push(fireAtConsul);
-  const early = [step('mirror'), step('dual')].toSpliced(rng.pick([1, 2]), 0, swap, register);
+  const early = [step('mirror'), step('dual')].toSpliced(
+    rng.pick([1, 2]),
+    0,
+    fireAtHost,
+    swap,
+    fireAtHost,
+    runScripts,
+    register,
+  );
   return [
     fireAtConsul,
     register,
@@ -218,4 +237,28 @@ export function scriptOf(seed: number): readonly Action[] {
     ...early,
     ...visits.flatMap(({ phase, draws }) => [step(phase), ...rng.shuffled(draws)]),
   ].map((draw, n) => draw(rng, n + 1));
+}
+
+/** The same for a server that is migrated in place, until its Consul is off. */
+export function serverScriptOf(seed: number): readonly Action<ServerSite>[] {
+  const rng = new Rng(String(seed));
+  let count = 0;
+  const drawn = (...draws: readonly Draw[]): Action[] => draws.map((draw) => draw(rng, (count += 1)));
+  const usual = (): Action[] => drawn(...rng.shuffled([register, fire, fireAtHost, write]));
+  const phases = ['mirror', 'dual', 'shadow', 'local-reads', 'cutover', 'local-reads', 'cutover'];
+  return [
+    ...drawn(fireAtHost, write),
+    ['swap', (site) => site.swap()],
+    ...phases.flatMap((phase, at) => [
+      ...drawn(step(phase)),
+      ...(at % 2 === 0 ? usual() : drawn(fireAtConsul)),
+    ]),
+    ['finish', (site) => site.finish().then(() => delay(quietMs))],
+    ...usual(),
+    ['turn Consul off', (site) => site.turnConsulOff().then(() => delay(quietMs))],
+    ...usual(),
+    ...drawn(runScripts),
+    ['restart the server', (site) => site.restartServer()],
+    ...drawn(fireAtHost),
+  ];
 }

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { must } from '../../../src/kernel/assert.ts';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
 import { startGateway } from '../../support/gateway-process.ts';
@@ -12,6 +12,7 @@ import { patientConsulConfig } from '../../support/patience.ts';
 import { killPlaceholders } from '../../support/placeholder.ts';
 import { startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
+import { scriptWatch } from './script-watch.ts';
 
 export const tokens = {
   root: '00000000-0000-4000-8000-00000000000a',
@@ -29,7 +30,7 @@ const watches = {
 };
 
 /** The watches of Consul's agent start before it has joined. With another down policy, that of events would see none for minutes. */
-const acl = { enabled: true, default_policy: 'allow', down_policy: 'allow', token_ttl: '1s' };
+export const acl = { enabled: true, default_policy: 'allow', down_policy: 'allow', token_ttl: '1s' };
 
 /** Returns the status, and the body as JSON if it is that. Each request has its own connection, because agents come and go. */
 export async function send(method: string, url: string, body?: unknown): Promise<readonly [number, unknown]> {
@@ -52,6 +53,9 @@ export async function put(url: string, body?: unknown): Promise<unknown> {
 export class Site {
   /** What the handler of each type of watch was given. */
   readonly runs = new Map(Object.keys(watches).map((type) => [type, [] as unknown[]]));
+  /** For the files of its scripts. */
+  readonly directory = mkdtempSync(join(tmpdir(), 'grapevine-host-'));
+  isMigrated = false;
   server!: AgentProcess;
   host!: ConsulHost;
   gateway: AgentProcess | undefined;
@@ -71,9 +75,37 @@ export class Site {
     else response.writeHead(this.#health).end();
   });
 
-  async start(isMigrated: boolean): Promise<void> {
+  /** Returns what the machine's configuration says about it. */
+  protected async startApplication(): Promise<object> {
     await once(this.#application.listen(0, '127.0.0.1'), 'listening');
     const application = `http://127.0.0.1:${(this.#application.address() as AddressInfo).port}`;
+    return {
+      node_name: 'web-1',
+      node_id: '00000000-0000-4000-8000-000000000001',
+      // Otherwise each agent publishes a new output at a random time within minutes.
+      check_update_interval: '0s',
+      enable_script_checks: true,
+      service: {
+        name: 'web',
+        port: 80,
+        tags: ['blue'],
+        check: { http: `${application}/health`, interval: '1s', timeout: '1h' },
+      },
+      watches: [
+        ...Object.entries(watches).map(([type, what]) => ({
+          type,
+          ...what,
+          handler_type: 'http',
+          http_handler_config: { path: `${application}/${type}` },
+        })),
+        scriptWatch(this.directory),
+      ],
+    };
+  }
+
+  async start(isMigrated: boolean): Promise<void> {
+    this.isMigrated = isMigrated;
+    const files = await this.startApplication();
     this.server = await startRealConsul({
       config: {
         ...patientConsulConfig,
@@ -95,28 +127,12 @@ export class Site {
     if (isMigrated) this.gateway = await startGateway({ config: { acl, migration } });
     this.host = await startConsulHost(this.server, this.balancer, {
       ...patientConsulConfig,
-      node_name: 'web-1',
+      acl: { ...acl, enable_token_persistence: true },
       skip_leave_on_interrupt: true,
       rejoin_after_leave: true,
-      // Otherwise each agent publishes a new output at a random time within minutes.
-      check_update_interval: '0s',
-
-      node_id: '00000000-0000-4000-8000-000000000001',
-      acl: { ...acl, enable_token_persistence: true },
-      service: {
-        name: 'web',
-        port: 80,
-        tags: ['blue'],
-        check: { http: `${application}/health`, interval: '1s', timeout: '1h' },
-      },
-      watches: Object.entries(watches).map(([type, what]) => ({
-        type,
-        ...what,
-        handler_type: 'http',
-        http_handler_config: { path: `${application}/${type}` },
-      })),
+      ...files,
     });
-    await this.#untilWatching();
+    await this.untilWatching();
   }
 
   /** The host's agent. */
@@ -127,6 +143,15 @@ export class Site {
   /** Where clients without an agent ask. */
   get balancer(): string {
     return (this.gateway ?? this.server).url;
+  }
+
+  /** Where Consul's server is asked directly. */
+  get consulUrl(): string {
+    return this.server.url;
+  }
+
+  get dnsAddress(): string {
+    return `127.0.0.1:${this.host.consul.ports.dns}`;
   }
 
   get agent(): AgentProcess {
@@ -152,10 +177,10 @@ export class Site {
   async startAgent(): Promise<void> {
     const before = [...this.runs.values()].map(({ length }) => length);
     await this.agent.restart();
-    await this.#untilWatching(before);
+    await this.untilWatching(before);
   }
 
-  #untilWatching(before: readonly number[] = []): Promise<void> {
+  protected untilWatching(before: readonly number[] = []): Promise<void> {
     return until(() => [...this.runs.values()].every(({ length }, at) => length > (before[at] ?? 0)));
   }
 
@@ -178,7 +203,7 @@ export class Site {
       let report = { result: '' };
       await until(async () => {
         report = (await put(
-          `${must(this.gateway).url}/v1/grapevine/migration/step?token=${tokens.root}`,
+          `${this.balancer}/v1/grapevine/migration/step?token=${tokens.root}`,
           step,
         )) as typeof report;
         return ['done', 'waiting'].includes(report.result);
@@ -196,5 +221,6 @@ export class Site {
     if (this.host !== undefined) await this.killHost().then(() => this.host.stop());
     for (const each of [this.gateway, this.server]) await each?.kill().then(() => each.stop());
     this.#application.close().closeAllConnections();
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }

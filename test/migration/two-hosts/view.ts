@@ -37,12 +37,12 @@ export async function read(url: string, paths: readonly string[]): Promise<objec
 /** All that programs see of a host, on it and elsewhere. */
 export async function viewOf(site: Site, isFinal: boolean): Promise<object> {
   const resolver = new Resolver();
-  resolver.setServers([`127.0.0.1:${site.host.consul.ports.dns}`]);
+  resolver.setServers([site.dnsAddress]);
   const names = ['web.service', 'job.service', 'web-1.node'];
   return {
     onHost: await read(site.url, onHost),
     atBalancer: await read(site.balancer, health),
-    atConsul: isFinal || (await read(site.server.url, health)),
+    atConsul: isFinal || (await read(site.consulUrl, health)),
     dns: await Promise.all(
       names.map((name) =>
         resolver.resolve4(`${name}.consul`).catch(({ code }: NodeJS.ErrnoException) => code),
@@ -53,6 +53,28 @@ export async function viewOf(site: Site, isFinal: boolean): Promise<object> {
     // Changes in quick succession may run these handlers once or several times.
     lastRuns: ['keyprefix', 'service', 'checks'].map((type) => site.runs.get(type)?.at(-1)),
   };
+}
+
+/** What the programs on a server see. The gateway takes its watches over by running each once more, except those of events. */
+export async function serverViewOf(site: Site): Promise<object> {
+  const values = site.runs.get('key')?.map((run) => (run as { Value?: string } | null)?.Value) ?? [];
+  return {
+    onHost: await read(
+      site.url,
+      // A server has the service `consul` and the gateways' sessions, and a restart of Consul empties only its own list of events.
+      onHost.filter((path) => !/catalog\/node|session|event/.test(path)),
+    ),
+    keyValues: values.filter((value, at) => value !== undefined && value !== values[at - 1]),
+    events: site.runs.get('event')?.flat().filter(Boolean),
+    lastRuns: ['keyprefix', 'service', 'checks'].map((type) => site.runs.get(type)?.at(-1)),
+  };
+}
+
+/** The events that a handler would miss if it skipped each whose `LTime` is not above that of the one before. */
+export function skippedEvents(site: Site): readonly unknown[] {
+  const all = (site.runs.get('event')?.flat().filter(Boolean) ?? []) as { ID: string; LTime: number }[];
+  const events = [...new Map(all.map((event) => [event.ID, event])).values()];
+  return events.filter(({ LTime }, at) => LTime <= (events[at - 1]?.LTime ?? 0));
 }
 
 /** Where `actual` differs from what Consul has shown. It may have more fields, as a later version of Consul does. */
@@ -75,7 +97,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null;
 }
 
-/** The two sites have other ids and ports, and versions of Consul write an empty value in several ways. */
+/** The two sites have other ids, ports and addresses, and versions of Consul write an empty value in several ways. */
 function comparable(value: unknown): unknown {
   if (
     !value ||
@@ -85,7 +107,10 @@ function comparable(value: unknown): unknown {
   )
     return undefined;
   if (typeof value === 'string')
-    return value.replace(/^[\da-f-]{36}$/, 'ID').replace(/:\d+\/health/, '/health');
+    return value
+      .replace(/^[\da-f-]{36}$/, 'ID')
+      .replace(/:\d+\/health/, '/health')
+      .replace(/^127\.(?!0\.0\.)[\d.]+$/, 'SITE');
   return Array.isArray(value)
     ? value.filter((each) => !isObject(each) || each['CheckID'] !== 'grapevine-health')
     : value;
