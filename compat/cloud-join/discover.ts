@@ -1,6 +1,7 @@
-import { execFile, type ExecFileException } from 'node:child_process';
-import { promisify } from 'node:util';
+import { startProgram } from '../../src/io/host/start-program.ts';
 import { answerMsMax, parseArguments, type CloudArguments } from './arguments.ts';
+
+const outputBytesMax = 1024 * 1024;
 
 type Provider = (args: CloudArguments) => Promise<readonly string[]>;
 
@@ -78,15 +79,26 @@ export async function discover(entry: string): Promise<readonly string[]> {
 
 /** As Consul: the program prints addresses with spaces between them. */
 async function runProgram(line: string): Promise<readonly string[]> {
-  const [command = '', ...args] = line.trim().split(/\s+/);
-  try {
-    const { stdout } = await promisify(execFile)(command, args, { timeout: answerMsMax });
-    return stdout.split(/\s+/).filter((address) => address !== '');
-  } catch (error) {
-    const { code, signal, stderr = '' } = error as ExecFileException;
-    // It did not start, or printed too much.
-    if (typeof code === 'string') throw error;
-    // Node's message has the arguments, which may be secrets.
-    throw new Error(`${signal ?? `exit status ${code}`}: ${stderr.trim()}`, { cause: error });
-  }
+  const [stdout, stderr]: [Buffer[], Buffer[]] = [[], []];
+  let bytes = 0;
+  const into = (chunks: Buffer[]) => (chunk: Buffer) => {
+    bytes += chunk.length;
+    if (bytes <= outputBytesMax) chunks.push(chunk);
+    else end();
+  };
+  const program = await startProgram(line.trim().split(/\s+/), {
+    onOutput: into(stdout),
+    onErrors: into(stderr),
+  });
+  const end = (): void => {
+    program.process.kill('SIGKILL');
+    program.closePipes();
+  };
+  const timer = setTimeout(end, answerMsMax);
+  const { code, signal } = await program.closed;
+  clearTimeout(timer);
+  if (bytes > outputBytesMax) throw new Error(`it has printed more than ${outputBytesMax} bytes`);
+  if (code !== 0)
+    throw new Error(`${signal ?? `exit status ${code}`}: ${Buffer.concat(stderr).toString().trim()}`);
+  return Buffer.concat(stdout).toString().split(/\s+/).filter(Boolean);
 }
