@@ -44,6 +44,8 @@ export class ServerSite extends Site {
     await (this.isMigrated ? this.#machine.swap() : this.#machine.restartConsul());
     this.#isSwapped = this.isMigrated;
     await this.untilWatching(before);
+    // A killed Consul without peers forgets its latest LTime, so the record of events begins here.
+    this.runs.get('event')?.splice(0);
   }
 
   async finish(): Promise<void> {

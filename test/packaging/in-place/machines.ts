@@ -162,6 +162,13 @@ export class Machines {
     );
   }
 
+  /** Replaces the package by the same program with a higher version. */
+  packNewer(): void {
+    const settings = { version: '99.0.0', deb: { compression: 'none' } };
+    rmSync(this.#package);
+    packNative(join(this.place, 'tree'), process.arch as Arch, this.#package, settings);
+  }
+
   async close(): Promise<void> {
     for (const { api } of this.all) api.close();
     await Promise.all(this.all.map(({ system }) => system.crash().then(() => system.close())));
