@@ -10,7 +10,7 @@ import { noLeaderText } from '../groups/group-leader.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { IndexQuestions } from './index-questions.ts';
 import { deletedTrees, type Decided } from '../replica/large-commands.ts';
-import { sessionsOf, type LockIntents } from '../sessions/lock-intents.ts';
+import { locksOf, sessionsOf, type LockIntents } from '../sessions/lock-intents.ts';
 import { ownerProblem, type Owner } from '../replica/owner.ts';
 import { OwnedCommands, type OwnedCommandsOptions } from './owned-commands.ts';
 import { protocolOf } from '../protocol.ts';
@@ -55,6 +55,8 @@ interface Pending {
   readonly refusal: NotOwned;
   /** Gateways that get the command before its owner: see `LockIntents`. */
   readonly witnesses: readonly string[];
+  /** Those gateways, including the ones that have had it. */
+  readonly intentsAt: readonly string[];
 }
 
 interface Sent {
@@ -62,6 +64,8 @@ interface Sent {
   /** Node id of the receiver. */
   readonly to: string;
   readonly closeIntents: ReturnType<LockIntents['open']>;
+  /** See `Forward`. */
+  readonly intentsAt: readonly string[];
   /** Set where the receiver is a group. */
   readonly attempts?: Attempts;
 }
@@ -141,13 +145,14 @@ export class Forwarding {
       (outcome) => answer(token, outcome),
       (at) => {
         const witnesses = intents.witnesses(command);
-        if (witnesses.length === 0) return this.#owned.decide(command, at, decided);
+        if (witnesses.length === 0) return this.#owned.decide(command, none, at, decided);
         const refused = refusal(command);
         if (witnesses.every((witness) => owner(witness)?.reachable === true))
           return decided(refused ?? { kind: 'not-owned', zone: '', owner: nodeId, reason: '' }, at);
         // The session of a failed gateway may take no new lock. This error text makes clients create another session.
         const isAcquire = command.kind === 'kv-put' && command.mode.kind === 'acquire';
-        if (refused?.kind !== 'not-owned' || !isAcquire) return this.#owned.decide(command, at, decided);
+        if (refused?.kind !== 'not-owned' || !isAcquire)
+          return this.#owned.decide(command, none, at, decided);
         return answer(token, refusedWith(`invalid session ${JSON.stringify(sessionsOf(command)[0])}`));
       },
     );
@@ -165,13 +170,18 @@ export class Forwarding {
           token,
           refusedWith(`the request is too large for the owner of its zone (${problem})`, 413),
         );
-      const witnesses = intents.witnesses(command).filter((witness) => witness !== refusal.owner);
-      const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses };
+      const intentsAt = intents.witnesses(command);
+      const witnesses = intentsAt.filter((witness) => witness !== refusal.owner);
+      const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses, intentsAt };
       return this.#toOwner({ ...first, command: withStamps(view, command) }, now);
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
-    return this.#owned.wait({ command, dueMs, done: (outcome) => answer(token, outcome) }, refusal, now);
+    return this.#owned.wait(
+      { command, intentsAt: none, dueMs, done: (outcome) => answer(token, outcome) },
+      refusal,
+      now,
+    );
   }
 
   /** A command for a group that cannot be forwarded: only the leader takes it. */
@@ -260,7 +270,7 @@ export class Forwarding {
   }
 
   #send(pending: Pending, now: Instant): void {
-    const { owner, answer, intents } = this.#options;
+    const { owner, answer, intents, nodeId } = this.#options;
     const ownerId = pending.refusal.owner;
     const [toId = ownerId] = pending.witnesses;
     const to = owner(toId);
@@ -276,7 +286,8 @@ export class Forwarding {
       this.counts.refused += 1;
       return answer(pending.token, { ...pending.refusal, reason: reason ?? '' });
     }
-    const sent = { pending, to: toId, closeIntents: intents.open(pending.command, now) };
+    const intentsAt = intents.covers(pending.command) ? [...pending.intentsAt, nodeId] : pending.intentsAt;
+    const sent = { pending, to: toId, intentsAt, closeIntents: intents.open(pending.command, now) };
     if (to.ballot === undefined) return this.#transmit(sent, to, now);
     const number = this.#nextId++;
     this.#numbers.add(number);
@@ -315,6 +326,7 @@ export class Forwarding {
       command,
       ...(route && { route }),
       ...(command.author && { author: command.author }),
+      ...(locksOf(command).length > 0 && { intentsAt: sent.intentsAt }),
     });
   }
 
@@ -383,19 +395,21 @@ export class Forwarding {
   #toOwner(pending: Pending, now: Instant): void {
     const { nodeId, answer } = this.#options;
     if (pending.refusal.owner !== nodeId || pending.witnesses.length > 0) return this.#send(pending, now);
-    const { token, command, dueMs } = pending;
+    const { token, command, intentsAt, dueMs } = pending;
     const done = (outcome: CommandOutcome, at: Instant): void => {
       if (outcome.kind !== 'not-owned' || outcome.owner === nodeId) return answer(token, outcome);
       // The zone was delegated again in the meantime, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
-    return this.#owned.decideOrWait({ command, dueMs, done }, now);
+    return this.#owned.decideOrWait({ command, intentsAt, dueMs, done }, now);
   }
 
   #name(nodeId: string): string {
     return this.#options.owner(nodeId)?.name ?? `node ${nodeId}`;
   }
 }
+
+const none: readonly string[] = [];
 
 /** On the wire the author is a field of the message, where earlier releases ignore it. */
 function withAuthoredCommand(forward: Forward): Forward {

@@ -40,6 +40,11 @@ export interface Forward {
   readonly route?: GroupRoute;
   /** Of an `AuthoredCommand`. */
   readonly author?: Author;
+  /**
+   * With a command that takes locks: the gateways that have stored its intents. The owner asks all others (`IntentRequests`).
+   * Senders before 0.8 leave it out, and have visited every gateway that they know to renew one of the sessions.
+   */
+  readonly intentsAt?: readonly string[];
 }
 
 /** How a command reaches a group exactly once: see `Receipts`. */
@@ -179,6 +184,7 @@ export const rpcVariants = {
           doneBelow: id,
         }),
         author,
+        intentsAt: list(from, 1024),
       },
     ),
   ],

@@ -1,11 +1,10 @@
 import type { Instant } from '../../kernel/instant.ts';
 import { Kind } from '../../state/kinds.ts';
 import { sessionValue } from '../../state/sessions/health.ts';
-import { intendedLocks } from '../../state/sessions/intents.ts';
+import { hasIntents } from '../../state/sessions/intents.ts';
 import { getSession } from '../../state/sessions/sessions.ts';
 import { topic } from '../../state/topics.ts';
 import { encodeValue } from '../../state/values.ts';
-import { zoneOfKey } from '../../state/zones/zones.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
 
@@ -63,12 +62,10 @@ export class SessionHandover {
         const row = getSession(scope.view, id);
         // A session with an open intent stays. The group would renew it without asking the owner of a lock that only this gateway
         // knows of.
-        const hasIntent = intendedLocks(scope.view, id).some(
-          (key) => zoneOfKey(replica.zones, key)?.ownerId !== groupId,
-        );
-        if (row !== undefined && hasIntent) continue;
+        const isOwn = row !== undefined && scope.isOwn(row);
+        if (isOwn && hasIntents(scope.view, id)) continue;
         this.#open.delete(id);
-        if (row === undefined || !scope.isOwn(row)) continue;
+        if (!isOwn) continue;
         const session = sessionValue(row);
         // A twin ends with Consul's session. It is considered again once it has become a session of the gateways.
         if (session.paired === true || session.ttlStoppedBy !== undefined) continue;
