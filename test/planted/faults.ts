@@ -209,8 +209,8 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'a lock is granted before the gateway of its session knows of it',
-    file: 'src/node/sessions/lock-intents.ts',
-    change: ['return [...new Set(creators)]', 'return creators.slice(0, 0)'],
+    file: 'src/node/sessions/intent-requests.ts',
+    change: ['(intentsAt?.includes(renewerId) ?? true)', 'true'],
     caughtBy: ['sim/sessions', 'is not renewed'],
   },
   {

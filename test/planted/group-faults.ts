@@ -11,6 +11,7 @@ const rule = (number: number): PlantedFault['caughtBy'] => ['group/rules', `rule
 const inGateway = (title: string): PlantedFault['caughtBy'] => ['sim/group-rules', title];
 const migrating = (title: string): PlantedFault['caughtBy'] => ['sim/group-migration', title];
 const handover = (title: string): PlantedFault['caughtBy'] => ['node/group-sessions', title];
+const moving = (title: string): PlantedFault['caughtBy'] => ['sim/regions/session-moves', title];
 const writer = 'src/node/groups/group-writer.ts';
 const continuity = 'migration/reverse/keys/source-continuity.ts';
 
@@ -263,9 +264,9 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'sessions: an owner grants a lock without telling the group',
-    'src/node/groups/group-intents.ts',
-    'replica.groups.size === 0',
-    'true',
+    'src/node/sessions/intent-requests.ts',
+    '!groups.has(renewerId) && (intentsAt',
+    'groups.has(renewerId) || (intentsAt',
     ['node/group-sessions', 'never heard'],
   ),
   fault(
@@ -285,7 +286,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'sessions: a new leader does not wait again for lost sessions',
     'src/node/sessions/lost-sessions.ts',
-    'Math.max(failedMs, ...ownedMs)',
+    'Math.max(failedMs, givenMs, ...ownedMs)',
     'failedMs',
     ['node/group-sessions', 'whole time again'],
   ),
@@ -334,16 +335,51 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'handover: a session goes to the group with an open intent',
     'src/node/sessions/session-handover.ts',
-    'if (row !== undefined && hasIntent) continue;',
+    'if (isOwn && hasIntents(scope.view, id)) continue;',
     '',
     handover('outcome is known'),
   ),
   fault(
     'handover: the earlier gateway does not tell the group of a lock',
     'src/node/requests/owned-commands.ts',
-    'route === undefined ? groupIntents.needed(command, outcome.owner) : []',
+    'route === undefined ? intentRequests.ofGroups(command, outcome.owner) : []',
     '[]',
-    handover('know of the lock'),
+    moving('without an intent'),
+  ),
+  fault(
+    'moves: a lock is decided without a second look at its session',
+    'src/node/groups/group-leader.ts',
+    'if (!hasIntents()) return lacksIntent;',
+    '',
+    moving('right after the move'),
+  ),
+  fault(
+    'moves: the earlier leader expires a session',
+    'src/node/groups/group-sessions.ts',
+    'row !== undefined && scope.isOwn(row)',
+    'row !== undefined',
+    moving('runs out during the move'),
+  ),
+  fault(
+    'moves: the wait for a lost session does not start again',
+    'src/node/sessions/lost-sessions.ts',
+    'this.#givenMs.set(id, monoMs);',
+    '',
+    moving('waits the whole time'),
+  ),
+  fault(
+    'moves: a session moves with an open intent',
+    'src/node/sessions/session-moves.ts',
+    'if (hasIntents(replica.view, id)) return undefined;',
+    '',
+    moving('acquisition may be open'),
+  ),
+  fault(
+    'moves: a renewal among lone gateways does not name its session',
+    'compat/fleet/session-renewals.ts',
+    ' || allSpeak(swim.members(), groupsProtocol)',
+    '',
+    moving('a gateway to a gateway is not renewed'),
   ),
   fault(
     "handover: a lock's owner confirms a session that it counts as lost",
