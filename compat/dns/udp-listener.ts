@@ -7,11 +7,16 @@ import type { DnsCounters } from './counters.ts';
 /** Size of the receive buffer, in which questions wait during a commit. Guess. */
 const receiveBytes = 1024 * 1024;
 
+/** The addresses of the machine are read again this often. A resolver repeats its question after a second or more. */
+const followMs = 1000;
+
 /** Receives questions over UDP. */
 export class UdpListener {
   readonly #answerer: QueryHandler;
   readonly #counters: DnsCounters;
   readonly #sockets = new Set<Socket>();
+  readonly #timers = new Set<NodeJS.Timeout>();
+  #isClosed = false;
 
   constructor(answerer: QueryHandler, counters: DnsCounters) {
     this.#answerer = answerer;
@@ -19,21 +24,45 @@ export class UdpListener {
   }
 
   /**
-   * Listens on an address. For all addresses of the machine (`0.0.0.0`, `::`) it takes a socket for each that there is
-   * now, beside the one for all: from that one the system answers with an address of its own choice, and clients drop an
-   * answer that is not from the address they asked.
+   * Listens on an address. For all addresses of the machine (`0.0.0.0`, `::`) it keeps a socket for each of them, beside the
+   * one for all: from that one the system answers with an address of its own choice, and clients drop an answer that is not
+   * from the address they asked.
    */
   async listen(host: string, port: number): Promise<void> {
     const isForAll = host === '0.0.0.0' || host === '::';
     await this.#bind(host, port, isForAll);
     if (!isForAll) return;
-    const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-    const asked = own.filter(({ family, scopeid }) => !scopeid && (host === '::' || family === 'IPv4'));
-    // One that is going away, or not ready yet, is left to the socket for all.
-    await Promise.all(asked.map(({ address }) => this.#bind(address, port, true).catch(() => {})));
+    const bound = new Map<string, Socket>();
+    const follow = async (): Promise<void> => {
+      await this.#follow(host, port, bound).catch(() => (this.#counters.socketErrors += 1));
+      if (this.#isClosed) return;
+      const timer = setTimeout(() => {
+        this.#timers.delete(timer);
+        void follow();
+      }, followMs);
+      this.#timers.add(timer.unref());
+    };
+    await follow();
   }
 
-  async #bind(host: string, port: number, isShared: boolean): Promise<void> {
+  /** Makes `bound` the sockets of the addresses that the machine has now. */
+  async #follow(host: string, port: number, bound: Map<string, Socket>): Promise<void> {
+    const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
+    const asked = own.filter(({ family, scopeid }) => !scopeid && (host === '::' || family === 'IPv4'));
+    const addresses = new Set(asked.map(({ address }) => address));
+    for (const [address, socket] of bound) {
+      if (addresses.has(address)) continue;
+      bound.delete(address);
+      if (this.#sockets.delete(socket)) socket.close();
+    }
+    const added = [...addresses].filter((address) => !bound.has(address));
+    // One that is going away, or not ready yet, is left to the socket for all until the next time.
+    await Promise.allSettled(
+      added.map(async (address) => bound.set(address, await this.#bind(address, port, true))),
+    );
+  }
+
+  async #bind(host: string, port: number, isShared: boolean): Promise<Socket> {
     const socket = createSocket({ type: isIP(host) === 6 ? 'udp6' : 'udp4', reuseAddr: isShared });
     await new Promise<void>((resolve, reject) => {
       const failed = (error: Error): void => {
@@ -46,6 +75,7 @@ export class UdpListener {
         resolve();
       });
     });
+    if (this.#isClosed) return socket.close();
     this.#sockets.add(socket);
     socket.on('error', () => (this.#counters.socketErrors += 1));
     socket.on('message', (packet, from) => this.#receive(socket, packet, from.port, from.address));
@@ -54,6 +84,7 @@ export class UdpListener {
     } catch {
       // The system's default stays, with which bursts are lost sooner.
     }
+    return socket;
   }
 
   #receive(socket: Socket, packet: Buffer, port: number, address: string): void {
@@ -74,6 +105,8 @@ export class UdpListener {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const timer of this.#timers) clearTimeout(timer);
     const sockets = [...this.#sockets];
     this.#sockets.clear();
     await Promise.all(sockets.map((socket) => new Promise<void>((resolve) => socket.close(() => resolve()))));
