@@ -48,6 +48,7 @@ export function differenceFindings(
   return [
     noticed.length > 0 && loses(toAdd('Clients would notice', noticed)),
     others.length > 0 && note(toAdd('They change no response', others)),
+    ...collectorFindings(config),
     watches > 0 &&
       loses(
         `Consul's agent runs ${plural(watches, 'watch', 'watches')} more than these files have: add them to the files`,
@@ -57,6 +58,18 @@ export function differenceFindings(
         '"consul exec" would no longer reach this host: run such commands in another way, and restart Consul\'s agent with disable_remote_exec = true',
       ),
   ].filter((finding) => finding !== false);
+}
+
+/** Consul can send to a socket file, which Grapevine cannot. */
+function collectorFindings({ given, telemetry }: AgentConfig): readonly Finding[] {
+  const address = given.telemetry?.dogstatsd_addr?.trim() ?? '';
+  if (address === '' || telemetry.collectors.some(({ kind }) => kind === 'dogstatsd')) return [];
+  return [
+    loses(
+      `DogStatsD would get no more metrics, because telemetry.dogstatsd_addr is ${JSON.stringify(address)} and Grapevine sends ` +
+        'only over UDP: set it to an address such as "127.0.0.1:8125"',
+    ),
+  ];
 }
 
 function toAdd(effect: string, departures: readonly Departure[]): string {

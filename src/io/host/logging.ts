@@ -48,7 +48,7 @@ export class Logging {
   readonly #subscribers = new Set<Subscriber>();
   readonly #warnings = new RepeatedWarnings((line) => this.#output(line));
   #file: RotatingFileStream | undefined;
-  #syslog: ((line: LogLine) => void) | undefined;
+  #syslog: ((line: LogLine, rendered: string) => void) | undefined;
 
   private constructor(options: LoggingOptions) {
     this.#json = options.json;
@@ -133,7 +133,7 @@ export class Logging {
     const rendered = `${this.#json ? renderLogJson(line) : renderLogText(line)}\n`;
     this.#stream.write(rendered);
     this.#file?.write(rendered);
-    this.#syslog?.(line);
+    this.#syslog?.(line, rendered);
   }
 }
 

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { renderLogText, type LogLevel, type LogLine } from '../../kernel/log-line.ts';
+import { type LogLevel, type LogLine } from '../../kernel/log-line.ts';
 import { openUnixDatagrams } from './unix-datagram.ts';
 
 /** Consul's choice of severities: notice for INFO. */
@@ -12,19 +12,19 @@ const months = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 
 /**
  * Sends lines to the machine's syslog, as Consul under the name `consul`, so that what filters its lines goes on working.
- * `onProblem` learns once why lines are lost, until one arrives again.
+ * `rendered` is the line as text or JSON. `onProblem` learns once why lines are lost, until one arrives again.
  */
 export async function openSyslog(
   facility: number,
   onProblem: (why: string) => void,
   paths: readonly string[] = machinePaths,
-): Promise<(line: LogLine) => void> {
+): Promise<(line: LogLine, rendered: string) => void> {
   const send = await openUnixDatagrams();
   let isLost = false;
-  return (line) => {
+  return (line, rendered) => {
     const path = paths.find((each) => existsSync(each));
     const header = `<${facility * 8 + severities[line.level]}>${localStamp(new Date(line.time))} consul[${process.pid}]`;
-    const code = path === undefined ? undefined : send(path, `${header}: ${renderLogText(line)}\n`);
+    const code = path === undefined ? undefined : send(path, `${header}: ${rendered}`);
     const wasLost = isLost;
     isLost = code !== 0;
     if (!isLost || wasLost) return;

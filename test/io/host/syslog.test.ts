@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { openSyslog } from '../../../src/io/host/syslog.ts';
-import type { LogLine } from '../../../src/kernel/log-line.ts';
+import { renderLogText, type LogLine } from '../../../src/kernel/log-line.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { takePortBlock, type PortBlock } from '../../support/port-block.ts';
 import { consulBinary, consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
@@ -69,7 +69,8 @@ describeNeeding(['Linux', 'python3'], 'the socket of syslog', () => {
   test('a line that cannot be sent is told once, and lines arrive when syslog is there again', async () => {
     const problems: string[] = [];
     const path = join(dir, 'log');
-    const write = await openSyslog(16, (why) => problems.push(why), [path]);
+    const send = await openSyslog(16, (why) => problems.push(why), [path]);
+    const write = (each: LogLine): void => send(each, `${renderLogText(each)}\n`);
     write(line('lost'));
     write(line('lost too'));
     expect(problems).toEqual([`there is no ${path}`]);
@@ -84,20 +85,31 @@ describeNeeding(['Linux', 'python3'], 'the socket of syslog', () => {
 
 describeNeeding(['namespaces', 'python3'], 'with a /dev/log of its own', () => {
   describeRealConsul('enable_syslog', () => {
+    /** Runs an agent until syslog has a line of level INFO. */
+    async function run(program: string, settings = ''): Promise<void> {
+      await startSyslog();
+      const command = program === 'consul' ? [consulBinary()] : gatewayCommand();
+      const [http, dns, server, lan, wan] = [0, 1, 2, 3, 4].map((i) => block.port(i));
+      const grpc = consulIsAtLeast('1.14') ? 'grpc = -1 grpc_tls = -1' : 'grpc = -1';
+      const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} ${grpc} }`;
+      const config = `${ports} enable_syslog = true syslog_facility = "local3" log_level = "INFO" ${settings}`;
+      const agent = [...command, 'agent', '-dev', '-hcl', config];
+      const place = ['--map-root-user', '--mount', 'sh', '-c', withDevLog, 'sh', dir];
+      children.push(spawn('unshare', [...place, ...agent], { stdio: 'ignore' }));
+      // Facility 19 is LOCAL3, and INFO is sent as notice (5).
+      await heard('<157>');
+    }
+
+    test.each(['consul', 'grapevine'])('%s sends JSON with log_json', async (program) => {
+      await run(program, 'log_json = true');
+      await heard('"@level":"info"');
+      expect(said).toMatch(/^<157>.* consul\[\d+\]: \{.*"@level":"info".*\}$/m);
+    });
+
     test.each(['consul', 'grapevine'])(
       '%s sends its log to the facility, under the name consul',
       async (program) => {
-        await startSyslog();
-        const command = program === 'consul' ? [consulBinary()] : gatewayCommand();
-        const [http, dns, server, lan, wan] = [0, 1, 2, 3, 4].map((i) => block.port(i));
-        const grpc = consulIsAtLeast('1.14') ? 'grpc = -1 grpc_tls = -1' : 'grpc = -1';
-        const ports = `ports { http = ${http} dns = ${dns} server = ${server} serf_lan = ${lan} serf_wan = ${wan} ${grpc} }`;
-        const config = `${ports} enable_syslog = true syslog_facility = "local3" log_level = "INFO"`;
-        const agent = [...command, 'agent', '-dev', '-hcl', config];
-        const place = ['--map-root-user', '--mount', 'sh', '-c', withDevLog, 'sh', dir];
-        children.push(spawn('unshare', [...place, ...agent], { stdio: 'ignore' }));
-        // Facility 19 is LOCAL3, and INFO is sent as notice (5).
-        await heard('<157>');
+        await run(program);
         const [, own] = /^<15[67]>[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d consul\[\d+\]: (.*)/.exec(said) ?? [];
         // A newer Consul leaves the time and the level to syslog.
         expect(own).toMatch(

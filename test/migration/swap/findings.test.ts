@@ -14,6 +14,7 @@ import {
   unmovableFindings,
 } from '../../../migration/swap/findings.ts';
 import { hostRegistrations, probeOnce } from '../../../migration/swap/host.ts';
+import { differenceFindings } from '../../../migration/swap/inspect-settings.ts';
 import type { Running, Self } from '../../../migration/swap/running-agent.ts';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { loadAgentConfig } from '../../../compat/config/load-config.ts';
@@ -96,6 +97,21 @@ test("a check that fails only in this process is named, and one that fails at Co
     expect.stringMatching(/^check "here" is passing at Consul's agent, but fails here/),
   ]);
 });
+
+test.each([
+  ['127.0.0.1:8125', []],
+  [
+    'unix:///var/run/datadog/dsd.socket',
+    [{ level: 'loses', text: expect.stringMatching(/^DogStatsD would get no more metrics.*dsd.socket/) }],
+  ],
+])(
+  'the swap of a host or server says whether dogstatsd_addr = %s gets no more metrics',
+  async (address, findings) => {
+    const running = { DisableRemoteExec: true } as Self['DebugConfig'];
+    const config = await configOf(`telemetry { dogstatsd_addr = "${address}" }`);
+    expect(differenceFindings(config, running, running)).toEqual(findings);
+  },
+);
 
 test('an HTTPS port with a certificate from auto_encrypt is a loss', async () => {
   const hcl = 'auto_encrypt { tls = true } ports { https = 8501 }';
