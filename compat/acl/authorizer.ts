@@ -31,7 +31,7 @@ export interface Authorizer {
 
 export type DefaultPolicy = 'allow' | 'deny';
 
-/** The authorizer that is used when ACLs are off. */
+/** The authorizer that is used when ACLs are off. Unlike the policy `allow`, it also opens the ACLs themselves. */
 export const allowsAll: Authorizer = {
   fingerprint: '',
   allows: () => true,
@@ -99,6 +99,14 @@ export function describedAuthorizer({
     return [resource, tree] as const;
   });
   return new PolicyAuthorizer(new Map(trees), new Map(plain), defaultPolicy, keyListPolicy);
+}
+
+/** What the rules allow by themselves, without the default policy. */
+export function explicitRights(rights: Authorizer): Authorizer {
+  const described = describeRights(rights);
+  return described?.defaultPolicy === 'allow'
+    ? describedAuthorizer({ ...described, defaultPolicy: 'deny' })
+    : rights;
 }
 
 /** Merges the rules that have the same resource and the same name or prefix. */

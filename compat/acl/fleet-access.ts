@@ -12,7 +12,7 @@ import { topic } from '../../src/state/topics.ts';
 import { callerWith, type AccessControl, type Resolution } from './access-control.ts';
 import type { DownPolicy } from './acl-settings.ts';
 import type { AgentTokens } from './agent-tokens.ts';
-import { allowsAll, authorizerOf, type DefaultPolicy } from './authorizer.ts';
+import { authorizerOf, type DefaultPolicy } from './authorizer.ts';
 import type { CatchUp } from './catch-up.ts';
 import { recoveryRules } from './identities.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
@@ -206,7 +206,7 @@ export class FleetAccess implements AccessControl {
   #whileDown(why: string): Resolution {
     const { downPolicy } = this.#options;
     if (downPolicy !== 'allow' && downPolicy !== 'deny') return { kind: 'unavailable', message: why };
-    const rights = downPolicy === 'allow' ? allowsAll : authorizerOf([], 'deny');
+    const rights = authorizerOf([], downPolicy);
     return { kind: 'caller', caller: callerWith(rights, '') };
   }
 }

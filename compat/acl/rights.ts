@@ -1,6 +1,6 @@
 import type { ServiceValue } from '../../src/state/values.ts';
 import { callerWith, type Caller, type Resolution } from './access-control.ts';
-import { authorizerOf, type Access } from './authorizer.ts';
+import { authorizerOf, explicitRights, type Access } from './authorizer.ts';
 import type { NamedResource, PlainResource } from './rules.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import type { AgentRouteContext } from '../routes/context.ts';
@@ -103,6 +103,25 @@ export function needs(resource: PlainResource): Guard {
   return ({ caller, method }) => {
     const access = method === 'GET' ? 'read' : 'write';
     return caller.rights.allowsPlain(resource, access) ? undefined : denied(caller, resource, access);
+  };
+}
+
+/** The caller as its rules alone make it. It is for what Consul does not give away, which `default_policy = "allow"` must not open. */
+export function withoutDefault(caller: Caller): Caller {
+  const rights = explicitRights(caller.rights);
+  return rights === caller.rights ? caller : { ...caller, ...callerWith(rights, caller.accessorId) };
+}
+
+/** Requires that an explicit rule satisfies the guard. */
+export function needsRule<Context>(guard: Guard<Context>): Guard<Context> {
+  return (request, context) => {
+    const refusal = guard(request, context);
+    if (refusal !== undefined) return refusal;
+    const byRules = guard(withCaller(request, withoutDefault(request.caller)), context);
+    if (typeof byRules?.body !== 'string') return byRules;
+    const advice =
+      'The policy "allow" does not open this endpoint: use a token with such a rule, or a management token.';
+    return failure(403, `${byRules.body.replace(/\.$/, '')}. ${advice}`);
   };
 }
 

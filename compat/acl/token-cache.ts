@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { AclSettings } from './acl-settings.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import { callerWith, type Resolution } from './access-control.ts';
-import { allowsAll, authorizerOf } from './authorizer.ts';
+import { authorizerOf } from './authorizer.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
 import {
   anonymousAccessorId,
@@ -198,7 +198,7 @@ export class TokenCache {
       return held.resolution;
     }
     if (keeps) return { kind: 'unavailable', message: why };
-    const rights = downPolicy === 'allow' ? allowsAll : authorizerOf([], 'deny');
+    const rights = authorizerOf([], downPolicy);
     return { kind: 'caller', caller: callerWith(rights, '') };
   }
 

@@ -4,7 +4,7 @@ import { allChecksOfNode, IndexMax, instancesOf, withChecks } from '../../../src
 import { authorityOf } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
 import type { Row, Snapshot } from '../../../src/state/store.ts';
-import { denied, lacks, needsOperator, Visible } from '../../acl/rights.ts';
+import { denied, lacks, needsOperator, needsRule, withoutDefault, Visible } from '../../acl/rights.ts';
 import type { CheckHistoryBody, KeyHistoryBody, PurgeBody, TopBody, TopRow } from '../../incident/bodies.ts';
 import type { IncidentPort } from '../../incident/incident-port.ts';
 import { readKeyHistory } from '../../incident/key-history.ts';
@@ -29,9 +29,13 @@ function withIncidents(
   };
 }
 
+/** Consul shows nobody an overwritten or deleted value, so the default policy does not open the history. */
+const needsKey = needsRule(({ caller, rest }) => lacks(caller, 'key', 'write', rest));
+
 /** GET /v1/grapevine/history/kv/:key — the changes of a key. With `?recurse`, the last change of each key below a prefix. */
 const historyRoute = withIncidents(async (request, port, context) => {
-  const { rest: key, query, caller } = request;
+  const { rest: key, query } = request;
+  const caller = withoutDefault(request.caller);
   const { nodeName } = context.gateway;
   const isPrefix = query.has('recurse');
   const limit = Number(query.get('limit') || limitDefault);
@@ -41,7 +45,7 @@ const historyRoute = withIncidents(async (request, port, context) => {
     return failure(400, `The limit must be a number from 1 to ${limitMax}`);
   if (version !== undefined && (isPrefix || !Number.isSafeInteger(version)))
     return failure(400, 'A version must be a number from the history of one key');
-  const refusal = isPrefix ? undefined : lacks(caller, 'key', 'write', key);
+  const refusal = isPrefix ? undefined : needsKey(request, context);
   if (refusal !== undefined) return refusal;
   if (port.keys === undefined) return failure(501, offText(nodeName));
   const read = await readKeyHistory(port.keys, context.view, { key, isPrefix, version, limit, caller }).catch(
@@ -75,7 +79,7 @@ function offText(server: string): string {
 /** DELETE /v1/grapevine/history/kv/:prefix?recurse — removes the history below a prefix at all gateways. */
 const purgeRoute = withIncidents(async (request, port, context) => {
   const { rest: prefix, query, caller } = request;
-  const refusal = needsOperator(request, context);
+  const refusal = needsRule(needsOperator)(request, context);
   if (refusal !== undefined) return refusal;
   if (!caller.rights.allowsKeyTree(prefix)) return denied(caller, 'key', 'write', prefix);
   if (!query.has('recurse')) return failure(400, 'A purge covers all keys with this prefix: add ?recurse');

@@ -39,9 +39,14 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET why/node/': { requires: ['node:read'], reveals: 'earlier statuses and outputs of checks' },
   'GET history/kv/': {
     requires: ['key:write'],
-    reveals: 'earlier values; with `operator:read` the accessors and addresses of their authors',
+    reveals:
+      'earlier values; with `operator:read` the accessors and addresses of their authors. `default_policy = "allow"` does not open it',
   },
-  'DELETE history/kv/': write('the history of keys at all gateways', 'names of gateways', 'key:write'),
+  'DELETE history/kv/': write(
+    'the history of keys at all gateways. `default_policy = "allow"` does not open it',
+    'names of gateways',
+    'key:write',
+  ),
   'GET top': read('counts of requests, and the accessors and addresses of clients'),
   'GET locks': {
     requires: 'token',

@@ -8,7 +8,7 @@ import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } f
 import { deferredReply } from '../deferred-reply.ts';
 import { decodeBody } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { needs } from '../../acl/rights.ts';
+import { needs, needsRule } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** Highest relay factor that Serf allows. */
@@ -174,7 +174,8 @@ function unencrypted({ gateway }: RouteContext, what: string): RouteResult {
 export const keyringRoutes: readonly Route[] = [
   {
     path: '/v1/operator/keyring',
-    guard: needs('keyring'),
+    // Whoever has this key can join as a server and read the secrets of all tokens. Consul's key does not open those.
+    guard: needsRule(needs('keyring')),
     methods: {
       GET: listRoute,
       POST: change('install'),
@@ -183,6 +184,6 @@ export const keyringRoutes: readonly Route[] = [
     },
     common: 'none',
     state: 'differs',
-    note: '`relay-factor` is validated and ignored: responses come straight from each gateway.',
+    note: 'Needs a `keyring` rule, also with `default_policy = "allow"`. `relay-factor` is validated and ignored: responses come straight from each gateway.',
   },
 ];

@@ -133,6 +133,13 @@ test.each([
   expect(mayRead(await cache.resolve('s1'))).toBe(allowed);
 });
 
+test('as in Consul, the down policy allow does not open the ACLs', async () => {
+  store.isDown = true;
+  const resolved = await cacheWith('allow').resolve('made-up');
+  expect(mayRead(resolved)).toBe(true);
+  expect(resolved.kind === 'caller' && resolved.caller.rights.allowsPlain('acl', 'read')).toBe(false);
+});
+
 test('a token that was never seen is not refused while the store is silent: nobody knows what it may do', async () => {
   store.isDown = true;
   const resolution = await cacheWith('extend-cache').resolve('s1');
