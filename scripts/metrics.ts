@@ -1,4 +1,4 @@
-import { consulTexts } from '../compat/agent/metric-texts/consul.ts';
+import { consulTexts, differingTexts } from '../compat/agent/metric-texts/consul.ts';
 import { fleetTexts, gossipTexts } from '../compat/agent/metric-texts/fleet.ts';
 import { gatewayTexts } from '../compat/agent/metric-texts/gateway.ts';
 import { migrationTexts } from '../compat/agent/metric-texts/migration.ts';
@@ -41,6 +41,14 @@ of labels follow the name: \`consul.api.http.GET.v1_kv_\`. Beside the metrics be
 | \`runtime.gc_pause_ns\` | sample | How long the process stood still to free memory, in nanoseconds. |
 `;
 
+const differences = `Check the dashboards and alerts that use these:
+
+- \`api.http\` and \`session.renew\` have no quantiles, and the JSON lists them as counters. For the mean time, use
+  \`rate(consul_api_http_sum[5m]) / rate(consul_api_http_count[5m])\`. A request that a light agent forwards is timed at its gateway.
+- \`rpc.rate_limit.exceeded\` has no label \`op\`.
+- \`serf.member.*\` and \`memberlist.health.score\` have no label \`network\`.
+`;
+
 /** Metrics that dashboards of Consul show and a gateway has not, with what says the same here. */
 const replacements = [
   ['raft.apply', '`grapevine.commands`', 'writes a second'],
@@ -64,6 +72,7 @@ const replacements = [
     '`api.http`',
     'requests; `grapevine.gossip.forward_sent` counts forwarded writes',
   ],
+  ['dns.query', '`dns.domain_query`, `dns.ptr_query`', 'how long questions take; only at collectors'],
   ['client.rpc.failed', '`grapevine.gossip.forward_expired`', 'writes without an answer'],
   [
     'serf.member.flap, memberlist.msg.suspect',
@@ -100,9 +109,14 @@ const text = [
   intro,
   "## With Consul's names",
   '',
-  'A dashboard or an alert that uses these keeps working.',
+  "These have Consul's types and labels, so a dashboard or an alert that uses them keeps working. So do the `_count` and `_sum` of",
+  '`consul_api_http` and `consul_session_renew` in Prometheus.',
   '',
   ...table(consulTexts),
+  "## With Consul's names, and a difference",
+  '',
+  differences,
+  ...table(differingTexts),
   '## In place of other metrics of Consul',
   '',
   'Alerts on these fall silent with Grapevine. What to alert on is in [operations.md](operations.md#what-to-alert-on).',

@@ -47,6 +47,13 @@ export interface GaugeValue {
   readonly value: number;
 }
 
+/** The number and the total time of requests that have ended. */
+export interface Durations {
+  readonly labels: MetricLabels;
+  count: number;
+  sumMs: number;
+}
+
 /** A counter whose value is read from elsewhere once per interval. */
 interface Followed {
   readonly counter: Counter;
@@ -62,6 +69,7 @@ export class Metrics implements MetricsPort {
   readonly #options: MetricsOptions;
   readonly #counters = new Map<string, Counter[]>();
   readonly #timings = new Map<string, Timings[]>();
+  readonly #durations = new Map<string, Durations[]>();
   readonly #gauges = new Map<string, (() => readonly GaugeValue[])[]>();
   readonly #followed: Followed[] = [];
   #startMs: number;
@@ -75,6 +83,11 @@ export class Metrics implements MetricsPort {
   /** Whether collectors get the values. */
   get isPushed(): boolean {
     return this.#options.sink !== undefined;
+  }
+
+  /** Whether Prometheus can read the values. */
+  get isScraped(): boolean {
+    return this.#options.prometheusRetentionMs > 0;
   }
 
   /** Creates a counter. Counters of the same name need different labels. */
@@ -91,6 +104,16 @@ export class Metrics implements MetricsPort {
     );
     into(this.#timings, name, timings);
     return timings;
+  }
+
+  /**
+   * Gives Prometheus the `_count` and `_sum` of what is a summary in Consul and a counter in Grapevine. Quantiles would have the
+   * counter's name.
+   */
+  durations(name: string, labels: MetricLabels = {}): Durations {
+    const durations = { labels, count: 0, sumMs: 0 };
+    into(this.#durations, name, durations);
+    return durations;
   }
 
   /** Adds a counter that is kept elsewhere. `read` returns its total since the start of the process. */
@@ -184,7 +207,7 @@ export class Metrics implements MetricsPort {
   }
 
   prometheus(): Promise<{ readonly contentType: string; readonly body: string }> | undefined {
-    return this.#options.prometheusRetentionMs <= 0 ? undefined : this.#renderPrometheus();
+    return this.isScraped ? this.#renderPrometheus() : undefined;
   }
 
   async #renderPrometheus(): Promise<{ readonly contentType: string; readonly body: string }> {
@@ -206,6 +229,16 @@ export class Metrics implements MetricsPort {
             .map(({ labels, total }) => ({ labels, value: total })),
         ),
       ),
+      ...this.#shown(this.#durations).flatMap(([name, all]) => [
+        prometheusText(
+          { name: `${name}_count`, help: 'Requests that have ended.', type: 'counter' },
+          all.map(({ labels, count }) => ({ labels, value: count })),
+        ),
+        prometheusText(
+          { name: `${name}_sum`, help: 'How long those requests took, in milliseconds.', type: 'counter' },
+          all.map(({ labels, sumMs }) => ({ labels, value: sumMs })),
+        ),
+      ]),
       ...this.#shown(this.#timings).map(([name, timings, help]) =>
         prometheusText(
           { name, help, type: 'summary' },

@@ -1,6 +1,7 @@
+import type { RequestTimes } from '../http/request-log.ts';
 import type { Route } from '../routes/route.ts';
 import type { Counter } from './metric-series.ts';
-import type { Metrics } from './metrics.ts';
+import type { Durations, Metrics } from './metrics.ts';
 
 const paths = new WeakMap<Route, { readonly label: string; readonly dotted: string }>();
 
@@ -21,8 +22,38 @@ const serviceQueries: Readonly<Record<string, string>> = {
   '/v1/health/service/': 'health.service.query',
 };
 
+const renewalPath = '/v1/session/renew/';
+
+/** Times requests, if Prometheus or a collector gets the result. */
+export function timedRequests(metrics: Metrics): RequestTimes {
+  const byRoute = new Map<Route, Map<string, readonly Durations[]>>();
+  const seriesOf = (route: Route, method: string): readonly Durations[] => {
+    const known = byRoute.get(route)?.get(method);
+    // A client chooses the method, so only those of the route get a series.
+    if (known !== undefined || !Object.hasOwn(route.methods, method)) return known ?? [];
+    const series = [
+      metrics.durations('api.http', { method, path: pathsOf(route).label }),
+      ...(route.path === renewalPath ? [metrics.durations('session.renew')] : []),
+    ];
+    byRoute.set(route, (byRoute.get(route) ?? new Map<string, readonly Durations[]>()).set(method, series));
+    return series;
+  };
+  return {
+    wanted: () => metrics.isPushed || metrics.isScraped,
+    add: (endpoint, method, ms) => {
+      // A light agent forwards this request, and its gateway times it.
+      if (endpoint.route.path === '') return;
+      for (const durations of seriesOf(endpoint.route, method)) {
+        durations.count += 1;
+        durations.sumMs += ms;
+      }
+      if (metrics.isPushed) sampleRequest(metrics, endpoint, method, ms);
+    },
+  };
+}
+
 /** Sends collectors how long a request took, under the names of Consul since 1.9 and of those before 1.13. */
-export function sampleRequest(
+function sampleRequest(
   metrics: Metrics,
   { route, rest }: { readonly route: Route; readonly rest: string },
   method: string,
@@ -33,7 +64,7 @@ export function sampleRequest(
   const { label, dotted } = pathsOf(route);
   metrics.send('sample', 'api.http', ms, { method, path: label });
   metrics.send('sample', `http.${method}.${dotted}`, ms);
-  if (route.path === '/v1/session/renew/') metrics.send('sample', 'session.renew', ms);
+  if (route.path === renewalPath) metrics.send('sample', 'session.renew', ms);
   const query = serviceQueries[route.path];
   if (query !== undefined) metrics.send('counter', query, 1, { service: rest });
 }

@@ -1,6 +1,6 @@
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { BuiltAgent } from '../../compat/agent/build-agent.ts';
-import { countedExcess, countedRequests, sampleRequest } from '../../compat/agent/request-metrics.ts';
+import { countedExcess, countedRequests, timedRequests } from '../../compat/agent/request-metrics.ts';
 import type { AgentConfig, RequestLimitsConfig } from '../../compat/config/agent-config.ts';
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
@@ -155,9 +155,6 @@ export function openHttp(parts: HttpParts): HttpServer {
       wanted: () => requests.isLevelEnabled('debug'),
       write: (facts) => requests.debug(facts, 'Request finished'),
     },
-    requestTimes: {
-      wanted: () => agent.metrics.isPushed,
-      add: (endpoint, method, ms) => sampleRequest(agent.metrics, endpoint, method, ms),
-    },
+    requestTimes: timedRequests(agent.metrics),
   });
 }

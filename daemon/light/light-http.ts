@@ -3,7 +3,7 @@ import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentPort } from '../../compat/agent/agent-port.ts';
 import type { Metrics } from '../../compat/agent/metrics.ts';
-import { countedRequests } from '../../compat/agent/request-metrics.ts';
+import { countedRequests, timedRequests } from '../../compat/agent/request-metrics.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { EventLog } from '../../compat/events/event-log.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
@@ -73,6 +73,7 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
       wanted: () => log.isLevelEnabled('debug'),
       write: (facts) => log.debug(facts, 'Request finished'),
     },
+    requestTimes: timedRequests(metrics),
   });
 }
 

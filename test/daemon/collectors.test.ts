@@ -109,17 +109,20 @@ function kinds(lines: string): ReadonlySet<string> {
   );
 }
 
-/** What Consul measures of its Raft, its own RPC, its gossip library and the Go runtime. */
+/** What Consul measures of its Raft, its own RPC, its caches, its mesh, its gossip library and the Go runtime. */
 const ofConsulsInside =
-  /^con\.sul\.(HOST\.)?(raft|fsm|leader|rpc|client|memberlist|serf\.(events|queue|snapshot)|runtime\.(num_goroutines|malloc_count|free_count|heap_objects))\b/;
+  /^con\.sul\.(HOST\.)?(consul\.)?(cache|grpc|mesh|leaf-certs|raft|fsm|leader|rpc|client|memberlist|serf\.(events|queue|snapshot)|runtime\.(num_goroutines|malloc_count|free_count|heap_objects))\b/;
 
 /** What its DNS asks of its own catalog. */
 const ofConsulsDns = /service\.(not-found|query-tags)|service\.query(\.\|c|\|c.*,service)$/;
 
+/** The manual names these differences from a newer Consul. */
+const knownToDiffer = /^con\.sul\.(dns\.query\b|serf\.member\.\w+.*[.:][lw]an\b)/;
+
 const shared = (lines: string): readonly string[] =>
   [...kinds(lines)]
     .map((kind) => kind.replace(`.${hostname()}.`, '.HOST.'))
-    .filter((kind) => !ofConsulsInside.test(kind) && !ofConsulsDns.test(kind))
+    .filter((kind) => !ofConsulsInside.test(kind) && !ofConsulsDns.test(kind) && !knownToDiffer.test(kind))
     .toSorted();
 
 describeRealConsul('collectors of metrics', () => {

@@ -48,6 +48,8 @@ test('every metric of a gateway says what it is, under its kind', async () => {
     const shown = await families(gateway);
     expect(shown.size).toBeGreaterThan(100);
     for (const [name, { type, help }] of shown) {
+      // consul-metrics.test.ts has these parts of `api.http`.
+      if (/^consul_api_http_(count|sum)$/.test(name)) continue;
       const text = metricText(textOf(name, dotted) ?? name);
       expect({ name, kind: kindOf[type as keyof typeof kindOf], help }).toEqual({
         name,

@@ -1,4 +1,4 @@
-import { consulTexts } from './consul.ts';
+import { consulTexts, differingTexts } from './consul.ts';
 import { fleetTexts, gossipTexts } from './fleet.ts';
 import { gatewayTexts } from './gateway.ts';
 import { migrationTexts } from './migration.ts';
@@ -6,6 +6,7 @@ import type { MetricText, MetricTexts } from './text.ts';
 
 const all: MetricTexts = {
   ...consulTexts,
+  ...differingTexts,
   ...gatewayTexts,
   ...fleetTexts,
   ...gossipTexts,
