@@ -101,7 +101,7 @@ const text = [
   '- A CNAME to a service is followed to at most `udp_answer_limit` addresses, as in Consul 1.8.',
   '- An unknown token gets 403 `ACL not found` also where Consul answers 500: when it fires an event, or is `allow`, `deny` or `manage`.',
   '- `/v1/catalog/node-services/` shows a node that ACLs hide like a missing one, with `"Services":null`. Consul has `[]` there.',
-  '- An HTTP check reads its URL and headers as Go does. It speaks HTTP/1.1, and does not use `HTTP_PROXY` or `HTTPS_PROXY`.',
+  '- An HTTP check reads its URL and headers as Go does. It speaks HTTP/1.1.',
   '- Without `telemetry.prometheus_retention_time`, `/v1/agent/metrics?format=prometheus` is a 415 with the reason. Consul sends an',
   '  empty 200.',
   "- An alias check for the agent's own node does not count itself.",

@@ -287,8 +287,14 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'tls.defaults.key_file': ['The default of `tls.https.key_file`.', ''],
   'tls.defaults.tls_min_version': ['The default of `tls.https.tls_min_version`.', '`TLSv1_2`'],
   'tls.defaults.verify_incoming': ['The default of `tls.https.verify_incoming`.', '`false`'],
-  'tls.https.ca_file': ['CAs that sign the certificates of clients, in a PEM file.', ''],
-  'tls.https.ca_path': ['As `tls.https.ca_file`, as a directory of PEM files.', ''],
+  'tls.https.ca_file': [
+    'CAs that sign the certificates of clients, in a PEM file. An intermediate CA needs no root.',
+    '',
+  ],
+  'tls.https.ca_path': [
+    'As `tls.https.ca_file`, as a directory of PEM files. It is ignored where a `ca_file` applies.',
+    '',
+  ],
   'tls.https.cert_file': ['Certificate of HTTPS, in a PEM file. A reload reads it again.', ''],
   'tls.https.key_file': ['Key of that certificate, in a PEM file. A reload reads it again.', ''],
   'tls.https.tls_min_version': ['Oldest version of TLS that is accepted, 1.2 or later.', '`TLSv1_2`'],
@@ -361,6 +367,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'Gateways to join, tried until one is reached, and again whenever this gateway finds itself alone. Names are resolved ' +
       'each time, to all their addresses. `provider=aws`, `azure`, `gce` and `k8s` with the arguments that Consul takes ask the ' +
       'cloud (EC2, or ECS with `service=ecs`; Azure also with credentials in `ARM_*` or `AZURE_*`, certificates as PEM). ' +
+      "Without `project_name`, the project of `gce` is the machine's, and only outside GCE the key's. " +
       '`exec=PROGRAM` asks a program that prints addresses. Another provider is skipped with a warning, or refused if no entry is left.',
     '',
   ],
@@ -414,7 +421,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   enable_local_script_checks: ['Allow checks that run commands, in the configuration only.', '`false`'],
   enable_agent_tls_for_checks: [
-    'Checks over TLS (HTTP, TCP, gRPC, H2PING) trust `ca_file` and `ca_path` instead of the authorities of the machine, and ' +
+    'Checks over TLS (HTTP, TCP, gRPC, H2PING) trust `ca_file` or `ca_path` instead of the authorities of the machine, and ' +
       'show `cert_file`. The files are those of `tls.internal_rpc`, else of `tls.defaults`; a reload reads them again.',
     '`false`',
   ],
@@ -454,7 +461,10 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'telemetry.statsite_address': ['As `telemetry.statsd_address`, over TCP.', ''],
-  'telemetry.dogstatsd_addr': ['As `telemetry.statsd_address`, for DogStatsD: labels are sent as tags.', ''],
+  'telemetry.dogstatsd_addr': [
+    'As `telemetry.statsd_address`, for DogStatsD: labels are sent as tags. `unix://` is not supported.',
+    '',
+  ],
   'telemetry.dogstatsd_tags': ['Tags of every metric that is sent to DogStatsD.', ''],
   'telemetry.prometheus_retention_time': [
     '`agent/metrics?format=prometheus` is on unless this is 0.',
@@ -484,7 +494,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'acl.policy_ttl': ['As `acl.token_ttl`, for policies.', '`30s`'],
   'acl.role_ttl': ['As `acl.token_ttl`, for roles.', '`30s`'],
   'acl.down_policy': [
-    'What applies while a token cannot be looked up: `allow`, `deny`, `extend-cache` (its cached permissions) or `async-cache`.',
+    'What applies while a token cannot be looked up: `allow`, `deny`, `extend-cache` (its cached permissions) or `async-cache`. As in Consul, `allow` does not open the ACLs.',
     '`extend-cache`',
   ],
   'acl.enable_key_list_policy': [
