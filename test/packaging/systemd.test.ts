@@ -190,7 +190,8 @@ function steps(): void {
 
   test('a swap without the unit is refused for the RuntimeDirectory, and a dry run for a data directory with noexec', async () => {
     const swap = 'grapevine swap -force -config-dir=/etc/consul.d -config-file=/etc/grapevine-agent.hcl';
-    expect(await host.command(swap)).toMatchObject({
+    expect(await host.command(swap)).toMatchObject({ code: 3, stderr: expect.stringContaining('sudo -u') });
+    expect(await host.command(`runuser -u consul -- ${swap}`)).toMatchObject({
       code: 3,
       stderr: expect.stringContaining('Error: systemd deletes /run/consul/http'),
     });

@@ -1,3 +1,4 @@
+import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
@@ -34,6 +35,7 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
   beforeAll(async () => {
     site = await InPlaceSite.start();
     await site.run(['migrate', 'init', `-out=${site.out}`]);
+    appendFileSync(join(site.out, 'grapevine-agent.hcl'), 'limits { kv_max_value_size = 2000000 }\n');
     await Promise.all(site.servers.map((server) => server.startGateway()));
     for (const server of site.servers) await server.move('-take-ports');
     late = await lock('locks/changing');
@@ -57,6 +59,13 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
     });
     expect(await snapshot('save', 'stale', '-stale')).toMatchObject({ code: 0 });
     await api().json(path, { Name, Rules });
+  });
+
+  test('a key that Consul refuses is named in `status`, and fails no backup', async () => {
+    await api().putKey('large', 'x'.repeat(1_000_000));
+    await eventually(async () => (await site.command(['status'])).stdout.includes('"large" as too large'));
+    expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0 });
+    await api().putKey('large', 'small');
   });
 
   test('a backup waits for reverse replication at any server', async () => {
