@@ -1,19 +1,21 @@
 import { execFileSync } from 'node:child_process';
-import { randomBytes, randomUUID } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createPrivateKey, randomBytes, randomUUID } from 'node:crypto';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { machine as architecture, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packNative } from '../../../scripts/package/native.ts';
+import { asTrustAnchors } from '../../../compat/connections/authorities.ts';
 import { layOut, type Arch } from '../../../scripts/package/tree.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
+import { TestAuthority } from '../../support/certificates.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { consulBinary, withoutGrpc } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { loopbackSite, type Site } from '../../support/reference/site.ts';
 import { SystemdHost } from '../systemd-host.ts';
 
-/** `small`: three servers that also run the applications. `dedicated`: three servers, two hosts, TLS and ACLs. */
+/** `small`: three servers that also run the applications. `dedicated`: three servers, two hosts, ACLs, and TLS from an intermediate authority. */
 export type SiteKind = 'small' | 'dedicated';
 
 export interface SiteMachine {
@@ -81,8 +83,7 @@ export class Machines {
     const [arch, tree] = [process.arch as Arch, join(this.place, 'tree')];
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
     packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
-    for (const words of ['ca create', 'cert create -server'])
-      execFileSync(consulBinary(), ['tls', ...words.split(' ')], { cwd: this.place });
+    this.#issueCertificates();
     this.#network = await loopbackSite();
     for (const name of [
       'server-1',
@@ -95,7 +96,7 @@ export class Machines {
       const url = isServer && this.#isSecure ? `https://${address}:8501` : `http://${address}:8500`;
       const credentials = {
         token: this.tokens.root,
-        ca: readFileSync(this.caFile, 'utf8'),
+        ca: asTrustAnchors(readFileSync(this.caFile, 'utf8')),
         servername: 'localhost',
       };
       const machine = {
@@ -178,6 +179,18 @@ export class Machines {
 
   get #package(): string {
     return join(this.place, `grapevine-1-${architecture()}.deb`);
+  }
+
+  /** As in Consul's guide for Vault, `ca_file` has the intermediate authority alone, and no machine knows its root. */
+  #issueCertificates(): void {
+    const root = new TestAuthority();
+    const issuer = new TestAuthority(root);
+    copyFileSync(issuer.caFile, this.caFile);
+    // Consul 1.8 reads only this form of a key.
+    const key = createPrivateKey(readFileSync(join(issuer.directory, 'ca-key.pem')));
+    writeFileSync(join(this.place, 'consul-agent-ca-key.pem'), key.export({ type: 'sec1', format: 'pem' }));
+    for (const authority of [root, issuer]) authority.remove();
+    execFileSync(consulBinary(), ['tls', 'cert', 'create', '-server'], { cwd: this.place });
   }
 
   #program(name: string, script: string): void {
