@@ -90,7 +90,8 @@ export class GatewayChoice {
 
   /**
    * A gateway of the host's home, if the present one is a refuge. Else one of a nearer region, which becomes the home. Else one that
-   * is clearly nearer than the present one, or as near and with clearly fewer hosts. `isComplete`: all at home were sound.
+   * is clearly nearer than the present one, or as near and with clearly fewer hosts. `isComplete`: all at home were sound, and no
+   * other region can be nearer.
    */
   async better(
     present: string,
@@ -118,7 +119,11 @@ export class GatewayChoice {
           ms < own.ms + nearerMs / 2 && hosts < Math.min(own.hosts - 1, own.hosts * emptierShare),
       )
       .toSorted((a, b) => a.hosts - b.hosts);
-    return { gateway: (nearer[0] ?? emptier[0])?.url, isComplete: sound.length === asked.length };
+    const mayBeElsewhere = others.length > 0 && this.#distances.isFar(list.home ?? '');
+    return {
+      gateway: (nearer[0] ?? emptier[0])?.url,
+      isComplete: sound.length === asked.length && !mayBeElsewhere,
+    };
   }
 
   get #nearerRegion(): string | undefined {

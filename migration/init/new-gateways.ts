@@ -102,6 +102,13 @@ export function startSteps(
         asRoot(address, 'systemctl enable --now grapevine'),
       ]),
     },
+    {
+      text: 'Wait until each gateway has joined, and serves. Until then the command prints why it does not.',
+      commands: addresses.map(
+        (address) =>
+          `until grapevine catalog services -http-addr=${urlOf(basis, address)} >/dev/null; do sleep 2; done`,
+      ),
+    },
   ];
 }
 

@@ -1,4 +1,4 @@
-import { count, plural, shownKey } from '../../text/format.ts';
+import { count, plural, shownKey, terminalText } from '../../text/format.ts';
 
 // What a cut between regions would cost, as `/v1/grapevine/status?cuts` returns it, and as the command and the UI say it.
 
@@ -56,7 +56,7 @@ export function cutSections({
     const lines = cost.HasGateways ? regionLines(cost) : farLines(cost);
     const subject = cost.HasGateways
       ? `If ${shownKey(cost.Region)} is cut off`
-      : `If the hosts ${shownKey(cost.Region)} are cut off`;
+      : `If the hosts ${terminalText(cost.Region)} are cut off`;
     return { title: lines.length === 0 ? `${subject}, its clients keep working.` : `${subject}:`, lines };
   });
 }

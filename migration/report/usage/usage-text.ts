@@ -71,7 +71,7 @@ export function leftLines(
       hosts.map(({ why, count: many, nodes }) => {
         const named =
           nodes.length === 0 ? '' : ` (${nodes.map(shownKey).join(', ')}${many > nodes.length ? ', …' : ''})`;
-        return `${plural(many, 'host')}${named}: each ${reasons.get(why) ?? why}${why === 'far' ? `; "${addRegionCommand}" adds a region` : ''}`;
+        return `${plural(many, 'host')}${named}: ${many > 1 ? 'each' : 'it'} ${reasons.get(why) ?? why}${why === 'far' ? `; "${addRegionCommand}" adds a region` : ''}`;
       }),
       shownMax,
     ),

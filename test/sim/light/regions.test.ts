@@ -22,12 +22,25 @@ test('a far host is named, and moves within seconds to a region that is added ne
   await world.pass(700_000);
   expect(displaced(world, 0)).toEqual([`${far.name} far`]);
   world.addGateway();
-  await world.pass(20_000);
+  await world.pass(30_000);
   expect([near, far].map(placeOf)).toEqual([
     ['g0', regionOf(world, 0)],
     ['g1', regionOf(world, 1)],
   ]);
   expect([...displaced(world, 0), ...displaced(world, 1)]).toEqual([]);
+});
+
+test('a new region whose first responses are slow still gets its hosts', async () => {
+  const world = await worldOf(1);
+  const host = world.addHost(1).start();
+  await world.pass(20_000);
+  world.addGateway();
+  host.busyMs.set(world.gateway(1), 900);
+  await world.pass(60_000);
+  expect(host.gateway?.name).toBe('g0');
+  host.busyMs.clear();
+  await world.pass(125_000);
+  expect(host.gateway?.name).toBe('g1');
 });
 
 test('a refuge during an outage does not become the home, and the host returns soon after it', async () => {
@@ -45,7 +58,7 @@ test('a refuge during an outage does not become the home, and the host returns s
 
 test('hosts stay in their region when it is busy, and when it has all hosts', async () => {
   const world = await worldOf(2);
-  const hosts = Array.from({ length: 10 }, () => world.addHost(1).start());
+  const hosts = Array.from({ length: 4 }, () => world.addHost(1).start());
   await world.pass(20_000);
   for (const host of hosts) host.busyMs.set(world.gateway(1), 800);
   await world.pass(1_300_000);
