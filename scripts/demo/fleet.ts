@@ -12,6 +12,8 @@ const regionOf = (name: string): 'us' | 'eu' => (name.startsWith('us') ? 'us' : 
 export interface Fleet {
   readonly us: readonly Agent[];
   readonly eu: Agent;
+  /** Cuts or heals the gossip between the regions. Undefined: this system has no addresses for that. */
+  readonly setCut: ((isCut: boolean) => void) | undefined;
 }
 
 /** `token`: the gateways' own at Consul. */
@@ -27,8 +29,8 @@ export async function startFleet(source: Source, token: string): Promise<Fleet> 
   );
   const delayMs = (from: string, to: string): number => (regionOf(from) === regionOf(to) ? 0 : wanDelayMs);
   // Only Linux has further loopback addresses. Elsewhere gossip is not delayed, which no figure of the demo depends on.
-  const isLinked =
-    wanDelayMs > 0 && (await openLinks({ nodes, delayMs }).catch(() => undefined)) !== undefined;
+  const links = await openLinks({ nodes, delayMs }).catch(() => undefined);
+  const isLinked = links !== undefined;
   const encrypt = randomBytes(32).toString('base64');
   const agents = await Promise.all(
     nodes.map(({ name, address, advertiseAddress, ports }) =>
@@ -61,7 +63,11 @@ export async function startFleet(source: Source, token: string): Promise<Fleet> 
     ),
   );
   await untilSettled(agents);
-  return { us: agents.slice(0, 3), eu: agents[3] as Agent };
+  const setCut =
+    links &&
+    ((isCut: boolean): void =>
+      names.slice(0, 3).forEach((name) => links[isCut ? 'cut' : 'heal'](name, 'eu-1')));
+  return { us: agents.slice(0, 3), eu: agents[3] as Agent, setCut };
 }
 
 export async function untilSettled(agents: readonly Agent[]): Promise<void> {

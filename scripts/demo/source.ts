@@ -1,6 +1,6 @@
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { carryConnection } from '../../test/support/link-relay-tcp.ts';
+import { carryConnection, type CarriedConnection } from '../../test/support/link-relay-tcp.ts';
 import { denyByDefault, untilTokensWork } from './access.ts';
 import { consulVersion, officialConsul, releaseOptions } from './official-consul.ts';
 import { capture, grapevine, root, startAgent } from './processes.ts';
@@ -17,6 +17,8 @@ export interface Source {
   readonly name: string;
   /** Its address in each region. */
   readonly urls: { readonly eu: string; readonly us: string };
+  /** Cuts or heals its link to us. */
+  readonly setCut: (isCut: boolean) => void;
 }
 
 /** The machine's own Consul, else Debian's package, else HashiCorp's release. `missing`: why each of them failed. */
@@ -63,23 +65,31 @@ export async function startSource(consul: string | undefined): Promise<Source> {
     ready: async (url) => (await askJson<readonly unknown[]>(`${url}/v1/health/state/passing`)).length > 0,
   });
   await untilTokensWork(agent.url);
-  return { name, urls: { eu: agent.url, us: wanDelayMs === 0 ? agent.url : await acrossWan(agent.url) } };
+  const { url, setCut } = await acrossWan(agent.url);
+  return { name, urls: { eu: agent.url, us: url }, setCut };
 }
 
 /** Returns an address that leads to `url`, with the delay of the WAN. */
-async function acrossWan(url: string): Promise<string> {
-  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
-    carryConnection({
+async function acrossWan(url: string): Promise<{ readonly url: string; readonly setCut: Source['setCut'] }> {
+  const connections = new Set<CarriedConnection>();
+  let isCut = false;
+  const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
+    const connection: CarriedConnection = carryConnection({
       socket,
       to: { address: '127.0.0.1', port: Number(new URL(url).port) },
       delayForthMs: () => wanDelayMs,
       delayBackMs: () => wanDelayMs,
       queueForthMs: () => 0,
       queueBackMs: () => 0,
-      isCut: () => false,
-      ended: () => undefined,
-    }),
-  );
+      isCut: () => isCut,
+      ended: () => connections.delete(connection),
+    });
+    connections.add(connection);
+  });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const setCut = (now: boolean): void => {
+    isCut = now;
+    for (const connection of connections) connection.resume();
+  };
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, setCut };
 }

@@ -1,5 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { GroupRow } from '../../compat/fleet/fleet-json.ts';
 import type { Report } from '../../migration/report/model.ts';
 import { msText } from '../../migration/report/number-text.ts';
@@ -22,6 +23,7 @@ const lockKey = `${prefix}billing/leader`;
 const watchedKey = `${prefix}checkout/log_level`;
 const settleMsMax = 120_000;
 const attemptsMax = 4;
+const cutMs = 3000;
 /** What the demo accepts in place of a day of evidence. */
 const evidence = '15s';
 
@@ -47,6 +49,7 @@ export class Story {
     await step('Report', (waiting) => this.#report(waiting));
     await step('Cutover', (waiting) => this.#cutOver(waiting));
     const afterMs = await writeLatencyMs(this.#url);
+    await step('Cut', (waiting) => this.#cutOffEu(waiting));
     await step('Failover', (waiting) => this.#killLeader(waiting));
     await step('Lock', () => this.#lockIsHeld());
     if (!keeps) await step('Rollback', (waiting) => this.#rollBack(waiting));
@@ -153,6 +156,28 @@ export class Story {
     return `Region us owns ${prefix} now. Writes paused for ${pauseIn(said)}, and Consul's ACLs still apply.`;
   }
 
+  async #cutOffEu(waiting: Waiting): Promise<string> {
+    const setCut = (isCut: boolean): void =>
+      [this.#source, this.#fleet].forEach((each) => each.setCut?.(isCut));
+    waiting('eu is cut off', 0.3);
+    setCut(true);
+    let isConsulReached = false;
+    const atConsul = writeKey(this.#source.urls.us, 'demo/cut', 'on').then(() => (isConsulReached = true));
+    let writes = 0;
+    for (const endMs = performance.now() + cutMs; performance.now() < endMs; await sleep(50)) {
+      const { text } = await writeKey(this.#url, `${prefix}demo/cut`, String(++writes));
+      check(text === 'true', `a write in us failed while eu was cut off: ${text}`);
+    }
+    check(!isConsulReached, 'us has reached Consul through the cut');
+    setCut(false);
+    await atConsul;
+    const isCopied = async (): Promise<boolean> =>
+      (await readKey(this.#fleet.eu.url, `${prefix}demo/cut`)) === String(writes);
+    check((await until(isCopied, settleMsMax)) !== undefined, 'eu did not get the writes after the cut');
+    const what = this.#fleet.setCut === undefined ? 'Consul' : 'Region eu';
+    return `${what} was cut off for ${cutMs / 1000} s. All ${writes} writes in us succeeded meanwhile, and one sent to Consul hung.`;
+  }
+
   async #killLeader(waiting: Waiting): Promise<string> {
     const leaderAt = async (url: string): Promise<string | undefined> =>
       (await askJson<readonly GroupRow[]>(`${url}/v1/grapevine/groups`))[0]?.Leader;
@@ -180,7 +205,7 @@ export class Story {
     const before = rival.refused;
     await until(() => Promise.resolve(rival.refused > before || rival.granted > 0), settleMsMax);
     check(await this.#lock.isUnbroken(this.#url), `${lockKey} was lost`);
-    return `One session held ${lockKey} through both. Its rival was refused ${plural(rival.refused, 'time')}.`;
+    return `One session held ${lockKey} through all that. Its rival was refused ${plural(rival.refused, 'time')}.`;
   }
 
   async #rollBack(waiting: Waiting): Promise<string> {

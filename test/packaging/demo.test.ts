@@ -32,7 +32,7 @@ describeRealConsul('the first command of the README', () => {
   });
 
   // Each step checks what it says, and the first that fails ends the demo.
-  test('migrates a live Consul with a held lock, survives a failover and rolls back, with one line for each step', () => {
+  test('migrates a live Consul with a held lock, survives a cut and a failover and rolls back, with one line for each step', () => {
     expect({ code: ran.code, stderr: ran.stderr }).toEqual({ code: 0, stderr: '' });
     const [steps = '', end] = ran.stdout.split('\n\n');
     expect(
@@ -49,6 +49,7 @@ describeRealConsul('the first command of the README', () => {
         'Shadow',
         'Report',
         'Cutover',
+        'Cut',
         'Failover',
         'Lock',
         'Rollback',
