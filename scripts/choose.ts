@@ -19,6 +19,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'hasty-operator': 'bench/drills/hasty/run.ts',
     endurance: 'scripts/endurance.ts',
     regions: 'bench/drills/regions/run.ts',
+    cut: 'bench/drills/cut/run.ts',
   },
   bench: {
     '': 'bench/run.ts',

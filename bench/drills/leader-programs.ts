@@ -70,13 +70,13 @@ async function launch(
 const idOfPostgres = (flag: string): number =>
   Number(execFileSync('id', [flag, 'postgres'], { encoding: 'utf8' }));
 
-export const patroni: Program = {
-  lockKey: 'service/db/leader',
+export const patroniOf = (scope: string): Program => ({
+  lockKey: `service/${scope}/leader`,
   start: ({ name, url, token, registers }) =>
     launch(
       ['patroni'],
       (address, place) => ({
-        scope: 'db',
+        scope,
         name,
         consul: { url, token, register_service: registers },
         restapi: { listen: address(0), connect_address: address(0) },
@@ -96,7 +96,9 @@ export const patroni: Program = {
       '/leader',
       process.getuid?.() === 0 ? { uid: idOfPostgres('-u'), gid: idOfPostgres('-g') } : undefined,
     ),
-};
+});
+
+export const patroni = patroniOf('db');
 
 let unsealKey: string | undefined;
 

@@ -24,6 +24,7 @@ export async function inNamespaces(
   script: string,
   args: readonly string[],
   directory: string,
+  onLine?: (line: string) => void,
 ): Promise<CommandResult> {
   const scratch = mkdtempSync(join(tmpdir(), 'grapevine-drill-'));
   mkdirSync(directory);
@@ -35,7 +36,8 @@ export async function inNamespaces(
     [...namespaces, process.execPath, '--import=tsx', script, ...args, directory],
     {
       env: { CONSUL_BIN: consulBinary(), TMPDIR: scratch },
-      signal: AbortSignal.timeout(15 * 60_000),
+      signal: AbortSignal.timeout(20 * 60_000),
+      onLine,
     },
   );
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });

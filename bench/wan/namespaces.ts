@@ -58,7 +58,7 @@ export async function openNamespaces(resources: RunResources): Promise<WanNetwor
 }
 
 /** The running delay program. It answers each command with one line, in order. */
-class Delayer {
+export class Delayer {
   readonly #process: ChildProcess;
   readonly #waiting: { resolve: (answer: string) => void; reject: (error: Error) => void }[] = [];
   readonly #ended: Promise<void>;

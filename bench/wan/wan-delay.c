@@ -5,6 +5,8 @@
  *
  *   wan-delay NAMESPACE DEVICE ADDRESS [NAMESPACE DEVICE ADDRESS]...
  *
+ * An ADDRESS that ends in .0 stands for its /24, and the namespace then routes for the machines of that network.
+ *
  * Regions are numbered from 0 in the order of the arguments. Orders, one a line, on stdin; each is answered by one
  * line on stdout, "ok" or "error WHY":
  *
@@ -106,7 +108,7 @@ static void receive(int from) {
     uint32_t destination;
     memcpy(&destination, bytes + 16, sizeof destination);
     for (int to = 0; to < count; to++) {
-      if (to == from || addresses[to] != destination) continue;
+      if (to == from || (addresses[to] != destination && addresses[to] != (destination & htonl(0xffffff00)))) continue;
       struct link *link = &links[from][to];
       struct packet *packet = link->cut || link->waiting >= QUEUE_PACKETS_MAX ? NULL : malloc(sizeof *packet + length);
       if (packet == NULL) {

@@ -33,7 +33,14 @@ export class SystemdHost {
     .map((tree) => join('/sys/fs/cgroup', tree, basename(this.#place)));
   #container: ChildProcess | undefined;
 
-  constructor() {
+  readonly #network: string | undefined;
+
+  /** `network`: the path of a network namespace, in place of this machine's network. */
+  constructor({
+    hostname = 'localhost',
+    network,
+  }: { readonly hostname?: string; readonly network?: string } = {}) {
+    this.#network = network;
     mkdirSync(join(this.#place, 'changes'));
     for (const path of [
       'usr',
@@ -50,7 +57,7 @@ export class SystemdHost {
     for (const file of ['/etc/os-release', '/etc/debian_version', '/etc/ld.so.cache'])
       this.write(file, readFileSync(file));
     this.write('etc/machine-id', `${randomBytes(16).toString('hex')}\n`);
-    this.write('etc/hostname', 'localhost\n');
+    this.write('etc/hostname', `${hostname}\n`);
     this.write('etc/hosts', '127.0.0.1 localhost\n');
     this.write('etc/nsswitch.conf', 'passwd: files\ngroup: files\nhosts: files\n');
     this.write('etc/passwd', 'root:x:0:0::/root:/bin/sh\n');
@@ -99,6 +106,7 @@ export class SystemdHost {
           '--console=read-only',
         ],
         `--machine=${basename(this.#place)}`,
+        ...(this.#network === undefined ? [] : [`--network-namespace-path=${this.#network}`]),
         `--directory=${this.path('')}`,
         `--overlay=/usr:${join(this.#place, 'changes')}:/usr`,
       ],

@@ -1,0 +1,195 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { CutCost, Cuts } from '../../../compat/incident/clients/cut-text.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { patientFlags } from '../../../test/support/patience.ts';
+import { eventually } from '../../../test/support/reference/fleet.ts';
+import { patroniOf, vault } from '../leader-programs.ts';
+import { Operator, regionFlag } from './operator.ts';
+import { consulLock, Election, operationsAt, Traffic, type Operation } from './programs.ts';
+import { Site, type Machine } from './site.ts';
+import { Wan } from './wan.ts';
+
+// One form of the drill, in namespaces that run.ts has made: `perform.ts FORM DIRECTORY`. It writes the logs into the directory. Its
+// processes end with the namespaces.
+
+const [form, directory] = process.argv.slice(2) as ['in-place' | 'separate' | 'small', string];
+const isSmall = form === 'small';
+const size = isSmall ? 1 : 3;
+const cutMs = isSmall ? 30_000 : 120_000;
+
+const wan = await Wan.open(tmpdir());
+const site = new Site(wan, tmpdir());
+const elections: Election[] = [];
+try {
+  await perform();
+} catch (error) {
+  console.error(error);
+  process.exitCode = 1;
+}
+for (const { name, nodes } of elections)
+  for (const [at, node] of nodes.entries())
+    writeFileSync(join(directory, `${name} ${at + 1}.log`), node.output());
+await site.saveLogs(directory);
+await site.close();
+process.exit();
+
+async function perform(): Promise<void> {
+  await site.startServers(size);
+  const hosts = [
+    site.addHost('app-1', 'us'),
+    ...(isSmall ? [] : [site.addHost('app-2', 'us'), site.addHost('app-3', 'eu')]),
+  ];
+  const [first, second = first, abroad] = (await Promise.all(hosts)) as [Machine, Machine?, Machine?];
+  const eu = form === 'in-place' ? [] : await site.addMachines('eu', size);
+  const us = await site.addMachines('us', size);
+
+  // All programs have one token, and both Patronis have their primary on one host.
+  const job = await consulLock(first, 'jobs/nightly');
+  const local = isSmall
+    ? []
+    : [
+        await Election.start('Patroni', patroniOf('db'), [first, second]),
+        await Election.start('Vault', vault, [first, second]),
+      ];
+  const spread =
+    abroad && (await Election.start('Patroni with a standby in eu', patroniOf('billing'), [first, abroad]));
+  elections.push(...local, ...(spread ? [spread] : []));
+  const operations = await operationsAt(second);
+  const traffic = new Traffic();
+  for (const [name, operation] of Object.entries(operations)) traffic.repeat(name, operation);
+  const holders = (): Promise<readonly unknown[]> =>
+    Promise.all(
+      ['jobs/nightly/.lock', 'orders/leader', ...local.map(({ lockKey }) => lockKey)].map(async (key) => [
+        key,
+        (await second.api.key(key))?.session,
+      ]),
+    );
+  const elected = await holders();
+  const expectLeaders = async (when: string): Promise<void> => {
+    assert.deepEqual(await holders(), elected, `the holders of the locks in us, ${when}`);
+    assert.ok(job.isRunning(), `consul lock runs ${when}`);
+    for (const each of local) assert.equal(await each.leader(), 0, `the leader of ${each.name}, ${when}`);
+  };
+  const beforeMs = await medianMs(must(operations['write']));
+
+  const operator = new Operator(site, us, patientFlags);
+  const gateways =
+    form === 'separate'
+      ? [regionFlag('eu', eu), regionFlag('us', us)]
+      : isSmall
+        ? [regionFlag('eu', eu)]
+        : [];
+  await untilCoordinatesShow(first);
+  await operator.follow(['grapevine migrate init', ...gateways].join(' '));
+  await expectLeaders('after the migration');
+
+  // A lock's intent lasts about a minute, and its session moves after that.
+  let named = await costOfUs(us);
+  await eventually(async () =>
+    (named = await costOfUs(us)).Sessions.First.every(({ Keys }) =>
+      Keys.some((key) => key.startsWith('service/billing/')),
+    ),
+  );
+  console.log(
+    `${operator.typed} commands. During them ${traffic.take().failures.length} operations in us failed.`,
+  );
+  const dependent = [
+    ...named.Locks.First.map(({ Key }) => Key),
+    ...named.Prefixes.First.map(({ Prefix }) => Prefix),
+  ];
+  // Each host has written the key `up` once, at the top level.
+  assert.deepEqual(
+    dependent.filter((name) => name !== '' && !name.startsWith('service/billing/')),
+    [],
+    'what else needs eu',
+  );
+  assert.equal(
+    dependent.includes('service/billing/leader'),
+    spread !== undefined,
+    'the lock with a standby in eu is named',
+  );
+  assert.deepEqual(named.Hosts.First, []);
+  const afterMs = await medianMs(must(operations['write']));
+  console.log(
+    `A write in us took ${beforeMs.toFixed(1)} ms with Consul, and takes ${afterMs.toFixed(1)} ms now (medians).`,
+  );
+
+  console.log(`eu is cut off for ${cutMs / 1000} s.`);
+  traffic.take();
+  await wan.cut();
+  await delay(cutMs);
+  const { counts, failures } = traffic.take();
+  assert.deepEqual([...new Set(failures)], [], 'operations in us during the cut');
+  for (const name of Object.keys(operations)) assert.ok((counts.get(name) ?? 0) > 3, `${name} went on`);
+  await expectLeaders('during the cut');
+  assert.equal(
+    (await second.api.put('/v1/kv/up')).status,
+    500,
+    'a write to the root zone, which status has named',
+  );
+  if (spread !== undefined) assert.equal(await spread.leader(), 1, 'the standby in eu has taken over');
+  console.log(
+    `No leader of a program that runs only in us has changed, and none of these failed: ${[...counts].map(([name, count]) => `${name} (${count})`).join(', ')}.`,
+  );
+  await wan.heal();
+  await eventually(async () => (await second.api.put('/v1/kv/up')).status === 200);
+  await expectLeaders('after the cut');
+
+  if (spread !== undefined) await loseUs(spread);
+  assert.deepEqual(
+    elections.filter(({ doubled }) => doubled > 0).map(({ name }) => name),
+    [],
+    'programs with two leaders at once',
+  );
+  console.log('No program had two leaders at once.');
+}
+
+/** The primary goes back to us. Then us is lost with its machines and programs. */
+async function loseUs(spread: Election): Promise<void> {
+  const [inUs, inEu] = [must(spread.nodes[0]), must(spread.nodes[1])];
+  const body = JSON.stringify({ leader: 'app-3', candidate: 'app-1' });
+  await eventually(async () => {
+    if ((await spread.leader()) === 0) return true;
+    await (await fetch(new URL('/switchover', inEu.leaderUrl), { method: 'POST', body })).text();
+    return false;
+  });
+  await eventually(async () => (await fetch(new URL('/replica', inEu.leaderUrl))).ok);
+  console.log('us is lost, while it has the primary of the Patroni with a standby in eu.');
+  const lost = site.machines.filter(({ region }) => region === 'us');
+  await site.saveLogs(directory, lost);
+  const startMs = performance.now();
+  await wan.cut();
+  inUs.child.kill('SIGKILL');
+  await Promise.all(lost.map(({ system }) => system.crash()));
+  await eventually(async () => (await spread.leader()) === 1);
+  console.log(`The standby in eu took over after ${Math.round((performance.now() - startMs) / 1000)} s.`);
+}
+
+/** Consul learns distances from its gossip, and stores them every 15 s. A site that is migrated has run for longer. */
+async function untilCoordinatesShow(host: Machine): Promise<void> {
+  const { name } = must(site.servers[0]);
+  await eventually(async () => {
+    const { stdout } = await site.type(`grapevine rtt ${name} ${host.name}`);
+    return Number(/rtt: ([\d.]+) ms/.exec(stdout)?.[1]) > 50;
+  });
+}
+
+async function costOfUs([gateway]: readonly Machine[]): Promise<CutCost> {
+  const { Cuts } = await must(gateway).api.json<{ Cuts: Cuts }>('/v1/grapevine/status?cuts');
+  assert.deepEqual([Cuts.Missed, Cuts.Regions.filter(({ HasGateways }) => !HasGateways)], [[], []]);
+  return must(Cuts.Regions.find(({ Region }) => Region === 'us'));
+}
+
+async function medianMs(operation: Operation): Promise<number> {
+  const times: number[] = [];
+  for (let n = 0; n < 21; n++) {
+    const startMs = performance.now();
+    await operation();
+    times.push(performance.now() - startMs);
+  }
+  return must(times.toSorted((a, b) => a - b)[10]);
+}

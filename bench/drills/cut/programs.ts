@@ -1,0 +1,126 @@
+import { spawn } from 'node:child_process';
+import { Resolver } from 'node:dns/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { must } from '../../../src/kernel/assert.ts';
+import { consulBinary } from '../../../test/support/real-consul.ts';
+import { eventually } from '../../../test/support/reference/fleet.ts';
+import { leads, statusOf, type Contender, type Program } from '../leader-programs.ts';
+import type { Machine } from './site.ts';
+
+/** The nodes of a real program. The first one is elected before the others start. */
+export class Election {
+  readonly name: string;
+  readonly lockKey: string;
+  readonly nodes: Contender[] = [];
+  /** How often two nodes have led at once. */
+  doubled = 0;
+
+  constructor(name: string, lockKey: string) {
+    [this.name, this.lockKey] = [name, lockKey];
+  }
+
+  static async start(name: string, program: Program, hosts: readonly Machine[]): Promise<Election> {
+    const election = new Election(name, program.lockKey);
+    for (const { name: host, url } of hosts) {
+      const node = await program.start({ name: host, url, registers: true });
+      election.nodes.push(node);
+      await eventually(async () =>
+        node === election.nodes[0] ? leads(node) : [429, 503].includes(await statusOf(node)),
+      );
+    }
+    void election.#watch();
+    return election;
+  }
+
+  /** The position of the node that leads; -1 if none does. */
+  async leader(): Promise<number> {
+    return (await Promise.all(this.nodes.map(leads))).indexOf(true);
+  }
+
+  async #watch(): Promise<void> {
+    for (; ; await delay(500)) {
+      // The first node is asked before and after the others, so a handover between two answers does not count.
+      const [first, ...others] = this.nodes as [Contender, ...Contender[]];
+      if (
+        (await leads(first)) &&
+        (await Promise.all(others.map(leads))).includes(true) &&
+        (await leads(first))
+      )
+        this.doubled += 1;
+    }
+  }
+}
+
+/** `consul lock`, which ends when it loses its lock. */
+export async function consulLock(
+  { url, api }: Machine,
+  prefix: string,
+): Promise<{ readonly isRunning: () => boolean }> {
+  const child = spawn(
+    consulBinary(),
+    ['lock', `-http-addr=${url}`, '-shell=false', prefix, 'sleep', '3600'],
+    { stdio: 'ignore' },
+  );
+  await eventually(async () => Boolean((await api.key(`${prefix}/.lock`))?.session));
+  return { isRunning: () => child.exitCode === null };
+}
+
+export type Operation = () => Promise<unknown>;
+
+/** What an application does at its host, by names. Each operation throws if it fails. Its session is made now. */
+export async function operationsAt({ api, address }: Machine): Promise<Readonly<Record<string, Operation>>> {
+  const put = async (path: string, body = ''): Promise<string> => {
+    const { status, text } = await api.put(path, body, AbortSignal.timeout(15_000));
+    if (status !== 200 || text === 'false') throw new Error(`${status} ${text.slice(0, 200)}`);
+    return text;
+  };
+  const newSession = async (): Promise<string> =>
+    (JSON.parse(await put('/v1/session/create', '{"TTL":"60s","LockDelay":"0s"}')) as { ID: string }).ID;
+  const session = await newSession();
+  await put(`/v1/kv/orders/leader?acquire=${session}`);
+  const resolver = new Resolver({ timeout: 3000, tries: 1 });
+  resolver.setServers([`${address}:8600`]);
+  let round = 0;
+  return {
+    write: () => put('/v1/kv/orders/last', String(++round)),
+    transaction: async () => {
+      const set = (Key: string): object => ({ KV: { Verb: 'set', Key, Value: btoa(String(++round)) } });
+      await put('/v1/txn', JSON.stringify([set('orders/open/1'), set('orders/index/1')]));
+    },
+    renewal: () => put(`/v1/session/renew/${session}`),
+    'new lock': async () => {
+      const id = await newSession();
+      await put(`/v1/kv/orders/locks/${++round}?acquire=${id}`);
+      await put(`/v1/session/destroy/${id}`);
+    },
+    registration: async () => {
+      const Meta = { version: String(++round) };
+      await put('/v1/agent/service/register', JSON.stringify({ Name: 'orders', Port: 8080, Meta }));
+      const listed = (): Promise<{ ServiceMeta: typeof Meta }[]> => api.json('/v1/catalog/service/orders');
+      await eventually(async () => (await listed())[0]?.ServiceMeta.version === Meta.version, 10_000);
+    },
+    DNS: async () => must((await resolver.resolve4('orders.service.consul'))[0]),
+  };
+}
+
+/** Repeats operations, each on its own, and keeps their failures. */
+export class Traffic {
+  #failures: string[] = [];
+  #counts = new Map<string, number>();
+
+  repeat(name: string, operation: Operation, everyMs = 1000): void {
+    void (async () => {
+      for (; ; await delay(everyMs)) {
+        await operation().catch((error: Error) => this.#failures.push(`${name}: ${error.message}`));
+        this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
+      }
+    })();
+  }
+
+  /** What has ended since the last call. */
+  take(): { readonly counts: ReadonlyMap<string, number>; readonly failures: readonly string[] } {
+    const taken = { counts: this.#counts, failures: this.#failures };
+    [this.#counts, this.#failures] = [new Map(), []];
+    return taken;
+  }
+}
