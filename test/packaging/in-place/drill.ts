@@ -117,16 +117,20 @@ function steps(kind: SiteKind): void {
   if (kind === 'small') {
     // Not at the first server: its `consul lock` gives up after three failed requests, and two restarts can take longer.
     step(
-      'a Consul that does not start behind the gateway gets its ports back, and its sessions survive',
+      'a Consul that does not start behind the gateway gets its ports back, and a session that has ended is named',
       async () => {
         const last = must(site.servers[2]);
         await last.system.run(preventStart);
-        await expect(type(`ssh ${last.address} sudo grapevine swap -take-ports`)).rejects.toThrow(
-          'The swap was undone',
-        );
+        const said = await type(`ssh ${last.address} sudo grapevine swap -take-ports`).catch(String);
+        expect(said).toMatch(/exited with 1.*The swap was undone/s);
         await last.system.run(`rm -r ${dropIns}`);
         await eventually(async () => (await last.api.put('/v1/kv/up')).status === 200);
         expect(await isGateway(last)).toBe(false);
+        // Two starts can take longer than Consul's default gossip waits.
+        const clients = must(programs.clients[2]);
+        const isLost = !(await clients.holdsLock(last.api));
+        expect(new RegExp(`sessions have ended .*"${last.name}"`).test(said)).toBe(isLost);
+        if (isLost) await clients.start();
         await programs.expectUnharmed();
       },
     );
