@@ -2,6 +2,7 @@ import { rowsOfNode, type HostEntries } from '../../src/state/catalog/attached-n
 import type { RowView } from '../../src/state/store.ts';
 import type { CheckValue } from '../../src/state/values.ts';
 import { aliveHealth } from '../agent/own-catalog-entries.ts';
+import type { DisplacedHost } from './displaced-host.ts';
 import type { HostState, Peers } from './protocol.ts';
 
 /** What a gateway keeps of one attached host. */
@@ -86,4 +87,21 @@ export function retaggedServices(before: HostEntries, now: HostEntries): readonl
   return now.services
     .filter(({ id, tags: each }) => tags.get(id) !== JSON.stringify(each))
     .map(({ id }) => id);
+}
+
+/** Availability zones of a cloud region are 1 to 2 ms apart. A heartbeat also takes some work at both ends. */
+const farMs = 15;
+
+/** `region`: that of the host's gateway. `regions`: how many the fleet has. */
+export function displacement(
+  attachment: Attachment,
+  region: string,
+  regions: number,
+): DisplacedHost | undefined {
+  const { entries, home, choosesRegion, roundTripMs = 0 } = attachment;
+  const host = { node: entries.node.node, ...(roundTripMs > farMs && { roundTripMs }) };
+  if (!choosesRegion) return regions > 1 ? { ...host, why: 'old' } : undefined;
+  if (home !== region) return { ...host, why: 'refuge' };
+  if (regions > 1 && (attachment.regions ?? 0) < regions) return { ...host, why: 'choosing' };
+  return roundTripMs > farMs ? { ...host, why: 'far' } : undefined;
 }

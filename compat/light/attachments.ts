@@ -43,6 +43,7 @@ import type { Fitness } from './fitness.ts';
 import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
 import { generationOf } from '../../src/state/catalog/own-node-version.ts';
 import {
+  displacement,
   isSameHost,
   lastChange,
   publishing,
@@ -50,7 +51,7 @@ import {
   tokenProblem,
   type Attachment,
 } from './attachment.ts';
-import { displacement, type DisplacedHost } from './displaced-host.ts';
+import type { DisplacedHost } from './displaced-host.ts';
 import { changedState, withKeptOutputs } from './received-state.ts';
 
 export interface AttachmentsOptions {

@@ -1,8 +1,4 @@
 import * as z from 'zod/mini';
-import type { Attachment } from './attachment.ts';
-
-/** Availability zones of a cloud region are 1 to 2 ms apart. A heartbeat also takes some work at both ends. */
-const farMs = 15;
 
 export const displacedHostForm = z.object({
   node: z.string(),
@@ -17,17 +13,3 @@ export const displacedHostForm = z.object({
 
 /** A host that may be far from its gateway. Only that gateway knows this. */
 export type DisplacedHost = z.infer<typeof displacedHostForm>;
-
-/** `region`: that of the host's gateway. `regions`: how many the fleet has. */
-export function displacement(
-  attachment: Attachment,
-  region: string,
-  regions: number,
-): DisplacedHost | undefined {
-  const { entries, home, choosesRegion, roundTripMs = 0 } = attachment;
-  const host = { node: entries.node.node, ...(roundTripMs > farMs && { roundTripMs }) };
-  if (!choosesRegion) return regions > 1 ? { ...host, why: 'old' } : undefined;
-  if (home !== region) return { ...host, why: 'refuge' };
-  if (regions > 1 && (attachment.regions ?? 0) < regions) return { ...host, why: 'choosing' };
-  return roundTripMs > farMs ? { ...host, why: 'far' } : undefined;
-}
