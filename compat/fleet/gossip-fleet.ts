@@ -365,7 +365,9 @@ export class GossipFleet implements FleetPort {
 
   counters(): FleetCounters {
     const { machine, transport, now } = this.#options;
-    return fleetCounters(machine, transport(), now());
+    const counters = fleetCounters(machine, transport(), now());
+    const merge = { name: 'merge', lengthMax: 0, ...this.#options.loop.copyBacklog };
+    return { ...counters, queues: [...counters.queues, merge] };
   }
 
   async #delegate(prefix: string, gateway: string): Promise<FleetOutcome> {

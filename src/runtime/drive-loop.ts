@@ -1,3 +1,4 @@
+import type { OriginId } from '../crdt/log-entry.ts';
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
 import { Slice } from '../kernel/scheduler.ts';
@@ -7,6 +8,7 @@ import type { Command, CommandOutcome } from '../state/command.ts';
 import type { ManyKeys } from '../state/kv/many-keys.ts';
 import type { Store } from '../state/store.ts';
 import { topic } from '../state/topics.ts';
+import { CopyBacklog } from './copy-backlog.ts';
 import { DiskWaits } from './disk-waits.ts';
 import type { LoopStalls } from './loop-stalls.ts';
 import { nodeTimers, type Timers } from './timers.ts';
@@ -27,6 +29,7 @@ export interface DriveMachine {
   whileFlushing?(waitedMs: number, now: Instant): void;
   takeEarlyEffects?(): readonly Effect[];
   takeTouched(): ReadonlySet<string>;
+  isOfOwnGroup?(origin: OriginId): boolean;
   readonly nextTickMs: number;
   readonly large?: LargeCommands | undefined;
 }
@@ -82,6 +85,12 @@ const batchMsMax = 3;
  */
 const lateBatchMsMax = 250;
 
+/** A batch that serves a request merges nothing of a lagging copy, unless the copies have had no turn for so long. */
+const copyWaitMsMax = 100;
+
+/** A turn of the copies takes a third of the time since their last one, within these limits. */
+const [copyTurnMsMin, copyTurnMsMax, copyTurnInputsMax] = [3, 30, 256];
+
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
 
@@ -97,6 +106,8 @@ const tickMsMax = 60_000;
  * While the disk works, readers are served from the state before the commit. Inputs wait, except for those that the
  * machine can `overhear`.
  *
+ * Entries of other owners' logs that come faster than they are merged wait apart from the inputs (`CopyBacklog`).
+ *
  * A large command has a transaction of its own, in slices. Readers are served between them, and probes answered. Inputs wait.
  */
 export class DriveLoop {
@@ -107,6 +118,9 @@ export class DriveLoop {
   readonly #diskWaits: DiskWaits | undefined;
   #waiting = new Map<number, (answer: Answer) => void>();
   #queue: Input[] = [];
+  readonly #copies: CopyBacklog;
+  /** When the copies last had a turn, or did not lag. */
+  #copiedMs = 0;
   /** Set during a large command: runs its next slice, and answers whether that was the last one. */
   #nextSlice: (() => boolean) | undefined;
   /** Set while a commit is not on disk yet: who waits for that. */
@@ -126,6 +140,7 @@ export class DriveLoop {
     this.#options = options;
     const { store, now, onSlowDisk } = options;
     this.#timers = options.timers ?? nodeTimers;
+    this.#copies = new CopyBacklog((origin) => options.machine.isOfOwnGroup?.(origin) === true);
     this.#diskWaits =
       store.disk &&
       new DiskWaits({
@@ -150,6 +165,11 @@ export class DriveLoop {
 
   get stats(): { readonly commits: number; readonly commands: number; readonly queued: number } {
     return { commits: this.#commits, commands: this.#commands, queued: this.#queue.length };
+  }
+
+  /** See `CopyBacklog.stats`. */
+  get copyBacklog(): CopyBacklog['stats'] {
+    return this.#copies.stats;
   }
 
   /** Whether the machine's memory is ahead of what the store shows: a commit is not on disk yet. */
@@ -209,11 +229,16 @@ export class DriveLoop {
   /** Queues an input without an answer. */
   input(input: Input): void {
     if (this.#stopped) return;
+    if (input.kind === 'received') this.#copies.sort(input, this.#enqueue);
+    else this.#enqueue(input);
+    this.#schedule();
+  }
+
+  readonly #enqueue = (input: Input): void => {
     if (this.#diskWaits?.isLate === true) this.#takeLate(input);
     else this.#queue.push(input);
     if (this.#nextSlice !== undefined) this.#answerProbes(input);
-    this.#schedule();
-  }
+  };
 
   #takeLate(input: Input): void {
     const { machine, now } = this.#options;
@@ -232,8 +257,9 @@ export class DriveLoop {
     this.input({ kind: 'tick' });
   }
 
-  /** Commits all queued inputs, then accepts no more. */
+  /** Commits all queued inputs, then accepts no more. A sync after the next start fetches what the copies lack. */
   stop(): void {
+    this.#copies.clear();
     do {
       if (!this.#stopped) this.#orFatal(() => this.#options.store.disk?.hurry());
       this.#drain();
@@ -243,7 +269,8 @@ export class DriveLoop {
   }
 
   get #hasWork(): boolean {
-    return !this.#stopped && (this.#queue.length > 0 || this.#hasLarge || this.isFlushing);
+    if (this.#stopped) return false;
+    return this.#queue.length > 0 || this.#hasLarge || this.isFlushing || !this.#copies.isEmpty;
   }
 
   get #hasLarge(): boolean {
@@ -467,14 +494,39 @@ export class DriveLoop {
     const endMs = at.monoMs + Math.max(batchMsMax, Math.min(waitedMs / 2, lateBatchMsMax));
     for (const input of this.#queue) {
       machine.step(input, at);
+      this.#copies.stepped(input);
       at = now();
       if (batch.inputs.push(input) === batchMax || at.monoMs >= endMs) break;
     }
-    machine.endBatch(at);
+    machine.endBatch(this.#stepCopies(batch, at));
     batch.touched = machine.takeTouched();
     this.#backlog = Math.max(Math.min(this.#backlog, this.#queue.length) - batch.inputs.length, 0);
     this.#queue = this.#queue.slice(batch.inputs.length);
   }
+
+  /** Gives the copies their turn, if it is due. Returns the time after that. */
+  #stepCopies({ inputs }: Batch, start: Instant): Instant {
+    const { machine, now } = this.#options;
+    let at = start;
+    if (!this.#copies.isEmpty) {
+      const sinceMs = at.monoMs - this.#copiedMs;
+      if (sinceMs < copyWaitMsMax && inputs.some(isPartOfRequest)) return at;
+      const endMs = at.monoMs + Math.max(copyTurnMsMin, Math.min(sinceMs / 3, copyTurnMsMax));
+      for (let left = copyTurnInputsMax; left > 0 && at.monoMs < endMs; left--) {
+        const input = this.#copies.next();
+        if (input === undefined) break;
+        machine.step(input, at);
+        at = now();
+      }
+    }
+    this.#copiedMs = at.monoMs;
+    return at;
+  }
+}
+
+function isPartOfRequest(input: Input): boolean {
+  if (input.kind !== 'received') return input.kind !== 'tick';
+  return input.messages.some(({ family }) => family === 'rpc' || family === 'group');
 }
 
 const nothing: ReadonlySet<string> = new Set();

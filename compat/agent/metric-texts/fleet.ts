@@ -52,7 +52,10 @@ export const fleetTexts: MetricTexts = {
   'grapevine.gossip.health_score': gauge(
     "Lifeguard's: 0 is healthy, up to 8 is a gateway that is too slow to judge others.",
   ),
-  'grapevine.gossip.queue_length': gauge('Messages that wait to be sent.', 'queue'),
+  'grapevine.gossip.queue_length': gauge(
+    'Messages that wait to be sent or, in the queue `merge`, to be merged.',
+    'queue',
+  ),
   'grapevine.gossip.queue_dropped': counter('Messages that were dropped, and are fetched later.', 'queue'),
 };
 

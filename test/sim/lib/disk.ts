@@ -85,6 +85,8 @@ interface Unflushed {
 export class Disk extends MemoryStore {
   /** Set while a process runs on this disk. */
   device: Device | undefined;
+  /** How many registers were ever put. */
+  puts = 0;
   readonly disk: DiskPort = {
     transact: (work, done) => this.#transactInBackground(work, done),
     isBusy: () => this.#unflushed !== undefined,
@@ -111,7 +113,10 @@ export class Disk extends MemoryStore {
     for (const name of writers) {
       const inner = methods[name]?.bind(this);
       if (inner === undefined) throw new Error(`the store has no ${name}`);
-      methods[name] = (...args) => this.#write(name, args, inner);
+      methods[name] = (...args) => {
+        if (name === 'put') this.puts += 1;
+        return this.#write(name, args, inner);
+      };
     }
   }
 

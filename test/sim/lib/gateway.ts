@@ -71,6 +71,8 @@ export class SimGateway implements Host {
   run = 0;
   /** The process is stopped (SIGSTOP) until this time. */
   pausedUntilMs = 0;
+  /** The time that its CPU takes to write one register. Nothing else of the process runs meanwhile. */
+  putMs = 0;
   /** How many timers of the loop have fired, in earlier processes too. */
   ticks = 0;
   /** Wraps each event of the process: see `VirtualTime.run`. */
@@ -79,6 +81,8 @@ export class SimGateway implements Host {
   readonly #ports: GatewayPorts;
   /** Datagrams that wait for the end of a pause. */
   #unread = 0;
+  /** When the work ends that the present event has done so far. */
+  #busyUntilMs = 0;
   /** Messages that share a datagram, by receiver, until the end of a batch. */
   readonly #packets = new Map<string, { readonly to: Endpoint; bytes: number; messages: Message[] }>();
 
@@ -111,7 +115,7 @@ export class SimGateway implements Host {
   }
 
   get now(): Instant {
-    return this.clock.read(this.#ports.queue.nowMs);
+    return this.clock.read(Math.max(this.#ports.queue.nowMs, this.#busyUntilMs));
   }
 
   start(machine: GatewayMachine): void {
@@ -132,6 +136,7 @@ export class SimGateway implements Host {
       receivesZone: (grant) => receivesZone(machine.replica, clock, grant),
     };
     const peers = new PeerServices(services);
+    this.#chargeCpu(machine);
     const loop = new DriveLoop({
       machine,
       store,
@@ -155,7 +160,8 @@ export class SimGateway implements Host {
     });
     this.#process = { machine, loop, port, services, clock };
     store.device = {
-      flushLater: (end) => this.#at(this.#ports.queue.nowMs + this.#ports.flushMs(this), run, end),
+      flushLater: (end) =>
+        this.#at(Math.max(this.#ports.queue.nowMs, this.#busyUntilMs) + this.#ports.flushMs(this), run, end),
       onFlushEnd: (hasRegisters) => this.#meetFate(hasRegisters),
       onFlushed: () => this.#ports.committed(this),
     };
@@ -173,7 +179,7 @@ export class SimGateway implements Host {
     this.run += 1;
     this.#unread = 0;
     this.#packets.clear();
-    this.pausedUntilMs = 0;
+    this.pausedUntilMs = this.#busyUntilMs = 0;
     this.#ports.network.detach(this.endpoint);
     this.#ports.network.hangUp(this);
     this.#ports.died(this, why);
@@ -205,6 +211,20 @@ export class SimGateway implements Host {
   whenAwake(work: () => void): void {
     if (this.#ports.queue.nowMs < this.pausedUntilMs) this.#at(this.pausedUntilMs, this.run, work);
     else if (this.isUp) this.enter(work);
+  }
+
+  #chargeCpu(machine: GatewayMachine): void {
+    const charged = (work: () => void): void => {
+      const before = this.store.puts;
+      work();
+      const ms = this.putMs * (this.store.puts - before);
+      if (ms === 0) return;
+      this.#busyUntilMs = Math.max(this.#busyUntilMs, this.#ports.queue.nowMs) + ms;
+      this.pausedUntilMs = Math.max(this.pausedUntilMs, this.#busyUntilMs);
+    };
+    const [step, endBatch] = [machine.step.bind(machine), machine.endBatch.bind(machine)];
+    machine.step = (input, now) => charged(() => step(input, now));
+    machine.endBatch = (now) => charged(() => endBatch(now));
   }
 
   #at(atMs: number, run: number, work: () => void): void {

@@ -185,17 +185,11 @@ export class Observer {
     const { nowMs, ledger, group } = this.#fleet;
     const { newest, shownSeq } = this.#life(gateway);
     // A gateway may write a register twice under one stamp. Only its last value is ever read or sent.
+    const writeOf = ({ kind, origin, stamp, term, key }: Row): string =>
+      `${kind} ${origin} ${stamp} ${term} ${key}`;
+    const lastAt = new Map(changes.map(({ after }, at) => [writeOf(after), at]));
     const isReplaced = (row: Row, at: number): boolean =>
-      this.#fleet.writerOf(gateway, row)?.nodeId === gateway.nodeId &&
-      changes.some(
-        ({ after }, i) =>
-          i > at &&
-          after.key === row.key &&
-          after.kind === row.kind &&
-          after.origin === row.origin &&
-          after.stamp === row.stamp &&
-          after.term === row.term,
-      );
+      lastAt.get(writeOf(row)) !== at && this.#fleet.writerOf(gateway, row)?.nodeId === gateway.nodeId;
     for (const [at, { before: held, after }] of changes.entries()) {
       if (!isReplicated(after.kind) || isReplaced(after, at)) continue;
       const name = registerName(after);
