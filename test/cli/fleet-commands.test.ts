@@ -249,6 +249,16 @@ describe('status', () => {
     expect(ran.out).toMatch(/Nothing needs attention\.$/);
   });
 
+  test('says that the copy of a live writer lags, and does not call that writer silent', async () => {
+    fleet.originList = [originView('b', { missing: 5000, ageMs: 25_000 })];
+    const ran = await grapevine('status');
+    expect(ran.out.split('Needs attention:\n')[1]?.split('\n')).toEqual([
+      expect.stringMatching(
+        /^  ! this gateway's copy of what b \(region eu\) writes lags by 25 s, or 5,?000 log entries: /,
+      ),
+    ]);
+  });
+
   test('lists what needs a person, and exits with 3', async () => {
     fleet.change('b', { state: 'failed' });
     fleet.zoneList.push(zoneView('eu/', 'b', { reachable: false, problem: 'b is not reachable' }));

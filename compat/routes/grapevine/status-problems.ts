@@ -57,6 +57,9 @@ const namesMax = 20;
 /** Older proofs than this are worth a look: heartbeats come every second or so. Guess. */
 const ageMsWorrying = 10_000;
 
+/** A copy that is older, and lacks entries of a live writer, lags. Guess. */
+const lagMsMin = 3000;
+
 /** An older copy needs attention even if no call has failed: its home writes faster than the budget allows, or nobody copies. */
 const copyAgeMsWorrying = 10_000;
 
@@ -251,17 +254,29 @@ function plaintextHosts({ PlaintextHosts: hosts = [] }: StatusView): readonly st
   ];
 }
 
+function isLagging(
+  { Active, Missing, AgeMs, NodeID }: OriginRow,
+  { Members, Groups = [] }: StatusView,
+): boolean {
+  const isLive =
+    Members.some(({ ID, State }) => ID === NodeID && State === 'alive') ||
+    Groups.some(({ ID, Leader }) => ID === NodeID && Leader !== '');
+  return Active && isLive && Missing > 0 && (AgeMs ?? 0) > lagMsMin;
+}
+
 function problemsOf(status: StatusView, nowMs: number): readonly string[] {
   const { Members, Zones, Origins, Conflicts, Quarantined, Divergence } = status;
   const failed = Members.filter(({ State }) => State === 'failed').map(({ Name }) => Name);
-  const behind = Origins.filter(({ Missing }) => Missing > 0).length;
+  const lagging = Origins.filter((origin) => isLagging(origin, status));
+  const others = Origins.filter((origin) => !lagging.includes(origin));
+  const behind = others.filter(({ Missing }) => Missing > 0).length;
   // After either side has started or returned, the first proof takes an exchange of heartbeats.
   const justMet = new Set(
     Members.filter(
       ({ State, Since }) => State === 'alive' && nowMs - (parseGoTime(Since) ?? 0) < ageMsWorrying,
     ).map(({ ID }) => ID),
   );
-  const old = Origins.filter(
+  const old = others.filter(
     ({ Active, AgeMs, NodeID }) => Active && (AgeMs ?? Infinity) > ageMsWorrying && !justMet.has(NodeID),
   ).length;
   return [
@@ -277,6 +292,14 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
       : [
           `${count(failed.length, 'gateway')} failed: ${failed.slice(0, 5).join(', ')}${failed.length > 5 ? ', …' : ''}`,
         ]),
+    ...lagging
+      .slice(0, namesMax)
+      .map(
+        ({ Node, Region, AgeMs, Missing }) =>
+          `this gateway's copy of what ${printable(Node)} (region ${printable(Region)}) writes lags by ${duration(AgeMs ?? 0)}, ` +
+          `or ${count(Missing, 'log entry', 'log entries')}: reads of it are stale, and requests that need all of it may fail. ` +
+          'It catches up by itself; if it does not, slow that writer down or give this gateway more CPU',
+      ),
     ...(behind === 0
       ? []
       : [`entries of ${count(behind, 'writer')} are missing at this gateway, and are being fetched`]),
