@@ -50,6 +50,8 @@ export interface DatacenterState {
   /** Whose ACLs its gateways enforce. */
   readonly acls: 'own' | 'consul' | 'off';
   readonly isFinished: boolean;
+  /** The addresses of its swapped servers. Release 0.7 leaves them out. */
+  readonly servers?: readonly string[];
 }
 
 export interface StoredRule {

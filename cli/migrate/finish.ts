@@ -60,7 +60,7 @@ export function registerFinish(migrate: Command): void {
   )
     .addHelpText(
       'after',
-      '\nExit codes: 0 Consul can be turned off; 1 it cannot yet, and the output says why; 2 usage; 130 interrupted.',
+      '\nExit codes: 0 this datacenter no longer needs Consul; 1 it still does, and the output says why; 2 usage; 130 interrupted.',
     )
     .action(async (flags: FinishFlags) => {
       const said = new Set<string>();

@@ -14,7 +14,7 @@ export function registerInit(migrate: Command): void {
       .command('init')
       .summary("Write the gateways' files from a running Consul, and print the next commands")
       .description(
-        'Send it to Consul, with a management token. It creates the migration token with its policy, and changes nothing else there.\n' +
+        'Send it to Consul, with a management token. It creates the migration token with its policy, and in a federation the key _gw/gossip-key.\n' +
           "It overwrites no file, and can be repeated. Without -region the gateways take the place of Consul's servers.\n" +
           'Sent to a gateway after "migrate finish", -region adds a region to its fleet.',
       )

@@ -24,6 +24,7 @@ import { apiOf, inspectServer, restartFindings } from '../../migration/swap/serv
 import { behindHcl, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { nodeSessions, sessionText, type NodeSession } from '../../migration/swap/server/sessions-at-risk.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
+import { wanFindings } from '../../migration/swap/server/wan-findings.ts';
 import { reconnectText } from '../../migration/swap/swap-order.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
@@ -70,6 +71,12 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (place === undefined && before === 'joined')
     return refusal(`Consul does not listen at ${urlOf(files.front)}: start it first`);
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
+  const isFederated = !undo && consul !== undefined && files.gateway.join.retryJoinWan.length > 0;
+  if (
+    isFederated &&
+    !passes(await wanFindings(consul, apiOf(files, 'gateway'), files.consul.datacenter), force)
+  )
+    return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
   const sessions = consul === undefined ? [] : await nodeSessions(files.consul, consul);

@@ -2,6 +2,7 @@
 # refusal (docs/light-agents.md#with-ansible). Servers are swapped or upgraded only with the file of `grapevine migrate init`.
 #
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e server_file=$PWD/grapevine-files/grapevine-agent.hcl
+#   ansible-playbook … -e server_file=$PWD/grapevine-files    # a federation: the inventory gives each server its consul_datacenter
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
 #   ansible-playbook … -e swap_flags=    # in place of -keep-node: the hosts get other names at Consul, and lose their sessions
 #   ansible-playbook -i INVENTORY swap.yml -e undo=true    # hosts, then servers. -e force=true: also where that releases a lock
@@ -32,6 +33,7 @@
           })'
       delegate_to: '{{ item }}'
       loop: '{{ groups.consul_servers }}'
+      when: hostvars[item].consul_datacenter | default('') == consul_datacenter | default('')
       register: ready
       until: ready.rc == 0
       retries: 60
@@ -67,7 +69,7 @@
       register: own
     - name: Give the gateway its file, unless it has one
       ansible.builtin.copy:
-        src: '{{ server_file }}'
+        src: "{{ (server_file, consul_datacenter | mandatory, 'grapevine-agent.hcl') | path_join if server_file is directory else server_file }}"
         dest: /etc/grapevine-agent.hcl
         group: consul
         mode: '0640'

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
@@ -10,14 +10,15 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import { Api } from '../swap/server/api.ts';
 import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
-import { readSite, type Site } from '../swap/server/site.ts';
+import { meshFederationFindings, readSite, readWan, type Site } from '../swap/server/site.ts';
 import { addRegions } from './add-regions.ts';
 import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
-import { inPlace } from './in-place.ts';
+import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
+import { inPlace, type Federation } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
 import type { Region } from './new-gateways.ts';
 import { separate, type SeparateBasis } from './separate.ts';
-import type { Step, Way } from './way.ts';
+import type { Basis, Step, Way } from './way.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;
@@ -32,7 +33,7 @@ interface Made {
 
 const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3';
 
-/** `migrate init`. It creates a token and its policy at Consul, overwrites no file, and prints no secret. @throws StartupError */
+/** `migrate init`. At Consul it creates a token with its policy, and in a federation one key. It overwrites no file, and prints no secret. @throws StartupError */
 export async function init(options: InitOptions, say: (line: string) => void): Promise<Made> {
   const { directory, regions } = options;
   const consul = new Api(options, process.env);
@@ -54,10 +55,19 @@ export async function init(options: InitOptions, say: (line: string) => void): P
       'a gateway responds at that address, so the migration has begun. New files would have another gossip key. After "migrate finish", -region adds a region',
     );
   const [site, datacenter] = [await readSite(consul), String(self.fields('Datacenter'))];
-  const against = site.findings.filter(({ level }) => level !== 'note').map(({ text }) => text);
-  say(
-    `Consul has ${plural(site.servers.length, 'server')} and ${plural(site.hosts.length, 'host')} in ${datacenter}.`,
-  );
+  const others = await readOthers(consul, datacenter);
+  if (others.length > 0 && !self.isServer)
+    throw new StartupError(
+      `only a server knows the other datacenters' servers: point -http-addr at one, such as ${site.servers[0]?.address}`,
+    );
+  const against = [...site.findings, ...meshFederationFindings(self.fields)]
+    .filter(({ level }) => level !== 'note')
+    .map(({ text }) => text);
+  for (const each of [{ name: datacenter, site }, ...others])
+    if (each.site !== undefined)
+      say(
+        `Consul has ${plural(each.site.servers.length, 'server')} and ${plural(each.site.hosts.length, 'host')} in ${each.name}.`,
+      );
   const farPlaces = site.hosts.length === 0 ? [] : await readFarPlaces(consul, datacenter);
   if (farPlaces === undefined) say(unknownDistances);
   for (const place of farPlaces ?? [])
@@ -73,7 +83,19 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     );
 
   const reached = regions.length === 0 ? undefined : await findSources(options, self, site);
-  const gossipKey = ensureGossipKey(directory);
+  const keyFile = resolve(directory, 'gossip.key');
+  const gossipKey = existsSync(keyFile)
+    ? readFileSync(keyFile, 'utf8').trim()
+    : randomBytes(32).toString('base64');
+  // A gateway may have its own keys by now. It responds only to a run that has the key already.
+  if (others.length > 0 && !('grapevine' in body.Stats))
+    await claimGossipKey(
+      consul,
+      [datacenter, ...others.flatMap((each) => (each.site ? each.name : []))],
+      gossipKey,
+      keyFile,
+    );
+  writeOnce(keyFile, `${gossipKey}\n`);
   const made =
     self.fields('ACLsEnabled') === true
       ? await ensureMigrationToken(consul, reached === undefined)
@@ -90,7 +112,11 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   };
   const way =
     reached === undefined
-      ? inPlace(basis, connectionFlags(options))
+      ? inPlace(
+          basis,
+          connectionFlags(options),
+          others.length > 0 ? await federationOf(consul, basis, others) : undefined,
+        )
       : separate({
           ...basis,
           ...reached,
@@ -103,7 +129,13 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
   if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))
     say(`Warning: ${slow}.`);
-  if (against.some((text) => text.includes('federation')))
+  for (const { name, against: reasons } of reached ? [] : others)
+    if (reasons.length > 0)
+      say(
+        `Warning: the steps leave ${name} out, because ${reasons.join('; ')}. No datacenter can cut over until it has gateways too: ` +
+          'fix that and repeat this command, or run it there with -region and a copy of this directory.',
+      );
+  if (reached && others.length > 0)
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
@@ -152,11 +184,20 @@ async function findSources(
   );
 }
 
-/** All datacenters of a federation share it. */
-function ensureGossipKey(directory: string): string {
-  const file = join(directory, 'gossip.key');
-  writeOnce(file, `${randomBytes(32).toString('base64')}\n`);
-  return readFileSync(file, 'utf8').trim();
+/** The datacenters that can be migrated in place, the primary first. */
+async function federationOf(
+  consul: Api,
+  { datacenter, site, fields }: Basis,
+  others: readonly OtherDatacenter[],
+): Promise<Federation> {
+  const fit = others.flatMap(({ name, site: theirs, against }) =>
+    theirs && against.length === 0 ? { name, site: theirs } : [],
+  );
+  const primary = fields('PrimaryDatacenter', 'ACLDatacenter');
+  const datacenters = [{ name: datacenter, site }, ...fit].toSorted(
+    (a, b) => Number(b.name === primary) - Number(a.name === primary) || a.name.localeCompare(b.name),
+  );
+  return { datacenters, wan: await readWan(consul) };
 }
 
 /** The addresses for which earlier runs have written files, in other datacenters. */

@@ -28,6 +28,8 @@ export interface Way {
 export interface Step {
   readonly text: string;
   readonly commands: readonly string[];
+  /** Set in a federation, for a step in one datacenter. */
+  readonly datacenter?: string;
 }
 
 const hostsShown = 10;
@@ -43,8 +45,8 @@ export function installCommand(address: string, group: string, from: string, to:
   return asRoot(address, `install -D -m 640 -g ${group} /dev/stdin ${to} < ${shellWord(from)}`);
 }
 
-/** From the swap of the hosts to the cutover. `grapevine`: makes a command for the gateways. */
-export function migrationSteps(
+/** The swap of the hosts. `grapevine`: makes a command for the gateways. */
+export function hostSteps(
   { hosts }: Site,
   grapevine: (words: string) => string,
   prepare: (address: string) => readonly string[] = () => [],
@@ -65,13 +67,14 @@ export function migrationSteps(
         .flatMap(({ address }) => [...prepare(address), asRoot(address, 'systemctl start grapevine-agent')]),
     },
   ];
-  return [
-    ...(hosts.length > 0 ? ofHosts : []),
-    {
-      text: 'Compare both sides for 30 minutes, and cut over. It asks first, and "grapevine migrate run -to local-reads" rolls back.',
-      commands: [grapevine('migrate run -to cutover -evidence 30m')],
-    },
-  ];
+  return hosts.length > 0 ? ofHosts : [];
+}
+
+export function cutoverStep(grapevine: (words: string) => string): Step {
+  return {
+    text: 'Compare both sides for 30 minutes, and cut over. It asks first, and "grapevine migrate run -to local-reads" rolls back.',
+    commands: [grapevine('migrate run -to cutover -evidence 30m')],
+  };
 }
 
 /** The last step of a fleet with several regions. */

@@ -19,7 +19,14 @@ const statusForm = z.object({
   hosts: z.object({ left: z.object({ count: z.number() }).nullable() }).nullish(),
   rules: z.array(z.object({ phase: z.enum(phases), rehearsal: z.boolean().optional() })),
   gateways: z.array(
-    z.object({ status: z.object({ rules: z.array(z.object({ tail: side, reverse: side })) }).nullable() }),
+    z.object({
+      status: z
+        .object({
+          rules: z.array(z.object({ tail: side, reverse: side })),
+          parts: z.object({ server: z.object({ address: z.string() }).optional() }).optional(),
+        })
+        .nullable(),
+    }),
   ),
 });
 
@@ -68,5 +75,6 @@ function stateOf(status: unknown): DatacenterState {
     hostsLeft: hosts?.left?.count ?? null,
     acls,
     isFinished: phase === null || (phase === 'final' && acls !== 'consul'),
+    servers: gateways.flatMap((each) => each.status?.parts?.server?.address ?? []),
   };
 }

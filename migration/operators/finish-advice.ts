@@ -9,21 +9,34 @@ const howToDelete =
 export async function finishAdvice(
   runner: Pick<StepRunner, 'ask'>,
   hadAcls: boolean,
+  { gateways }: StatusBody,
 ): Promise<readonly string[]> {
   const datacenters = await datacenterRows(runner);
   const open = datacenters.filter(({ state }) => state?.isFinished !== true).map(({ name }) => name);
   const isFederated = datacenters.length > 0;
-  return [...(hadAcls ? [tokenAdvice(open, isFederated)] : []), ...(isFederated ? [sharingAdvice] : [])];
+  const servers = [
+    ...gateways.flatMap(({ status }) => status?.parts?.server?.address ?? []),
+    ...datacenters.slice(1).flatMap(({ state }) => state?.servers ?? []),
+  ];
+  return [
+    ...(hadAcls ? [tokenAdvice(open, isFederated)] : []),
+    ...(isFederated ? [sharingAdvice] : []),
+    // A secondary's Consul asks its primary about tokens, and any Consul forwards requests to the others.
+    ...(open.length > 0
+      ? [
+          `Keep Consul running, since ${open.join(', ')} may still need it. It can be turned off once "grapevine migrate finish" has run in all datacenters.`,
+        ]
+      : [`Consul can be turned off${isFederated ? ' in all datacenters' : ''}.`, ...turnOffAdvice(servers)]),
+  ];
 }
 
 /** How to end Consul on swapped servers. */
-export function turnOffAdvice({ gateways }: StatusBody): readonly string[] {
-  const servers = gateways.flatMap(({ status }) => status?.parts?.server ?? []);
-  if (servers.length === 0) return [];
+function turnOffAdvice(addresses: readonly string[]): readonly string[] {
+  if (addresses.length === 0) return [];
   return [
     'Do that now on all servers: until then it runs the watches of their files, with outdated data. No other unit stops with it.',
-    ...servers.map(
-      ({ address }) => `  ssh ${shellWord(address)} sudo systemctl disable --now grapevine-consul`,
+    ...addresses.map(
+      (address) => `  ssh ${shellWord(address)} sudo systemctl disable --now grapevine-consul`,
     ),
     'Without systemd, end its process by a signal: "consul leave" would reach the gateway. Keep its configuration files, which the gateway reads.',
   ];

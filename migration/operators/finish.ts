@@ -2,7 +2,7 @@ import { CommandFailure } from '../../compat/client/failure.ts';
 import { plural } from '../../compat/text/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
 import type { GatewayAnswer, StatusBody } from '../status.ts';
-import { finishAdvice, turnOffAdvice } from './finish-advice.ts';
+import { finishAdvice } from './finish-advice.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
@@ -15,7 +15,7 @@ const pollMs = 250;
 /**
  * `migrate finish`: checks everything, asks the operator, and then imports the ACLs, takes all rules to `final`, waits for the
  * sessions, and removes Consul's servers from the catalog. The import comes first, so that its failure leaves the rollback possible.
- * Each part skips what is done, so the command can be repeated. Resolves only if Consul can be turned off.
+ * Each part skips what is done, so the command can be repeated. Resolves only if this datacenter no longer needs Consul.
  *
  * `importAcls` resolves to the changes that were made directly at Consul during the import.
  */
@@ -73,14 +73,7 @@ export async function finish(
     );
   }
   const hadAcls = before.source?.acl === 'allow' || before.source?.acl === 'deny';
-  for (const advice of await finishAdvice(runner, hadAcls)) runner.say(advice);
-  // A secondary's Consul asks its primary about tokens.
-  const isFederated =
-    hadAcls && (await runner.ask<readonly string[]>('GET', '/v1/catalog/datacenters')).length > 1;
-  runner.say(
-    `Consul can be turned off${isFederated ? ' once "grapevine migrate finish" has run in all datacenters' : ''}.`,
-  );
-  for (const line of turnOffAdvice(after)) runner.say(line);
+  for (const advice of await finishAdvice(runner, hadAcls, after)) runner.say(advice);
 }
 
 async function untilSessionsMoved(runner: StepRunner): Promise<StatusBody> {

@@ -15,6 +15,7 @@ export const gatewayKey = {
   progress: (nodeName: string, prefix: string) => `${gatewayKeys}progress/${nodeName}/${prefix}`,
   replicated: (prefixHash: string, nodeName: string) => `${gatewayKeys}replicated/${prefixHash}/${nodeName}`,
   contested: (keyHash: string) => `${gatewayKeys}contested/${keyHash}`,
+  gossipKey: `${gatewayKeys}gossip-key`,
   probe: (nodeId: string) => `${gatewayKeys}probe/${nodeId}`,
 } as const;
 

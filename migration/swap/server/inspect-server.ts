@@ -23,7 +23,7 @@ import { attachFindings, grpcFindings, openingFindings, writeFindings } from './
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
 import { nodeSessions, slowRestartFindings } from './sessions-at-risk.ts';
-import { readSite } from './site.ts';
+import { meshFederationFindings, readSite } from './site.ts';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 
 // What speaks against the two rounds of a server's swap. Nothing here changes anything.
@@ -70,6 +70,11 @@ export async function inspectServer(
   const findings = [
     ...identityFindings({ ...consul, server: true }, nodeIdOf(consul), self),
     ...site.findings,
+    ...meshFederationFindings((field) => (self.DebugConfig as Record<string, unknown>)[field]),
+    gateway.datacenter !== consul.datacenter &&
+      blocks(
+        `this server is in ${consul.datacenter}, and has the gateway's file of ${gateway.datacenter}: install the right one`,
+      ),
     expected !== site.servers.length &&
       blocks(
         `Consul has ${site.servers.length} servers, and the gateway's file has bootstrap_expect = ${expected}: write it again with "grapevine migrate init"`,

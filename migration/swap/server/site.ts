@@ -7,7 +7,14 @@ import type { Api } from './api.ts';
 export interface Member {
   readonly name: string;
   readonly address: string;
+  /** Undefined in another datacenter, which does not tell it. */
+  readonly gossipPort: number | undefined;
+}
+
+/** A server of Consul, with its WAN address. */
+export interface WanServer extends Member {
   readonly gossipPort: number;
+  readonly datacenter: string;
 }
 
 /** One datacenter of Consul. */
@@ -36,39 +43,108 @@ const membersForm = z.array(
 const aliveStatus = 1;
 const roundTripMsMax = 10;
 
-/** Needs `operator:read` and `node:read`. @throws StartupError */
+const wanForm = z.array(
+  z.object({
+    Name: z.string(),
+    Addr: z.string(),
+    Port: z.number(),
+    Status: z.number(),
+    Tags: z.object({ dc: z.string() }),
+  }),
+);
+const nodesForm = z.array(z.object({ Node: z.string(), Address: z.string() }));
+const checksForm = z.array(z.object({ Node: z.string(), CheckID: z.string() }));
+const leftStatus = 3;
+
+type Raft = z.infer<typeof raftForm>['Servers'];
+
+/** The datacenter of the agent that is asked. Needs `operator:read` and `node:read`. @throws StartupError */
 export async function readSite(consul: Api): Promise<Site> {
   const { Servers } = await consul.json('/v1/operator/raft/configuration', raftForm);
   const members = (await consul.json('/v1/agent/members', membersForm))
     .filter(({ Status }) => Status === aliveStatus)
-    .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }))
-    .toSorted((a, b) => a.name.localeCompare(b.name));
-  const voters = Servers.filter(({ Voter }) => Voter).toSorted((a, b) => Number(a.Leader) - Number(b.Leader));
+    .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }));
+  const hosts = new Set(members.flatMap(({ name, role }) => (role === 'node' ? name : [])));
+  const site = await siteOf(consul, Servers, members, ({ name }) => hosts.has(name));
+  const apartMs = await distanceMs(
+    Servers.filter(({ Voter }) => Voter).map(({ Address }) => new URL(`tcp://${Address}`)),
+  );
+  if (!(apartMs > roundTripMsMax)) return site;
+  const apart = loses(
+    `Consul's servers are ${Math.round(apartMs)} ms apart. In place they become one group, so writes still cross the WAN: use separate gateways in each region`,
+  );
+  return { ...site, findings: [...site.findings, apart] };
+}
+
+/** Another datacenter of a federation, by its catalog. The distances of its servers are not measured. @throws StartupError */
+export async function readDatacenter(consul: Api, name: string): Promise<Site> {
+  const there = (path: string): string =>
+    `${path}${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(name)}`;
+  const { Servers } = await consul.json(there('/v1/operator/raft/configuration'), raftForm);
+  const passing = await consul.json(
+    there(`/v1/health/state/passing?filter=${encodeURIComponent('CheckID == "serfHealth"')}`),
+    checksForm,
+  );
+  const alive = new Set(passing.flatMap(({ Node, CheckID }) => (CheckID === 'serfHealth' ? Node : [])));
+  const members = (await consul.json(there('/v1/catalog/nodes'), nodesForm))
+    .filter(({ Node }) => alive.has(Node))
+    .map(({ Node, Address }) => {
+      // With `translate_wan_addrs` the catalog shows WAN addresses, and gateways gossip at those of Raft.
+      const raft = Servers.find((server) => server.Node === Node)?.Address;
+      const address =
+        raft === undefined ? Address : new URL(`tcp://${raft}`).hostname.replaceAll(/[[\]]/g, '');
+      return { name: Node, address, gossipPort: undefined };
+    });
+  const asked: Pick<Api, 'ask'> = { ask: (request) => consul.ask({ ...request, path: there(request.path) }) };
+  return siteOf(asked, Servers, members, (member) => !Servers.some(({ Node }) => Node === member.name));
+}
+
+/** The servers of all datacenters that have not left. Only a server knows them. @throws StartupError */
+export async function readWan(consul: Api): Promise<readonly WanServer[]> {
+  return (
+    (await consul.json('/v1/agent/members?wan=1', wanForm.nullable()))?.flatMap(
+      ({ Name, Addr, Port, Status, Tags }) =>
+        Status === leftStatus ? [] : { name: Name, address: Addr, gossipPort: Port, datacenter: Tags.dc },
+    ) ?? []
+  );
+}
+
+async function siteOf(
+  consul: Pick<Api, 'ask'>,
+  raft: Raft,
+  alive: readonly Member[],
+  isHost: (member: Member) => boolean,
+): Promise<Site> {
+  const members = alive.toSorted((a, b) => a.name.localeCompare(b.name));
+  const voters = raft.filter(({ Voter }) => Voter).toSorted((a, b) => Number(a.Leader) - Number(b.Leader));
   const servers = voters.flatMap(({ Node }) => members.find(({ name }) => name === Node) ?? []);
-  const unfit = Servers.filter(({ Node }) => !servers.some(({ name }) => name === Node));
-  const datacenters = await consul.json('/v1/catalog/datacenters', z.array(z.string()));
+  const unfit = raft.filter(({ Node }) => !servers.some(({ name }) => name === Node));
   const mesh = await readMesh(consul);
-  const apartMs = await distanceMs(voters.map(({ Address }) => new URL(`tcp://${Address}`)));
   const findings = [
     unfit.length > 0 &&
       blocks(
         `Consul's servers must all be alive and vote: start or remove ${unfit.map(({ Node }) => Node).join(', ')}`,
       ),
-    ![1, 3, 5].includes(Servers.length) &&
-      blocks(`Consul has ${Servers.length} servers, and a migration in place needs 1, 3 or 5`),
-    datacenters.length > 1 &&
-      blocks(`Consul is a federation of ${datacenters.join(', ')}, which needs separate gateways`),
+    ![1, 3, 5].includes(raft.length) &&
+      blocks(`Consul has ${raft.length} servers, and a migration in place needs 1, 3 or 5`),
     mesh.found.length > 0 &&
       blocks(
         `Consul has ${mesh.found.map(({ sort }) => sort).join(' and ')}, and the gateways have no service mesh`,
       ),
     mesh.unread.length > 0 && note(`the service mesh could not be checked: ${mesh.unread.join('; ')}`),
-    apartMs > roundTripMsMax &&
-      loses(
-        `Consul's servers are ${Math.round(apartMs)} ms apart. In place they become one group, so writes still cross the WAN: use separate gateways in each region`,
-      ),
   ].filter((each) => each !== false);
-  return { servers, hosts: members.filter(({ role }) => role === 'node'), findings };
+  return { servers, hosts: members.filter(isHost), findings };
+}
+
+/** `shown`: reads a field of a server's `DebugConfig`. */
+export function meshFederationFindings(shown: (field: string) => unknown): readonly Finding[] {
+  return shown('ConnectMeshGatewayWANFederationEnabled') === true
+    ? [
+        blocks(
+          "Consul's datacenters are joined through mesh gateways, and the gateways need direct connections between all servers",
+        ),
+      ]
+    : [];
 }
 
 /** How much further from this machine the furthest server is than the nearest. A busy server makes Consul's coordinates too large. */

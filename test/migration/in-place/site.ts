@@ -56,16 +56,16 @@ export class Server {
   }
 
   /** Runs the command, and changes Consul's command line as it says. */
-  async beginMove(flag: '-take-ports' | '-undo'): Promise<void> {
-    const told = await this.swap(flag);
+  async beginMove(flag: '-take-ports' | '-undo', ...more: readonly string[]): Promise<void> {
+    const told = await this.swap(flag, ...more);
     expect(told.stdout + told.stderr).toContain(`kill -KILL ${this.consul.pid}`);
     this.#flag = flag === '-undo' ? [] : [must(/^ {2}'(-hcl=.*)'$/m.exec(told.stdout)?.[1])];
   }
 
-  async move(flag: '-take-ports' | '-undo'): Promise<void> {
-    await this.beginMove(flag);
+  async move(flag: '-take-ports' | '-undo', ...more: readonly string[]): Promise<void> {
+    await this.beginMove(flag, ...more);
     await this.restartConsul();
-    const { code, stderr } = await this.swap(flag);
+    const { code, stderr } = await this.swap(flag, ...more);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
   }
 

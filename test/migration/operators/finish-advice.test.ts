@@ -14,5 +14,7 @@ test.each([
   ['stays silent', [silent, silent, silent, finished], 'Keep the migration token'],
 ])('the advice on the migration token, if another datacenter %s', async (_, rows, advice) => {
   const ask = <T>(): Promise<T> => Promise.resolve({ datacenters: [rows.shift()] } as T);
-  expect((await finishAdvice({ ask }, true))[0]).toContain(advice);
+  expect(
+    (await finishAdvice({ ask }, true, { source: null, runner: null, rules: [], gateways: [] }))[0],
+  ).toContain(advice);
 });

@@ -126,17 +126,14 @@ describeRealConsul('the migration of a federation whose secondary replicates the
     };
     const clients = Promise.all([load('global'), load('local')]);
     try {
-      const done = {
-        code: 0,
-        stdout: expect.stringMatching(/can be turned off once .* in all datacenters\.\n$/),
-      };
+      const ending = (end: RegExp) => ({ code: 0, stdout: expect.stringMatching(end) });
       const runs = await Promise.all(
         [two, one].map((each) => migrate(each, 'run', '-to=cutover', '-yes', ...short)),
       );
       expect(runs).toMatchObject([{ code: 0 }, { code: 0 }]);
       const finish = (at: Datacenter) => migrate(at, 'finish', `-from=${at.consul.url}`, '-yes');
-      expect(await finish(one)).toMatchObject(done);
-      expect(await finish(two)).toMatchObject(done);
+      expect(await finish(one)).toMatchObject(ending(/Keep Consul running.* in all datacenters\.\n$/));
+      expect(await finish(two)).toMatchObject(ending(/\nConsul can be turned off in all datacenters\.\n$/));
       await Promise.all([one.consul.kill(), two.consul.kill()]);
       expect(await verdicts(two.gateway)).toEqual(atConsul);
     } finally {
