@@ -498,6 +498,8 @@ export class Replication {
 
   #receiveEntries(from: Endpoint, message: DotsMessage, now: Instant): void {
     const { origin, dots: entries, context, tag, lead } = message;
+    // The entries wait in the drive loop (`CopyBacklog`), and only their acknowledgement is due. In a burst that must be cheap.
+    if (entries.length === 0 && tag !== 0) return this.#acks.owe(from, tag, now.monoMs);
     if (origin === this.#log.origin) {
       this.#ownLog.checkHead(entries.reduce((head, { seq }) => Math.max(head, seq), 0));
       if (tag !== 0) this.#acks.owe(from, tag, now.monoMs);
