@@ -4,8 +4,10 @@ import { decodeSession, sessionTtlMs } from '../../compat/routes/session/decode.
 import { isJsonObject, renderJson } from '../../compat/wire/go-json.ts';
 import { nodeHeader, textType, type ApiRequest } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
+import { ask } from '../calls/calls.ts';
+import { calls } from '../calls/table.ts';
 import { isKeptNode } from '../../src/state/catalog/attached-nodes.ts';
-import { getCheck } from '../../src/state/catalog/catalog.ts';
+import { checkValue, getCheck, getNode } from '../../src/state/catalog/catalog.ts';
 import { sessionCheckIds } from '../../src/state/sessions/health.ts';
 import { sessionIdProblem } from '../../src/state/sessions/id.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
@@ -27,6 +29,10 @@ import { isUnrestricted } from '../../compat/acl/access-control.ts';
 
 /** Consul's refusals of a session whose node or checks it does not have, or has with an outdated status. */
 const unregistered = /Missing (node|check)|is in critical state/;
+
+/** How long the creation of a session waits for its node to reach Consul. */
+const exportMsMax = 5000;
+const exportRetryMs = 100;
 
 /** A session on a gateway's node, as Consul must be asked for it. */
 interface GatewaySession {
@@ -74,7 +80,7 @@ export class GatewaySessions {
 
   async #create(request: ApiRequest, upstream: UpstreamRequest, signal: AbortSignal): Promise<ProxiedReply> {
     const session = this.#onGatewayNode(request);
-    if (session === undefined) return this.#proxy.pass(upstream, signal);
+    if (session === undefined) return this.#createOnOtherNode(request, upstream, signal);
     // Consul would put it on a server's node, and its locks would outlive the host.
     if (session === 'unattached') return refusal('Missing node registration');
     const renamed = { ...upstream, body: session.body };
@@ -88,6 +94,37 @@ export class GatewaySessions {
     const reply = await this.#withNode(session.nodeName, attempt);
     const isRefused = reply.status === 403 || isUnregistered(reply);
     return isRefused && session.mayUseServer ? this.#proxy.pass(upstream, signal) : reply;
+  }
+
+  /** After the catalog's cutover, Consul gets an external node a moment after the gateways. A program may use it at once. */
+  async #createOnOtherNode(
+    request: ApiRequest,
+    upstream: UpstreamRequest,
+    signal: AbortSignal,
+  ): Promise<ProxiedReply> {
+    const { gateway, phases, copier } = this.#context;
+    const dueMs = gateway.clock.monoMs() + exportMsMax;
+    let reply = await this.#proxy.pass(upstream, signal);
+    while (isUnregistered(reply) && phases.catalog?.phase === 'cutover' && copier.nodeName !== undefined) {
+      const order = { head: gateway.ownHead(), waitMs: exportMsMax };
+      await ask(gateway, copier.nodeName, calls.exportNow, order).catch(() => undefined);
+      reply = await this.#proxy.pass(upstream, signal);
+      if (!isUnregistered(reply) || !this.#wouldAccept(request) || gateway.clock.monoMs() >= dueMs) break;
+      // Another gateway has written the node, and the copier has not received it yet.
+      await gateway.clock.sleep(exportRetryMs);
+    }
+    return reply;
+  }
+
+  /** Whether the gateways' catalog has what the session needs. */
+  #wouldAccept({ body }: ApiRequest): boolean {
+    const { view } = this.#context.gateway;
+    const decoded = decodeSession(body, { id: '', node: '', ttlMsMin: 1 });
+    if (!decoded.ok || getNode(view, decoded.value.node) === undefined) return false;
+    return sessionCheckIds(decoded.value).every((id) => {
+      const check = getCheck(view, decoded.value.node, id);
+      return check !== undefined && checkValue(check).status !== 'critical';
+    });
   }
 
   /** The session must end with this host, so it never goes to a server's node, or to that of another host with this name. */
@@ -240,7 +277,7 @@ function allows(request: ApiRequest, nodeName: string, access: 'read' | 'write')
   return hasAcls(request) && request.caller.rights.allows('session', nodeName, access);
 }
 
-function isUnregistered(reply: ProxiedReply): boolean {
+export function isUnregistered(reply: ProxiedReply): boolean {
   return reply.status === 500 && unregistered.test(textOf(reply));
 }
 

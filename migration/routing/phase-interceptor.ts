@@ -12,6 +12,8 @@
 // P2. A request counts as under way until it is answered, so that a step can wait for those that were routed before it.
 // P3. A transaction or tree deletion whose keys have different authoritative sides is refused.
 
+import { isUnregistered } from '../locks/gateway-sessions.ts';
+import { mayListOwnKeys, withoutOwnKeys } from './without-own-keys.ts';
 import type { AnsweredRequest, Interceptor, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
@@ -173,7 +175,15 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {
-    return this.#route({ request, route, context, options });
+    const routed = this.#route({ request, route, context, options });
+    if (
+      routed?.kind !== 'proxied' ||
+      (route.family !== 'kv' && route.family !== 'txn') ||
+      !mayListOwnKeys(request)
+    )
+      return routed;
+    const reply = routed.reply.then((whole) => withoutOwnKeys(whole, request));
+    return { ...routed, reply };
   }
 
   responses(): ResponseSink | undefined {
@@ -224,7 +234,7 @@ export class PhaseInterceptor implements Interceptor {
     }
   }
 
-  /** While the gateways are authoritative for all keys, they make a session that Consul fails to make. It cannot roll back. */
+  /** While the gateways are authoritative for all keys, they make a session while Consul is out. It cannot roll back, so a refusal of Consul stands. */
   #session(asked: RoutedRequest): Routed {
     const { sessions } = this.#parts;
     if (sessions === undefined) return this.#source.passUnruled(asked);
@@ -236,7 +246,9 @@ export class PhaseInterceptor implements Interceptor {
         ({ of, phase }) => of !== 'kv' || authorityOf(phase) === 'here',
       );
     const reply = passed.reply.then((each) =>
-      each.status >= 500 && ownsAllKeys() ? this.#source.answerAfterWait(asked) : each,
+      each.status >= 500 && (each.isOwn === true || !isUnregistered(each)) && ownsAllKeys()
+        ? this.#source.answerAfterWait(asked)
+        : each,
     );
     return { ...passed, reply };
   }

@@ -76,14 +76,21 @@ export function destroySession(scope: WriteScope, id: string): SessionOutcome {
  * of that name lives on their node. Only those that this gateway may write; their owner sets the others when it learns
  * of the session.
  */
-export function updateSessionChecks(scope: WriteScope, { id, name, node }: SessionValue): void {
+export function updateSessionChecks(scope: WriteScope, session: SessionValue): void {
+  const { id, name } = session;
+  const node = nodeOfChecks(session);
   const prefix = catalogKey(node) + keySeparator;
   for (const row of [...scope.view.liveRange(Kind.check, prefix, prefixEnd(prefix))]) {
     if (row.value === null) continue;
     const check = decodeValue<CheckValue>(row.value);
     if (check.type !== 'session' || sessionNameOf(check) !== name || !scope.mayWrite(Kind.check, row.key))
       continue;
-    const living = sessionsOfNode(scope.view, node).find((each) => sessionValue(each).name === name);
+    const isNamed = (each: Row): boolean => {
+      const value = sessionValue(each);
+      return value.name === name && nodeOfChecks(value).toLowerCase() === node.toLowerCase();
+    };
+    const living =
+      sessionsOfNode(scope.view, node).find(isNamed) ?? twinsOf(scope.view, session).find(isNamed);
     const [status, output] =
       living === undefined
         ? ['critical', `Session '${id}' is invalid`]
@@ -91,6 +98,16 @@ export function updateSessionChecks(scope: WriteScope, { id, name, node }: Sessi
     scope.put(Kind.check, row.key, encodeValue({ ...check, status, output }), row.ix);
     if (status === 'critical') invalidateSessionsOfCheck(scope, node, check.checkId);
   }
+}
+
+/** The twin of a source Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
+function nodeOfChecks({ node, paired, sourceNode }: SessionValue): string {
+  return paired === true ? (sourceNode ?? node) : node;
+}
+
+/** Twins have no index by their node at Consul. While some sessions are twins, so is nearly every other one. */
+function twinsOf(view: ReadView, { paired }: SessionValue): readonly Row[] {
+  return paired === true ? [...view.live(Kind.session)] : [];
 }
 
 function sessionNameOf({ definition }: CheckValue): string | undefined {

@@ -1,0 +1,128 @@
+import { Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import type { ProxiedReply } from '../../compat/http/interceptor.ts';
+import { headerOf, withoutHeaders } from '../../compat/proxy/replies.ts';
+import type { ApiRequest } from '../../compat/wire/http.ts';
+import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+
+// The gateways keep keys of their own at Consul. A client that lists all keys would delete them, or take them for a change.
+
+const covers = (prefix: string): boolean => gatewayKeys.startsWith(prefix) && prefix !== gatewayKeys;
+
+/** Whether Consul's response may have the gateways' keys, although the client has not asked for them. */
+export function mayListOwnKeys({ method, path, rest, query, body }: ApiRequest): boolean {
+  if (path === '/v1/txn')
+    return (
+      Buffer.from(body.buffer, body.byteOffset, body.length).includes('get-tree') && readsTreeAround(body)
+    );
+  return method === 'GET' && (query.has('recurse') || query.has('keys')) && covers(rest);
+}
+
+function readsTreeAround(body: Uint8Array): boolean {
+  const fields = (object: unknown): Record<string, unknown> =>
+    Object.fromEntries(Object.entries(object ?? {}).map(([name, value]) => [name.toLowerCase(), value]));
+  try {
+    const ops = (JSON.parse(Buffer.from(body).toString()) as readonly unknown[]).map((op) =>
+      fields(fields(op)['kv']),
+    );
+    const keys = ops.map(({ key }) => (typeof key === 'string' ? key : ''));
+    return (
+      !keys.some((key) => key.startsWith(gatewayKeys)) &&
+      ops.some(({ verb }, at) => verb === 'get-tree' && covers(keys[at] ?? ''))
+    );
+  } catch {
+    return false;
+  }
+}
+
+const changedHeaders: ReadonlySet<string> = new Set(['content-length', 'content-encoding']);
+/** A list up to this size is sent with its length, and may turn into a 404. */
+const wholeBytesMax = 1024 * 1024;
+
+/** A long list stays a stream. */
+export async function withoutOwnKeys(
+  reply: ProxiedReply,
+  { path, rest, query }: ApiRequest,
+): Promise<ProxiedReply> {
+  if (reply.status !== 200) return reply;
+  const raw = Readable.from(reply.body instanceof Uint8Array ? [reply.body] : reply.body);
+  const plain = headerOf(reply.headers, 'content-encoding') === 'gzip' ? raw.compose(createGunzip()) : raw;
+  const filter = new ListFilter();
+  const chunks: AsyncIterator<Buffer> = plain[Symbol.asyncIterator]();
+  const headers = withoutHeaders(reply.headers, changedHeaders);
+  const first: Buffer[] = [];
+  for (let bytes = 0; bytes <= wholeBytesMax;) {
+    const { done, value } = await chunks.next();
+    if (done === true) {
+      // Consul has no 404 for the names at the top level.
+      const isMissing = filter.kept === 0 && path !== '/v1/txn' && !(query.has('keys') && rest === '');
+      const body = Buffer.concat(isMissing ? [] : first);
+      return {
+        ...reply,
+        status: isMissing ? 404 : 200,
+        headers: [...headers, 'Content-Length', String(body.length)],
+        body,
+      };
+    }
+    first.push(filter.push(value));
+    bytes += first.at(-1)?.length ?? 0;
+  }
+  async function* all(): AsyncIterable<Buffer> {
+    yield* first;
+    for (let next = await chunks.next(); next.done !== true; next = await chunks.next())
+      yield filter.push(next.value);
+  }
+  return { ...reply, headers, body: Readable.from(all()).once('close', () => plain.destroy()) };
+}
+
+const [quote, backslash, comma, openList, closeList, openObject, closeObject] = Buffer.from('"\\,[]{}');
+/** Consul writes the key of an entry before its value. A name, an entry and the result of a transaction begin so. */
+const ownItem = new RegExp(`^\\s*(?:\\{[^]{0,80}?"Key":\\s*)?"${gatewayKeys}`);
+
+/** Removes the gateways' keys from the first list in a JSON text that comes in chunks. All other bytes stay as they are. */
+class ListFilter {
+  kept = 0;
+  #place: 'before' | 'inside' | 'after' = 'before';
+  #depth = 0;
+  #isInText = false;
+  #isEscaped = false;
+  #item: Buffer[] = [];
+
+  push(bytes: Uint8Array): Buffer {
+    const chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    const out: Buffer[] = [];
+    let from = 0;
+    if (this.#place === 'before') {
+      from = chunk.indexOf(openList as number) + 1;
+      if (from === 0) return chunk;
+      out.push(chunk.subarray(0, from));
+      this.#place = 'inside';
+    }
+    for (let at = from; at < chunk.length && this.#place === 'inside'; at++) {
+      const byte = chunk[at];
+      if (this.#isEscaped) this.#isEscaped = false;
+      else if (this.#isInText) {
+        if (byte === backslash) this.#isEscaped = true;
+        else if (byte === quote) this.#isInText = false;
+      } else if (byte === quote) this.#isInText = true;
+      else if (byte === openList || byte === openObject) this.#depth += 1;
+      else if (this.#depth > 0) this.#depth -= Number(byte === closeList || byte === closeObject);
+      else if (byte === comma || byte === closeList) {
+        this.#endItem(chunk.subarray(from, at), out);
+        from = byte === comma ? at + 1 : at;
+        if (byte === closeList) this.#place = 'after';
+      }
+    }
+    (this.#place === 'inside' ? this.#item : out).push(chunk.subarray(from));
+    return Buffer.concat(out);
+  }
+
+  #endItem(last: Buffer, out: Buffer[]): void {
+    const item = this.#item.length === 0 ? last : Buffer.concat([...this.#item.splice(0), last]);
+    const head = item.toString('latin1', 0, 128);
+    if (head.trim() === '' || ownItem.test(head)) return;
+    out.push(...(this.kept++ > 0 ? [separator] : []), item);
+  }
+}
+
+const separator = Buffer.from(',');
