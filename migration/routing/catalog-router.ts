@@ -1,3 +1,4 @@
+import { isNearExternalNode } from './near-own-node.ts';
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import { GoFields } from '../../compat/wire/go-json.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
@@ -109,8 +110,15 @@ export class CatalogRouter {
     const { method, path } = request;
     const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
     if (authorityOf(phase) === 'here') return true;
-    const isWrite = method === 'PUT' && registration.test(path);
-    return readerOf(phase) === 'here' && !isWrite && !isConsistent(asked) && hasKnownRights(request);
+    const isWrite = method === 'PUT' && (registration.test(path) || path === '/v1/coordinate/update');
+    const near = path.startsWith('/v1/coordinate/node/') ? request.rest : request.query.get('near');
+    return (
+      readerOf(phase) === 'here' &&
+      !isWrite &&
+      !isNearExternalNode(this.#context.gateway.view, near) &&
+      !isConsistent(asked) &&
+      hasKnownRights(request)
+    );
   }
 
   #write(asked: RoutedRequest): RouteResult | ProxiedRequest | undefined {
@@ -145,17 +153,26 @@ export class CatalogRouter {
     await this.#parts.peers.announceCatalog((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
   }
 
-  /** Stores here what Consul holds of the node that a request changed there. Undefined: it could not. */
+  /** Stores here what Consul holds of the entries that a request changed there. Undefined: it could not. */
   async #relay(request: ApiRequest): Promise<readonly MirrorRecord[] | undefined> {
     const parsed = decodeJsonBody(request.body);
     if (!parsed.ok) return undefined;
     const fields = new GoFields(parsed.value, 'Request');
     const removed = { serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
-    return relayNode(
-      this.#context,
-      fields.string('Node'),
-      request.path.endsWith('/deregister') ? [removed] : [],
-    );
+    if (request.path.endsWith('/deregister'))
+      return relayNode(this.#context, fields.string('Node'), { services: [], checks: [] }, [removed]);
+    const service = fields.object('Service', 'Service');
+    const checks = [
+      fields.object('Check', 'Check'),
+      ...fields.array('Checks').map((each) => new GoFields(each, 'Check')),
+    ];
+    const written = {
+      services: service === undefined ? [] : [service.string('ID') || service.string('Service')],
+      checks: checks.flatMap((check) =>
+        check === undefined ? [] : check.string('CheckID') || check.string('Name'),
+      ),
+    };
+    return relayNode(this.#context, fields.string('Node'), written, []);
   }
 }
 

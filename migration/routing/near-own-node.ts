@@ -1,3 +1,6 @@
+import { getNode } from '../../src/state/catalog/catalog.ts';
+import { serfHealth } from '../../src/state/catalog/find-check.ts';
+import type { RowView } from '../../src/state/store.ts';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { askingNode } from '../../compat/routes/asking-node.ts';
 import { isJsonObject, renderJson, type JsonValue } from '../../compat/wire/go-json.ts';
@@ -17,6 +20,11 @@ export function nearOwnNode(request: ApiRequest, gateway: GatewayPort): string |
   if (!['', gateway.datacenter].includes(request.query.get('dc'))) return undefined;
   const name = ownNodeName(near === '_agent' ? askingNode(request, { gateway }) : near, gateway);
   return name === undefined ? undefined : nameAtConsul(gateway.view, name);
+}
+
+/** Coordinates are not copied, so while Consul owns the catalog it serves what is sorted by the distance from such a node. */
+export function isNearExternalNode(view: RowView, near: string): boolean {
+  return near !== '' && getNode(view, near) !== undefined && serfHealth(view, near) === undefined;
 }
 
 /**

@@ -5,7 +5,9 @@ import {
   checksOfNode,
   checkValue,
   serviceValue,
+  getCheck,
   getNode,
+  getService,
   servicesOfNode,
 } from '../../src/state/catalog/catalog.ts';
 import { mirrorName, type MirrorRecord } from '../../src/state/migration/mirror.ts';
@@ -72,9 +74,14 @@ export function removalsOf(
     return !checks.has(id) && (whole || ofService || id === checkId.toLowerCase());
   };
   const stored = getNode(view, node);
+  const service = getService(view, node, serviceId);
+  const ownServices = whole ? [...servicesOfNode(view, node)] : service === undefined ? [] : [service];
+  const check = getCheck(view, node, checkId);
+  const ownChecks =
+    whole || serviceId !== '' ? [...checksOfNode(view, node)] : check === undefined ? [] : [check];
   return [
-    ...[...checksOfNode(view, node)].filter(isNamed),
-    ...[...servicesOfNode(view, node)].filter(isNamed),
+    ...ownChecks.filter(isNamed),
+    ...ownServices.filter(isNamed),
     ...(whole && found.node === null && stored !== undefined ? [stored] : []),
   ].map((row) => ({
     kind: row.kind as MirrorRecord['kind'],

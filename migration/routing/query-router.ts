@@ -1,3 +1,5 @@
+import { lookUp } from '../../compat/prepared-query/lookup.ts';
+import { isNearExternalNode } from './near-own-node.ts';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { renderDefinition } from '../../compat/prepared-query/definition.ts';
@@ -69,7 +71,22 @@ export class QueryRouter {
     if (phase !== 'final' && proxy !== undefined && gateway.view.tableIndex(Kind.preparedQuery) === 0)
       return false;
     if (authorityOf(phase) === 'here') return true;
-    return readerOf(phase) === 'here' && !isConsistent(asked) && hasKnownRights(asked.request);
+    return (
+      readerOf(phase) === 'here' &&
+      !isConsistent(asked) &&
+      hasKnownRights(asked.request) &&
+      !this.#isNearExternalNode(asked)
+    );
+  }
+
+  #isNearExternalNode({ request }: RoutedRequest): boolean {
+    const { view } = this.#context.gateway;
+    if (!request.path.endsWith('/execute')) return false;
+    const found = lookUp(view, request.rest.slice(0, -'/execute'.length));
+    return isNearExternalNode(
+      view,
+      request.query.get('near') || (found.kind === 'found' ? found.query.service.near : ''),
+    );
   }
 
   #write(asked: RoutedRequest): RouteResult | ProxiedRequest {

@@ -51,7 +51,7 @@ describeRealConsul('a comparison of 220 hosts', () => {
       clock: jumpingClock(),
     }).run();
     expect(tally.total()).toMatchObject({ compared: 642, matched: 634, persistent: changes.length });
-    const readHosts = read.mock.calls.flat().filter((name) => name.startsWith('host-'));
+    const readHosts = read.mock.calls.map(([name]) => name).filter((name) => name.startsWith('host-'));
     expect(new Set(readHosts)).toEqual(new Set(changes.map(([, { Node }]) => Node)));
   });
 });
