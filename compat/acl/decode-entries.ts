@@ -158,7 +158,7 @@ export function decodeGrants(
 
 function unique(identities: AclGrantsOrder['nodeIdentities']): AclGrantsOrder['nodeIdentities'] {
   const byText = new Map(identities.map((each) => [`${each.name}\0${each.datacenter}`, each]));
-  return [...byText].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each);
+  return [...byText.values()];
 }
 
 function serviceProblem(

@@ -1,3 +1,4 @@
+import { Query } from '../../wire/query.ts';
 import { findAcl, getAcl, listAcl, type AclPolicy } from '../../../src/state/acl/values.ts';
 import { builtInPolicies } from '../../../src/state/acl/built-in.ts';
 import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.ts';
@@ -32,7 +33,9 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
 }
 
 function readByNameRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  const { rest: name } = request;
+  // Go's client escapes a name twice, and Consul unescapes this one twice.
+  const name = Query.parse(`name=${request.rest.replaceAll(/[&;]/g, encodeURIComponent)}`)?.get('name');
+  if (name === undefined) return failure(500, `invalid URL escape in ${JSON.stringify(request.rest)}`);
   if (name === '') return failure(400, 'Missing policy Name');
   return showing(request, context, {
     key: `policy-named:${name.toLowerCase()}`,
