@@ -19,7 +19,7 @@ export interface StateRecord {
 }
 
 /** Raft's types of messages, by their numbers. */
-const consulTypes =
+export const consulTypes =
   `Register Deregister KVS Session ACL Tombstone CoordinateBatchUpdate PreparedQuery Txn Autopilot Area
   ACLBootstrap Intention ConnectCA ConnectCAProviderState ConnectCAConfig Index ACLToken ACLTokenDelete ACLPolicy
   ACLPolicyDelete ConnectCALeaf ConfigEntry ACLRole ACLRoleDelete ACLBindingRule ACLBindingRuleDelete ACLAuthMethod

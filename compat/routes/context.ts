@@ -1,3 +1,4 @@
+import type { Autopilot } from '../config/autopilot.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { AgentPort } from '../agent/agent-port.ts';
@@ -31,6 +32,8 @@ export interface GatewayFacts {
   readonly nodeMeta: Readonly<Record<string, string>>;
   readonly taggedAddresses: Readonly<Record<string, string>>;
   readonly locality?: { readonly region: string; readonly zone: string };
+  /** Left out: Consul's defaults. */
+  readonly autopilot?: Autopilot;
   /** Grapevine's own version. */
   readonly version: string;
   /** Port that `status/leader` and `status/peers` show. */

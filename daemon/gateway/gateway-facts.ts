@@ -1,3 +1,4 @@
+import { autopilotOf } from '../../compat/config/autopilot.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 
@@ -16,6 +17,7 @@ export function gatewayFacts(current: () => AgentConfig, nodeId: string, version
     },
     taggedAddresses: config.taggedAddresses,
     locality: config.locality,
+    autopilot: autopilotOf(config.given.autopilot),
     version,
     sharesNode: config.loadOptions.swappedServer !== undefined,
     serverPort: config.ports.server,

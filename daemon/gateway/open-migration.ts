@@ -1,3 +1,4 @@
+import { autopilotOf } from '../../compat/config/autopilot.ts';
 import { readFileSync } from 'node:fs';
 import { noAccessControl, type AccessControl } from '../../compat/acl/access-control.ts';
 import type { AgentConfig, MigrationConfig } from '../../compat/config/agent-config.ts';
@@ -134,6 +135,7 @@ export function migrationSettings(agent: AgentConfig): MigrationSettings {
     acl,
     isSet: (key) => isGiven(given, key),
     apiPorts: agent.server ? apiPorts(agent) : undefined,
+    autopilot: autopilotOf(given.autopilot),
     sourceId,
     writePauseMsMax,
     lagMsMax,

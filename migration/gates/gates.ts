@@ -47,7 +47,10 @@ export function gatesOf(facts: GateFacts): readonly Gate[] {
 function explained(gate: Gate): Gate {
   const row = rowOf(gate.name);
   if (row === undefined || gate.state === 'green') return gate;
-  const remedy = row.remedy
+  const needsOperator = row.clears === 'wait' && ['uncopied', 'refused'].includes(gate.cause?.kind ?? '');
+  const remedy = (
+    needsOperator ? 'Waiting does not help. Fix what is named, and repeat the command.' : row.remedy
+  )
     .replaceAll(/\[(.*?)\]\((.*?)\)/g, '$1 (docs/$2)')
     .replaceAll(/`(?=migrate |force-leave)/g, '`grapevine ');
   const lacksEvidence = gate.state === 'unknown' && gate.name.startsWith('report-');

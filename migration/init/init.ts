@@ -1,3 +1,5 @@
+import { autopilotDefaults, type Autopilot } from '../../compat/config/autopilot.ts';
+import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -98,7 +100,10 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   writeOnce(keyFile, `${gossipKey}\n`);
   const made =
     self.fields('ACLsEnabled') === true
-      ? await ensureMigrationToken(consul, reached === undefined)
+      ? await ensureMigrationToken(consul, reached === undefined, [
+          datacenter,
+          ...others.flatMap((each) => (each.site ? each.name : [])),
+        ])
       : undefined;
   if (made !== undefined) say(made.line);
   const basis = {
@@ -125,6 +130,16 @@ export async function init(options: InitOptions, say: (line: string) => void): P
           abroad: otherGateways(directory, datacenter),
         });
   const result = written({ ...way, warnings: cautionsOf(reached ? self.departures : []) });
+  // In place the gateways read Consul's files.
+  const ofFiles = Object.entries(autopilotDefaults).map(([field, value]) => [
+    field,
+    self.fields(`Autopilot${field}`) ?? value,
+  ]);
+  for (const line of await uncopiedState(
+    consul,
+    reached ? autopilotDefaults : (Object.fromEntries(ofFiles) as Autopilot),
+  ))
+    say(`Warning: ${line}.`);
   // That timeout is one second times `raft_multiplier`.
   const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
   if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))

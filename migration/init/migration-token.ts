@@ -1,14 +1,15 @@
+import { plural } from '../../compat/text/format.ts';
 import { z } from 'zod';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { Api } from '../swap/server/api.ts';
 
 /** As deploy/fleet/policies/migration.hcl. In place, `operator:write` lets a server hand over Consul's leadership before its restart. */
-export function migrationRules(isInPlace: boolean): string {
+export function migrationRules(isInPlace: boolean, readsSecrets = false): string {
   return [
     ...['key', 'node', 'service', 'session', 'query'].map((each) => `${each}_prefix "" { policy = "write" }`),
     ...['agent', 'event'].map((each) => `${each}_prefix "" { policy = "read" }`),
     `operator = "${isInPlace ? 'write' : 'read'}"`,
-    'acl = "read"',
+    `acl = "${readsSecrets ? 'write' : 'read'}"`,
   ].join('\n');
 }
 
@@ -19,14 +20,26 @@ const listedToken = z.object({
   Description: z.string(),
   Policies: z.array(named).nullish(),
 });
+const queriesForm = z
+  .array(z.object({ Name: z.string(), Token: z.string(), Template: z.object({ Type: z.string() }) }))
+  .nullable();
 const tokenForm = z.object({ AccessorID: z.string(), SecretID: z.string() });
 
 /** Creates the policy and the token, unless an earlier run has. `line`: for the operator, without the secret. @throws StartupError */
 export async function ensureMigrationToken(
   consul: Api,
   isInPlace: boolean,
+  datacenters: readonly string[],
 ): Promise<{ readonly secret: string; readonly line: string }> {
-  const [Name, Rules] = [`grapevine-migration${isInPlace ? '-in-place' : ''}`, migrationRules(isInPlace)];
+  const lists = await Promise.all(
+    datacenters.map((name) => consul.json(`/v1/query?dc=${encodeURIComponent(name)}`, queriesForm)),
+  );
+  const guarded = lists
+    .flatMap((list) => list ?? [])
+    .filter((query) => query.Token !== '' || (query.Name === '' && query.Template.Type === '')).length;
+  const Name = `grapevine-migration${isInPlace ? '-in-place' : ''}${guarded > 0 ? '-queries' : ''}`;
+  const Rules = migrationRules(isInPlace, guarded > 0);
+  const why = ` It has acl:write, without which Consul hides ${plural(guarded, 'prepared query that holds', 'prepared queries that hold')} a token or no name. Guard it as a management token.`;
   const policy = (await consul.json('/v1/acl/policies', z.array(named))).find((each) => each.Name === Name);
   const stored =
     policy && (await consul.json(`/v1/acl/policy/${policy.ID}`, z.object({ Rules: z.string() })));
@@ -42,6 +55,6 @@ export async function ensureMigrationToken(
   if (SecretID === '<hidden>') throw new StartupError('this command needs a token with acl:write');
   return {
     secret: SecretID,
-    line: `${earlier ? 'Found' : 'Created'} the migration token ${AccessorID}, with the policy ${Name}.`,
+    line: `${earlier ? 'Found' : 'Created'} the migration token ${AccessorID}, with the policy ${Name}.${guarded > 0 ? why : ''}`,
   };
 }

@@ -1,3 +1,5 @@
+import { autopilotDefaults } from '../../compat/config/autopilot.ts';
+import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { forEach } from '../../src/kernel/steps.ts';
@@ -250,6 +252,7 @@ export async function planMigration(
     settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
     leftBehind: [
       ...gates.filter((gate) => !unfit.includes(gate)).map(({ detail }) => detail),
+      ...(await uncopiedState(context.consul, context.settings.autopilot ?? autopilotDefaults)),
       ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
     ],
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],

@@ -1,3 +1,4 @@
+import type { Autopilot } from '../../compat/config/autopilot.ts';
 import type { Caller } from '../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
@@ -33,6 +34,8 @@ export interface Phases {
 export interface MigrationSettings {
   /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would answer. */
   readonly source: SourceSettings | undefined;
+  /** This gateway's. Left out: Consul's defaults. */
+  readonly autopilot?: Autopilot;
   /** The identity of Consul, in place of one that is made of its servers. */
   readonly sourceId: string | undefined;
   /** The longest write pause of a cutover or rollback. */
@@ -125,6 +128,7 @@ export interface SourceContext {
       | Partial<Pick<SourceSettings, 'isReadOnly' | 'requestsPerSecondMax' | 'connectionsMax'>>
       | undefined;
     readonly acl: Pick<AclSettings, 'dnsToken'>;
+    readonly autopilot?: Autopilot;
   };
   readonly consul: Consul;
 }

@@ -1,3 +1,4 @@
+import { setAutopilot, showAutopilot } from './autopilot-configuration.ts';
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import { serviceValue } from '../../../src/state/catalog/catalog.ts';
@@ -48,24 +49,6 @@ function gateways({ agent }: RouteContext): readonly MemberView[] {
 /** Node id of the gateway that `/v1/status/leader` names. */
 function leaderId({ agent }: RouteContext): string | undefined {
   return agent.cluster.leader() === '' ? undefined : shownCluster(agent.fleet).leaderId;
-}
-
-/** Consul's defaults. */
-const autopilotDefaults = {
-  CleanupDeadServers: true,
-  LastContactThreshold: '200ms',
-  MaxTrailingLogs: 250,
-  MinQuorum: 0,
-  ServerStabilizationTime: '10s',
-  RedundancyZoneTag: '',
-  DisableUpgradeMigration: false,
-  UpgradeVersionTag: '',
-};
-
-function autopilotConfiguration({ query }: ApiRequest, context: RouteContext): RouteResult {
-  const index = context.view.get(Kind.zone, '')?.createIndex ?? 1;
-  const configuration = { ...autopilotDefaults, CreateIndex: index, ModifyIndex: index };
-  return deferredReply(json(configuration, query.has('pretty')));
 }
 
 function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteResult {
@@ -205,11 +188,7 @@ function highestIndex(view: ReadView): number {
 
 const noRaft: Handler = () =>
   failure(501, 'Grapevine has no Raft: a gateway that is gone is removed with force-leave');
-const configuredByFile: Handler = () =>
-  failure(
-    501,
-    "Autopilot cannot be configured through the API: set the block autopilot in the servers' configuration files",
-  );
+
 export const operatorRoutes: readonly Route[] = [
   {
     path: '/v1/operator/raft/configuration',
@@ -239,11 +218,11 @@ export const operatorRoutes: readonly Route[] = [
   {
     path: '/v1/operator/autopilot/configuration',
     guard: needsOperator,
-    methods: { GET: autopilotConfiguration, PUT: configuredByFile },
+    methods: { GET: showAutopilot, PUT: setAutopilot },
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: "GET shows Consul's defaults, and PUT is refused. Set `autopilot` in the servers' configuration files.",
+    note: "GET shows the block `autopilot` of this gateway's files. A PUT that would change it gets 501.",
   },
   {
     path: '/v1/operator/autopilot/health',

@@ -173,13 +173,16 @@ export async function readAclPrimary(consul: Consul, datacenter: string): Promis
   return ok(status.value?.['Enabled'] === true ? stringOf(status.value, 'SourceDatacenter') : '');
 }
 
-async function readList(consul: Pick<Consul, 'ask'>, path: string): Promise<Reading<readonly JsonObject[]>> {
+export async function readList(
+  consul: Pick<Consul, 'ask'>,
+  path: string,
+): Promise<Reading<readonly JsonObject[]>> {
   const body = await read(consul, path);
   return body.ok ? decodeInSlices(body.value, decodeObjects) : body;
 }
 
 /** A feature that this Consul does not have is an empty list. */
-async function read(consul: Pick<Consul, 'ask'>, path: string): Promise<Reading<Buffer>> {
+export async function read(consul: Pick<Consul, 'ask'>, path: string): Promise<Reading<Buffer>> {
   const answer = await consul.ask({ method: 'GET', path });
   // Without the name of a node, which not every operator may read.
   const endpoint = path.split('/', 4).join('/');

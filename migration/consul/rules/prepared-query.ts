@@ -30,7 +30,8 @@ export function decodeSourceQuery(raw: JsonObject): Result<SourceQuery, string> 
   const value = decodeDefinition(fields, canonicalSessionId(id));
   const problem = fields.problem ?? uuidProblem(id);
   if (problem !== undefined) return err(problem);
-  if (value.token === hiddenToken) return err('its token is hidden from the token of the gateways');
+  if (value.token === hiddenToken)
+    return err('its token is hidden from the token of the gateways, which needs acl:write for it');
   return ok({ key: value.id, stamp, created, value, digest: digestQuery(value) });
 }
 

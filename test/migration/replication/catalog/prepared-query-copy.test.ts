@@ -67,7 +67,7 @@ describe('the copy of prepared queries', () => {
     fixture.step('catalog', '', 'mirror');
     await until(() => stored().join() === 'db db', shown);
     expect(problem()).toBe(
-      '1 prepared query of Consul cannot be copied: secret: its token is hidden from the token of the gateways',
+      '1 prepared query of Consul cannot be copied: secret: its token is hidden from the token of the gateways, which needs acl:write for it',
     );
     put(ids[0], 'secret', 'web', { Token: 'told' });
     await until(() => stored().length === 2 && problem() === undefined, shown);
