@@ -43,7 +43,7 @@ export const clients: readonly (readonly [
     "the agent's facts, its own services, a job with a service, a check and a template of a key",
     'no `connect` blocks: there is no service mesh',
   ],
-  ['OpenTofu', '1.11.5', 'run', 'as Terraform', ''],
+  ['OpenTofu', '1.11.5', 'run', "as Terraform; Consul's provider 2.23.0 through a migration", ''],
   ['Patroni', '4.1.5', 'run', 'leader key, sessions, failover, registration', ''],
   ['Prometheus', '2.34.0', 'run', "`consul_sd_configs` with a changed port, the gateway's own metrics", ''],
   ['registrator', '', 'by its requests', 'services and keys', ''],

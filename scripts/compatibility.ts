@@ -76,7 +76,7 @@ const text = [
   '',
   'They talk to a gateway as they are. *By its requests*: the tests make the requests that the sources of the program show, in',
   'their order, at a gateway and at a real Consul. Of those that were *run*, the tests run the command line, the libraries,',
-  'consul-template and Spring each time; the others were run once.',
+  "consul-template, OpenTofu's provider and Spring each time; the others were run once.",
   '',
   '| client | version | how | what was tried | what to set |',
   '| --- | --- | --- | --- | --- |',
