@@ -19,13 +19,25 @@ export function showAutopilot({ query }: ApiRequest, context: RouteContext): Rou
   return { kind: 'deferred', reply: Promise.resolve(json(shown, query.has('pretty'))) };
 }
 
+/** Consul stores Go's zero value for a field that a PUT leaves out. */
+const leftOut = {
+  ...autopilotDefaults,
+  CleanupDeadServers: false,
+  LastContactThreshold: '0s',
+  MaxTrailingLogs: 0,
+  ServerStabilizationTime: '0s',
+};
+
 /** Succeeds only if it changes nothing. */
 export function setAutopilot({ query, body }: ApiRequest, context: RouteContext): RouteResult {
   const given = decodeJsonBody(body);
   if (!given.ok || !isJsonObject(given.value))
     return failure(400, 'Error parsing autopilot config: the body must be a JSON object');
   if (query.has('cas') && query.get('cas') !== String(indexOf(context))) return json(false, false);
-  const changes = autopilotDifferences(given.value, context.gateway.autopilot ?? autopilotDefaults);
+  const changes = autopilotDifferences(
+    { ...leftOut, ...given.value },
+    context.gateway.autopilot ?? autopilotDefaults,
+  );
   if (changes.length === 0) return json(true, false);
   return failure(
     501,

@@ -60,7 +60,7 @@ describe('operator endpoints', () => {
       ['POST', 'raft/transfer-leader'],
       ['PUT', 'autopilot/configuration'],
     ] as const) {
-      const answer = await ask(fixture, method, `/v1/operator/${path}`);
+      const answer = await ask(fixture, method, `/v1/operator/${path}`, { MinQuorum: 3 });
       expect(answer.status).toBe(501);
       expect(answer.body).toMatch(
         path.startsWith('raft')
