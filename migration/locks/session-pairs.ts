@@ -165,15 +165,28 @@ class Pairs implements SessionPairs {
     const { gateway, phases } = this.#context;
     // Rules below the prefix are not part of its cutover.
     const locks = locksBelow(gateway.view, prefix).filter(({ key }) => phases.ofKey(key)?.prefix === prefix);
-    const unpaired = (): readonly string[] =>
-      [...new Set(locks.map(({ session }) => session))].filter((id) => !getSession(gateway.view, id));
+    const holders = [...new Set(locks.map(({ session }) => session))];
+    const unpaired = (): readonly string[] => holders.filter((id) => !getSession(gateway.view, id));
+    // No client would ever release such a lock at the gateways. `StrandedLocks` does while Consul owns the key.
+    const refuseKeeper = (id: string, name: string | undefined): void => {
+      const lock = name === keeperName && locks.find(({ session }) => session === id);
+      if (!lock) return;
+      throw new Error(
+        `the session "${keeperName}" holds the lock ${JSON.stringify(lock.key)}, as after the restore of a backup from a cutover. ` +
+          'Try again in a minute, when the gateways have returned or freed it',
+      );
+    };
+    // Earlier releases have given the keeper a twin.
+    for (const id of holders) {
+      const twin = getSession(gateway.view, id);
+      refuseKeeper(id, twin && sessionValue(twin).name);
+    }
     if (unpaired().length === 0) return true;
     const askedAt = gateway.view.highestIndex();
     const list = await this.#forStep.list(0);
     if (list.kind === 'untrusted') throw new Error(`the sessions of Consul cannot be read: ${list.why}`);
     const wanted = new Set(unpaired());
-    // The keeper holds a lock only if a rollback could not take the lock from it. The keeper then gets a twin like any other
-    // session.
+    for (const { id, name } of list.sessions) refuseKeeper(id, name);
     await this.#makeTwins(
       list.sessions.filter(({ id }) => wanted.has(id)),
       askedAt,

@@ -68,7 +68,7 @@ export interface MoveActions {
   wakeWatchers(): Promise<void>;
   /** Rejects if a client that is not known to use a gateway has taken a lock since the gates were judged (rule S5). */
   checkHolders(): Promise<void>;
-  /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. */
+  /** Gives the session of each held lock a twin. False: one of them has ended at Consul since the comparison. Rejects if one is the keeper. */
   pairHolders(): Promise<boolean>;
   /** After an aborted rollback, gives the keeper the locks that Consul had taken over. */
   keepLocks(): Promise<void>;

@@ -111,6 +111,55 @@ test('a lock keeps its holder and LockIndex through a cutover, failovers and a r
     expect(hasWon()).toBe(false);
   }));
 
+/** Rolls back, and returns how to restore a backup of the cutover. Its holder has ended since, and the next one is not in it. */
+async function backUpCutover(scene: Scene): Promise<() => void> {
+  const { source } = scene.fleet.migration;
+  const lock = lockOf(scene);
+  const first = await lock.session(scene.other);
+  await lock.acquire(scene.other, first);
+  await scene.cutOver();
+  const backup = source.snapshot();
+  await lock.rollBack();
+  await lock.release(scene.other, first);
+  expect(await lock.acquire(scene.other, await lock.session(scene.other))).toBe('true');
+  await scene.pass(1000);
+  return () => source.restore(backup);
+}
+
+test('after the restore of a backup from a cutover, the next cutover waits until the keeper holds no lock', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, pass } = scene;
+    const lock = lockOf(scene);
+    (await backUpCutover(scene))();
+    await pass(6000);
+    const answers: unknown[] = [];
+    const order = { prefix, phase: 'cutover', override: true, skip: ['all-keys-copied'], reason: 'a test' };
+    fleet.migration.process(owner)?.order('step', order, (_, body) => answers.push(body));
+    await pass(4000);
+    expect(JSON.stringify(answers)).toContain('as after the restore of a backup from a cutover');
+    expect([fleet.migration.phaseOf(owner, prefix), lock.isKept()]).toEqual(['local-reads', true]);
+    await pass(20_000);
+    await scene.cutOver();
+    expect(await lock.acquire(other, await lock.session(other))).toBe('true');
+  }));
+
+test('in `passthrough`, a lock that such a restore gives to the keeper is freed after a lock-delay', () =>
+  play(async (scene) => {
+    const { fleet, owner, pass } = scene;
+    const lock = lockOf(scene);
+    const restore = await backUpCutover(scene);
+    fleet.migration
+      .process(owner)
+      ?.order('step', { prefix, phase: 'passthrough', reason: 'a test' }, () => {});
+    await pass(3000);
+    expect(fleet.migration.phaseOf(owner, prefix)).toBe('passthrough');
+    restore();
+    await pass(14_000);
+    expect(lock.isKept()).toBe(true);
+    await pass(45_000);
+    expect(fleet.migration.source.entry(key)).toMatchObject({ session: '' });
+  }));
+
 test('a rollback deletes a kept key that a client has deleted, and one that is called off returns the locks to the keeper', () =>
   play(async (scene) => {
     const { fleet, owner, other, cutOver } = scene;
