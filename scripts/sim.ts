@@ -3,6 +3,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { faultKinds, groupFaultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
 import { runSeed, type RunResult } from '../test/sim/lib/run-seed.ts';
 import { roam } from '../test/sim/lib/roam.ts';
+import { watchIndexes } from '../test/sim/lib/watching.ts';
 
 // `npm run sim`: runs seeds of the simulator one after the other, until a check fails.
 
@@ -17,6 +18,7 @@ interface Options {
   readonly moves?: boolean;
   readonly group?: boolean;
   readonly roaming?: boolean;
+  readonly watching?: boolean;
   readonly soak?: boolean;
   readonly keepGoing?: boolean;
   readonly trace?: string;
@@ -59,6 +61,10 @@ const program = new Command('npm run sim --')
     '--roaming',
     'a group of three goes through every step, while clients change servers with every request',
   )
+  .option(
+    '--watching',
+    'clients watch keys at all servers of a group, through `finish`, restarts and lost disks',
+  )
   .option('--soak', 'run new seeds until stopped')
   .option('--keep-going', 'do not stop at the first seed that fails')
   .option('--trace <file>', 'write all events to a file, line by line (with --seed)')
@@ -90,10 +96,14 @@ function limitsOf({ gateways, seconds, faults, lent, moves, group }: Options): P
 }
 
 /** The command that runs this seed again. */
-function again(seed: string, { gateways, seconds, faults, lent, moves, group, roaming }: Options): string {
+function again(
+  seed: string,
+  { gateways, seconds, faults, lent, moves, group, roaming, watching }: Options,
+): string {
   const flags = [
     `--seed ${seed}`,
     roaming === true ? '--roaming' : '',
+    watching === true ? '--watching' : '',
     lent === true ? '--lent' : '',
     moves === true ? '--moves' : '',
     group === true ? '--group' : '',
@@ -142,7 +152,7 @@ async function main(options: Options): Promise<number> {
   const first = endless ? Date.now() : options.from;
   const seeds = options.seed === undefined ? undefined : [options.seed];
   const started = performance.now();
-  const run = options.roaming === true ? roam : runSeed;
+  const run = options.roaming === true ? roam : options.watching === true ? watchIndexes : runSeed;
   const undecided: string[] = [];
   let failed = 0;
   let done = 0;

@@ -1,6 +1,7 @@
 import type { LogEntry, OriginId } from '../crdt/log-entry.ts';
 import {
   addRange,
+  contiguousHead,
   countSeqs,
   hasSeq,
   headOf,
@@ -30,6 +31,11 @@ interface Deferred {
 
 const deferredBytesMax = 8 << 20;
 
+/** So many bytes of entries wait for a gap in their log, and are then merged in one step: half of a group's largest batch. */
+const orderedBytesMax = 512 << 10;
+/** Nothing waits for an older gap. No gateway may have its entries any more. */
+const gapMsMax = 5000;
+
 /** How often deferred entries are tried again when no zone changes. Those that found no room are asked for again then. */
 const retryEveryMs = 30_000;
 
@@ -54,6 +60,8 @@ export class EntryApplier {
   readonly #stats: ReplicationStats;
   readonly #deferred = new Map<OriginId, Deferred>();
   readonly #superseded: SupersededEntries;
+  /** The last gap that entries have waited for: the seq before it, and when the first entry behind it came. */
+  readonly #gaps = new Map<OriginId, { readonly head: number; readonly sinceMs: number }>();
   #deferredBytes = 0;
   /** Deferred entries that the present retry has not reached, the next one last. */
   #untried: { readonly origin: OriginId; readonly body: EntryBody }[] = [];
@@ -121,7 +129,11 @@ export class EntryApplier {
   resolveSuperseded(now: Instant): readonly Applied[] {
     const resolved = this.#superseded.takeResolved(now);
     if (resolved.size === 0) return [];
-    for (const [origin, { bodies }] of resolved) for (const body of bodies) this.#merge(origin, body, now);
+    for (const [origin, { seqs, bodies }] of resolved) {
+      const head = contiguousHead(unionRanges(this.#origins.seen(this.#origins.row(origin)), seqs));
+      for (const body of bodies)
+        this.#merge(origin, body, now, body.seq <= head && !this.#deferred.has(origin));
+    }
     this.#log.adoptContext(
       new Map(
         [...resolved].map(([origin, { seqs, bodies }]) => {
@@ -187,10 +199,31 @@ export class EntryApplier {
   #applyOne(row: number, body: EntryBody, context: readonly OriginRanges[], now: Instant): boolean {
     const origin = this.#origins.originAt(row);
     const mustWait = body.size !== undefined && !this.#log.unblocksOthers(body);
-    if (!mustWait || hasSeq(this.#origins.seen(row), body.seq)) return this.#merge(origin, body, now);
+    if (hasSeq(this.#origins.seen(row), body.seq)) return this.#merge(origin, body, now);
+    if (!mustWait) return this.#applyInOrder(row, body, now);
     if (hasSeq(this.#superseded.seqsOf(origin), body.seq)) return false;
     if (!this.#superseded.keep(origin, body, context, now.monoMs)) return this.#merge(origin, body, now);
     this.#learnHeads(context);
+    this.#origins.learnHead(row, body.seq);
+    return true;
+  }
+
+  /** Merges an entry, or keeps it until the gap before it is filled: see `ReplicatedLog.prefersOrder`. */
+  #applyInOrder(row: number, body: EntryBody, now: Instant): boolean {
+    const origin = this.#origins.originAt(row);
+    const head = contiguousHead(this.#log.originLog(origin)?.seen ?? noSeqs);
+    const mayWait =
+      body.seq > head + 1 &&
+      !this.#log.unblocksOthers(body) &&
+      this.#log.prefersOrder?.({ origin, ...bodyOf(body) }, now) === true;
+    if (!mayWait) return this.#merge(origin, body, now);
+    const gap = this.#gaps.get(origin);
+    if (gap?.head !== head) this.#gaps.set(origin, { head, sinceMs: now.monoMs });
+    else if (now.monoMs - gap.sinceMs > gapMsMax) return this.#merge(origin, body, now);
+    if (hasSeq(this.#superseded.seqsOf(origin), body.seq)) return false;
+    const earlier = [{ origin, ranges: [{ from: 1, to: body.seq - 1 }] }];
+    if (!this.#superseded.keep(origin, body, earlier, now.monoMs, orderedBytesMax))
+      return this.#merge(origin, body, now);
     this.#origins.learnHead(row, body.seq);
     return true;
   }
@@ -202,9 +235,9 @@ export class EntryApplier {
   }
 
   /** Answers whether the entry was new here. */
-  #merge(origin: OriginId, body: EntryBody, now: Instant): boolean {
+  #merge(origin: OriginId, body: EntryBody, now: Instant, isInOrder = false): boolean {
     const entry: LogEntry = { origin, ...bodyOf(body) };
-    switch (this.#log.merge(entry, now)) {
+    switch (this.#log.merge(entry, now, isInOrder)) {
       case 'applied':
         this.#stats.applied += 1;
         return true;

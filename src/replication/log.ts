@@ -87,8 +87,11 @@ export interface ReplicatedLog {
   introduce(origin: OriginId, nodeId: string): void;
   /**
    * Merges an entry of another origin, which must have been introduced: all of its records or, where deferred, none.
+   * `isInOrder`: each earlier entry of its log is merged, or is superseded and will count as seen in this transaction.
    */
-  merge(entry: LogEntry, now: Instant): MergeResult;
+  merge(entry: LogEntry, now: Instant, isInOrder?: boolean): MergeResult;
+  /** Whether this entry should wait a few seconds for the earlier ones of its log. Left out: none should. */
+  prefersOrder?(entry: LogEntry, now: Instant): boolean;
   /** Whether `merge` would defer this entry now. */
   wouldDefer(entry: LogEntry): boolean;
   /**

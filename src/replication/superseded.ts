@@ -37,6 +37,8 @@ class WaitingBatch {
   /** The partial ones among the entries, by seq. */
   readonly bodies = new Map<number, EntryBody>();
   bytes = 0;
+  /** Of those among them that are whole, and only wait for their turn. */
+  wholeBytes = 0;
 
   constructor(origin: OriginId, nowMs: number) {
     this.origin = origin;
@@ -49,7 +51,11 @@ class WaitingBatch {
 
   remove({ seqs, bodies }: Resolved): void {
     this.seqs = missingRanges(this.seqs, seqs);
-    for (const body of bodies) if (this.bodies.delete(body.seq)) this.bytes -= bodyBytes(body);
+    for (const body of bodies) {
+      if (!this.bodies.delete(body.seq)) continue;
+      this.bytes -= bodyBytes(body);
+      if (body.size === undefined) this.wholeBytes -= bodyBytes(body);
+    }
   }
 
   need(context: readonly OriginRanges[]): void {
@@ -136,15 +142,22 @@ export class SupersededEntries {
     this.#batchFor(origin, context, nowMs).add(seqs);
   }
 
-  /** Keeps a partial entry; false when there is no room. */
-  keep(origin: OriginId, body: EntryBody, context: readonly OriginRanges[], nowMs: number): boolean {
+  /** Keeps a partial entry, or a whole one whose context is the earlier entries of its log. False: there is no room. */
+  keep(
+    origin: OriginId,
+    body: EntryBody,
+    context: readonly OriginRanges[],
+    nowMs: number,
+    bytesMax = keptBytesMax,
+  ): boolean {
     const bytes = bodyBytes(body);
-    if (this.#keptBytes + bytes > keptBytesMax) return false;
+    if (this.#keptBytes + bytes > bytesMax) return false;
     this.#keptBytes += bytes;
     const batch = this.#batchFor(origin, context, nowMs);
     batch.add([{ from: body.seq, to: body.seq }]);
     batch.bodies.set(body.seq, body);
     batch.bytes += bytes;
+    if (body.size === undefined) batch.wholeBytes += bytes;
     return true;
   }
 
@@ -186,7 +199,7 @@ export class SupersededEntries {
   #takeNewest(ready: readonly WaitingBatch[], now: Instant): ReadonlyMap<OriginId, Resolved> | undefined {
     const partial = ready.filter(({ bodies }) => bodies.size > 0);
     const origin = partial[0]?.origin;
-    if (origin === undefined || bytesIn(partial) <= atOnceBytesMax) return undefined;
+    if (origin === undefined || partialBytesIn(partial) <= atOnceBytesMax) return undefined;
     if (partial.some((batch) => batch.origin !== origin)) return undefined;
     const taken = { seqs: noSeqs, bodies: [] as EntryBody[] };
     let records = 0;
@@ -248,6 +261,10 @@ export class SupersededEntries {
 
 function bytesIn(batches: readonly WaitingBatch[]): number {
   return batches.reduce((sum, batch) => sum + batch.bytes, 0);
+}
+
+function partialBytesIn(batches: readonly WaitingBatch[]): number {
+  return batches.reduce((sum, batch) => sum + batch.bytes - batch.wholeBytes, 0);
 }
 
 function* newestFirst(seqs: SeqRanges, count: number): Iterable<number> {

@@ -237,6 +237,15 @@ export class Replica implements ReplicatedLog {
     this.#core.zonesPaused = on;
   }
 
+  /** See `ReplicaCore.isFirstFetch`. */
+  set isFirstFetch(on: boolean) {
+    this.#core.isFirstFetch = on;
+  }
+
+  endFirstFetch(now: Instant): void {
+    this.#core.endFirstFetch(now);
+  }
+
   runFollowUps(now: Instant): void {
     this.#merging.runFollowUps(now);
   }
@@ -329,8 +338,20 @@ export class Replica implements ReplicatedLog {
     this.#core.origins.introduce(origin, nodeId);
   }
 
-  merge(entry: LogEntry, now: Instant): MergeResult {
-    return this.#merging.merge(entry, now);
+  merge(entry: LogEntry, now: Instant, isInOrder = false): MergeResult {
+    return this.#merging.merge(entry, now, isInOrder);
+  }
+
+  /**
+   * Keys that are merged out of order get an index that no other server shows. A group's log has no lasting gaps, so its servers
+   * wait for the order. Other gateways wait only just after their start, since a loss on the WAN would delay all later writes.
+   */
+  prefersOrder({ origin, records }: LogEntry, now: Instant): boolean {
+    const core = this.#core;
+    const group = core.groups.get(core.origins.get(origin)?.nodeId ?? '');
+    if (group === undefined || core.isMigrating || core.isFirstFetch) return false;
+    if (!records.some(({ kind }) => kind === Kind.kv)) return false;
+    return group.seats.some(({ nodeId }) => nodeId === this.nodeId) || core.isYoung(now);
   }
 
   /** Lists the records of an unseen entry as conflicts where a takeover has ended its writer's zone. The entry stays unseen. */

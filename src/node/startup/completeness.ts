@@ -2,6 +2,8 @@ import type { Instant } from '../../kernel/instant.ts';
 import type { Replica } from '../replica/replica.ts';
 
 const metaName = 'complete';
+/** '1' from the first transaction of an empty database until it is complete. A repair makes a database incomplete too. */
+const firstFetchName = 'first-fetch';
 
 /** Why a gateway serves no data yet. */
 export const incompleteText =
@@ -25,6 +27,8 @@ export class Completeness {
     this.#isComplete = stored === undefined ? this.#isFounded : stored === '1';
     this.#isStored = stored !== undefined || this.#isComplete;
     replica.zonesPaused = !this.#isComplete;
+    replica.isFirstFetch =
+      !this.#isComplete && (stored === undefined || replica.getMeta(firstFetchName) === '1');
   }
 
   get isComplete(): boolean {
@@ -35,9 +39,13 @@ export class Completeness {
   update(hasAll: boolean, now: Instant): boolean {
     if (this.#isComplete) return false;
     this.#isComplete = hasAll && this.#isFounded && this.#replica.lostDots === undefined;
-    if (this.#isComplete || !this.#isStored) this.#replica.setMeta(metaName, this.#isComplete ? '1' : '0');
+    if (this.#isComplete || !this.#isStored) {
+      this.#replica.setMeta(metaName, this.#isComplete ? '1' : '0');
+      this.#replica.setMeta(firstFetchName, this.#isComplete ? '0' : '1');
+    }
     this.#isStored = true;
     if (!this.#isComplete) return false;
+    this.#replica.endFirstFetch(now);
     this.#replica.zonesPaused = false;
     this.#replica.runFollowUps(now);
     return true;

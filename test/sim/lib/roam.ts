@@ -105,7 +105,11 @@ export function roam(seed: string, options: RunOptions = {}): Promise<RunResult>
   });
 }
 
-async function orderStep(fleet: Fleet, pass: (ms: number) => Promise<void>, order: object): Promise<unknown> {
+export async function orderStep(
+  fleet: Fleet,
+  pass: (ms: number) => Promise<void>,
+  order: object,
+): Promise<unknown> {
   const asked = fleet.group.leader ?? must(fleet.gateways[0]);
   const answers: unknown[] = [];
   asked.whenAwake(() =>
@@ -116,7 +120,7 @@ async function orderStep(fleet: Fleet, pass: (ms: number) => Promise<void>, orde
 }
 
 /** Whether the gates that the simulator heeds are green. Those of `final` ask for a switched-off Consul. */
-function isOpen(answer: unknown): boolean {
+export function isOpen(answer: unknown): boolean {
   const report = answer as Partial<StepReport>;
   return (
     report.gates !== undefined && (report.to === 'final' || openGates(report as StepReport).length === 0)
