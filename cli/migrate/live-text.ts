@@ -1,7 +1,12 @@
 import { isFinishedStatus } from '../../migration/operators/run-steps.ts';
 import { defaultTokenAdvice } from '../../migration/acl/verdicts-gate.ts';
 import { nodeNameText, swapOrderText } from '../../migration/swap/swap-order.ts';
-import { closeConnectionsText, indexFallsText, keepConsulText } from '../../migration/steps/phase-order.ts';
+import {
+  closeConnectionsText,
+  indexFallsText,
+  keepConsulText,
+  stepBackText,
+} from '../../migration/steps/phase-order.ts';
 import type { Plan } from '../../migration/operators/plan.ts';
 import type { RehearsalReport } from '../../migration/operators/rehearse.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
@@ -37,7 +42,7 @@ export function renderStep(report: StepReport): string {
       .map((gate) => `  ${lineOf(gate)}`),
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
     ...(report.result === 'done' && report.actions.includes(indexFallsText)
-      ? [`  note: ${indexFallsText}`]
+      ? [`  note: ${stepBackText}`]
       : []),
     ...(isCutover && report.kind === 'kv' && report.dryRun ? [`  note: ${closeConnectionsText}`] : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),

@@ -3,7 +3,7 @@ import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import { ruleAt, type ReplicaPhases } from '../fleet/replica-phases.ts';
-import { indexFallsText } from '../steps/phase-order.ts';
+import { stepBackText } from '../steps/phase-order.ts';
 import { askAll, failuresOf, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { Task } from '../../src/kernel/task.ts';
@@ -28,7 +28,7 @@ export async function panic(
   const here = phases.rules.filter(
     (rule) => rule.prefix.startsWith(prefix) && authorityOf(rule.phase) === 'here',
   );
-  const fall = rules.some(({ phase }) => phase === 'local-reads') ? `. Note: ${indexFallsText}` : '';
+  const fall = rules.some(({ phase }) => phase === 'local-reads') ? `. Note: ${stepBackText}` : '';
   return {
     status: 200,
     body: {

@@ -326,6 +326,10 @@ export function withMissingSettings(
   };
 }
 
+const balancerText =
+  'let load balancers keep each client at one gateway ("balance source" in HAProxy). Until "grapevine migrate finish", each gateway ' +
+  'shows another index for a copied key. With round robin, clients such as Spring Cloud then reload again and again without a change';
+
 /** What is to be done before a step, beside what its gates tell when it is there. */
 async function needsOf(
   context: SourceContext,
@@ -337,6 +341,7 @@ async function needsOf(
 ): Promise<NonNullable<Plan['needs']>> {
   const { consul, phases } = context;
   const needs: { readonly phase: Phase; readonly what: string }[] = [];
+  if (!isTrial(context)) needs.push({ phase: 'local-reads', what: balancerText });
   if (locks > 0) {
     const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, but a swap of the holder's host does not`;
     needs.push({ phase: 'cutover', what });

@@ -12,7 +12,7 @@ import {
 import { isEqual, type Verification } from './report/verification.ts';
 import { type Gate, clearedBy, refusalLines } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
-import { closeConnectionsText, indexFallsText, keepConsulText } from '../steps/phase-order.ts';
+import { closeConnectionsText, indexFallsText, keepConsulText, stepBackText } from '../steps/phase-order.ts';
 import { duration } from '../../compat/text/format.ts';
 import { authorityOf, phases, type Phase, type MigrationKind } from '../../src/state/migration/phases.ts';
 import { CommandFailure } from '../../compat/client/failure.ts';
@@ -164,7 +164,7 @@ export class StepRunner {
       this.#hasJudgedCutovers = true;
     }
     const { from, gates, actions } = await this.untilGreen(step, alike);
-    if (actions.includes(indexFallsText)) this.#warnOnce(indexFallsText);
+    if (actions.includes(indexFallsText)) this.#warnOnce(stepBackText);
     if (phases.indexOf(from) < phases.indexOf(to)) {
       await this.#warnOfUnserved(next.value.phase);
       await this.confirm(next.value.phase, subjects, gates);

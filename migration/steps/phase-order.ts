@@ -21,10 +21,16 @@ export function orderProblem(what: string, { phase: from, rule }: RuleBefore, to
   return `phases change one step at a time: ${what} is in phase ${from}, and can go to ${ways.join(' or ')}`;
 }
 
-/** For every step back from `local-reads`. */
+/** For every step back from `local-reads`. Commands of all releases look for this text among the actions. */
 export const indexFallsText =
   "indexes fall back to Consul's. Blocking queries return at once and continue. Clients that store the highest index, such as " +
   'consul-replicate, skip all later changes until you reset their stored index';
+
+const restartClientsText =
+  'restart clients that only take rising indexes, such as Dubbo and Seata. Until then they keep dead instances, and ask in a loop';
+
+/** What a command prints about such a step. */
+export const stepBackText = `${indexFallsText}. Also ${restartClientsText}`;
 
 /** Before every cutover of keys. No gate can see such a connection. */
 export const closeConnectionsText =
@@ -67,7 +73,8 @@ export function actionsOf(of: MigrationKind, from: Phase, to: Phase): readonly s
     actions.push("sampled reads are compared with the gateways' results");
   if (to === 'local-reads' && from === 'shadow') actions.push('the gateways serve reads');
   if (to === 'shadow' && from === 'local-reads') actions.push('Consul serves reads');
-  if (from === 'local-reads' && authorityOf(to) === 'source') actions.push(indexFallsText);
+  if (from === 'local-reads' && authorityOf(to) === 'source')
+    actions.push(indexFallsText, restartClientsText);
   if (to === 'passthrough') actions.push('everything goes to Consul; replication ends');
   if (to === 'final')
     actions.push('reverse replication ends: a rollback is no longer possible without a new copy');

@@ -80,6 +80,7 @@ describeRealConsul('a plan of a migration', () => {
     expect(told.length).toBeGreaterThan(1);
     expect(told.at(-1)).toEqual({ done: 9001, total: 9001 });
     expect(made.needs).toContainEqual({ phase: 'cutover', what: expect.stringContaining('1 lock held') });
+    expect(made.needs).toContainEqual({ phase: 'local-reads', what: expect.stringContaining('round robin') });
   });
 
   test('names a policy with a rule that has no effect', async () => {

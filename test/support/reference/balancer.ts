@@ -19,8 +19,8 @@ interface Backend {
 }
 
 /**
- * What deploy/fleet/haproxy.cfg describes: HTTP in, HTTPS out, each request to the next server that passes its health
- * check. Unlike HAProxy it does not try a refused connection again at another server.
+ * As deploy/fleet/haproxy.cfg: HTTP in, HTTPS out, to servers that pass their health check. It is harder on the gateways than
+ * that file: each request goes to the next server, and it does not try a refused connection again at another server.
  */
 export class Balancer {
   readonly #agent: Agent;
