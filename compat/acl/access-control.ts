@@ -6,6 +6,8 @@ export interface Caller {
   readonly rights: Authorizer;
   /** The token's public id, which is safe to show in messages. It is '' for the anonymous token. */
   readonly accessorId: string;
+  /** The token's description, for the history of keys. Only callers with `acl:read` may see it. */
+  readonly description?: string;
   /** A cache key: callers with the same value may share responses. It is '' only for `unrestricted`. */
   readonly shares: string;
   /** When the token expires, in milliseconds since the epoch. Absent if it never does. */
@@ -44,9 +46,20 @@ export interface AccessControl {
   policyWarnings?(): readonly PolicyWarning[];
 }
 
-export function callerWith(rights: Authorizer, accessorId: string, expiresMs?: number): Caller {
+export function callerWith(
+  rights: Authorizer,
+  accessorId: string,
+  expiresMs?: number,
+  description?: string,
+): Caller {
   const shares = `${accessorId === '' ? 'anonymous' : 'token'} ${rights.fingerprint}`;
-  return { rights, accessorId, shares, ...(expiresMs !== undefined && { expiresMs }) };
+  return {
+    rights,
+    accessorId,
+    shares,
+    ...(expiresMs !== undefined && { expiresMs }),
+    ...(description && { description }),
+  };
 }
 
 /** The caller of every request where ACLs are off. */

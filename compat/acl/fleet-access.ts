@@ -181,7 +181,7 @@ export class FleetAccess implements AccessControl {
     const accessorId = secret === anonymousSecret ? '' : token.accessorId;
     const resolution: Resolution = {
       kind: 'caller',
-      caller: callerWith(rights.value, accessorId, record.expiresMs),
+      caller: callerWith(rights.value, accessorId, record.expiresMs, token.description),
     };
     const key = flat(secret);
     this.#resolved.set(key, { resolution, expiresMs: token.expiresMs });

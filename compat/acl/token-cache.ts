@@ -181,7 +181,12 @@ export class TokenCache {
     if (!rights.ok)
       return { resolution: { kind: 'unavailable', message: rights.error, isLasting: true }, untilMs };
     const isAnonymous = secret === '' || token.accessorId === anonymousAccessorId;
-    const caller = callerWith(rights.value, isAnonymous ? '' : token.accessorId, token.expiresMs);
+    const caller = callerWith(
+      rights.value,
+      isAnonymous ? '' : token.accessorId,
+      token.expiresMs,
+      token.description,
+    );
     return {
       resolution: { kind: 'caller', caller },
       untilMs,

@@ -29,13 +29,21 @@ export function withAuthor(write: Write, request: ApiRequest): Write {
     token: (caller.accessorId || (isUnrestricted(caller) ? '' : 'anonymous')).slice(0, authorCharsMax),
     host: isAbroad ? abroad : flat(hostName(named).slice(0, authorCharsMax)),
     address: isAbroad ? abroad : hostName(remoteAddress),
+    ...(caller.accessorId &&
+      caller.description && {
+        description: flat(caller.description.slice(0, authorCharsMax)),
+      }),
   };
   const command: AuthoredCommand = { ...write.command, author };
   return { ...write, command };
 }
 
 /** A client can claim any host, so the address of its connection stands beside that: `web-1 via 10.0.0.7`. */
-export function shownAuthor({ token, host, address }: Author, { rights }: Caller): ShownAuthor {
+export function shownAuthor({ token, description, host, address }: Author, { rights }: Caller): ShownAuthor {
   const name = isNodeName(host) && !rights.allows('node', host, 'read') ? '<hidden>' : shownKey(host);
-  return { Token: token, Host: host === address ? address : `${name} via ${address}` };
+  return {
+    Token: token,
+    ...(description && rights.allowsPlain('acl', 'read') && { Description: description }),
+    Host: host === address ? address : `${name} via ${address}`,
+  };
 }

@@ -23,6 +23,7 @@ const tokenForm = z
   .object({
     ...grants,
     accessorId: z.string(),
+    description: maybe(z.string()),
     roles: z.array(z.string()).readonly(),
     expiresMs: maybe(z.number()),
     legacyRules: maybe(z.string()),

@@ -27,6 +27,7 @@ const roleForm = z.object(grants);
 const tokenForm = z.object({
   ...grants,
   AccessorID: z.string(),
+  Description: z.string().nullish(),
   Roles: links,
   ExpirationTime: z.string().nullish(),
   Rules: z.string().nullish(),
@@ -71,6 +72,7 @@ export class SourceTokens implements TokenStore {
     return {
       ...grantsOf(token),
       accessorId: token.AccessorID,
+      description: token.Description || undefined,
       roles: idsOf(token.Roles),
       expiresMs: token.ExpirationTime ? Date.parse(token.ExpirationTime) : undefined,
       legacyRules: token.Rules || undefined,

@@ -38,6 +38,8 @@ export interface Attribution {
 export interface Author {
   /** An accessor ID, never a secret. */
   readonly token: string;
+  /** The start of the token's description. The token may have ended when somebody reads the history. */
+  readonly description?: string;
   /** What the request says about its host, and the address of its connection. */
   readonly host: string;
   readonly address: string;

@@ -22,7 +22,13 @@ export const headsHeaderBytes = 57;
 
 export function recordBytes(record: Pick<ReplicatedRecord, 'key' | 'ix' | 'value' | 'attribution'>): number {
   const author = record.attribution?.author;
-  const authorBytes = author ? 20 + author.token.length + author.host.length + author.address.length : 0;
+  const authorBytes = author
+    ? 20 +
+      author.token.length +
+      author.host.length +
+      author.address.length +
+      (author.description?.length ?? 0)
+    : 0;
   return 30 + authorBytes + record.key.length + (record.ix?.length ?? 0) + (record.value?.length ?? 0);
 }
 

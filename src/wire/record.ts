@@ -8,7 +8,10 @@ export const keyCharsMax = 64 * 1024;
 export const authorCharsMax = 128;
 
 const authorText = text(authorCharsMax);
-export const author = struct<Author>({ token: authorText, host: authorText, address: authorText });
+export const author = extended<Author>(
+  { token: authorText, host: authorText, address: authorText },
+  { description: authorText },
+);
 
 export const record: Schema<ReplicatedRecord> = extended<ReplicatedRecord>(
   {
