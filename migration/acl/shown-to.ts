@@ -189,6 +189,7 @@ function statusShown(gateway: GatewayAnswer, caller: Caller): object {
   const shown = ({ cause, ...side }: Replication): object => ({
     ...side,
     uncopied: partShown(side.uncopied, caller),
+    ...('leftOut' in side && { leftOut: partShown(side.leftOut, caller) }),
     problem: side.problem && textShown(side.problem, cause, caller),
     ...('breaker' in side &&
       side.breaker && { breaker: textShown(side.breaker, { kind: 'deletions' }, caller) }),
