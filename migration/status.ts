@@ -23,6 +23,10 @@ export interface StatusBody {
   readonly settings?: SettingsStatus | null;
   /** The copier's node name. */
   readonly runner: string | null;
+  /** For how long this gateway has known no copier. */
+  readonly withoutRunnerMs?: number | undefined;
+  /** `migration.limits.lag`. */
+  readonly lagMsMax?: number;
   readonly rehearsal?: {
     readonly atMs: number;
     readonly ok: boolean;
@@ -183,7 +187,13 @@ export interface PartsStatus {
     readonly address: string;
   };
   /** `reads`: all requests of the migration itself to Consul. */
-  readonly tail: { readonly reads?: ReadRate };
+  readonly tail: {
+    readonly reads?: ReadRate;
+    /** The reason. */
+    readonly paused?: string | undefined;
+    readonly otherCluster?: { readonly found: string } | undefined;
+    readonly problem?: string | undefined;
+  };
   readonly sessions: {
     readonly mode: string;
     /** The number of twins, whose sessions still need Consul. */
@@ -198,6 +208,7 @@ export interface PartsStatus {
     readonly source?: {
       readonly takesTurns?: boolean;
       readonly address?: string | undefined;
+      readonly trouble?: string | null | undefined;
     } | null;
   };
   readonly founding: { readonly seenId: string | null; readonly problem: string | null };

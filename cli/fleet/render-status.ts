@@ -4,6 +4,7 @@ import { ago, columns, count, roundTrip } from '../../compat/text/table.ts';
 import { groupWarnings, renderGroups, standbyNote } from './render-groups.ts';
 import { causeText, ownerName } from './zone.ts';
 import { cutSections, missedText } from '../../compat/incident/clients/cut-text.ts';
+import { textsOf, type MigrationProblem } from '../../migration/status-troubles.ts';
 import { copiesTable } from './render-copies.ts';
 import {
   policyWarnings,
@@ -20,11 +21,10 @@ const rowsMax = 20;
 export function renderStatus(
   status: StatusView,
   nowMs: number,
-  /** What of a migration needs a person. */
-  migrationTroubles: readonly string[] = [],
+  ofMigration: readonly MigrationProblem[] = [],
 ): { readonly text: string; readonly attention: boolean } {
   const { Groups: groups = [] } = status;
-  const problems = [...statusProblems(status, nowMs), ...migrationTroubles];
+  const problems = [...statusProblems(status, nowMs), ...textsOf(ofMigration, true)];
   const notes = [
     ...standbyNote(status.Zones, status.Members),
     ...groups.flatMap(groupWarnings),
@@ -34,6 +34,7 @@ export function renderStatus(
       (name) => `${name} runs a release before 0.5, so its zones have no quotas and no disk reserve`,
     ),
     ...regionalNote(status),
+    ...textsOf(ofMigration, false),
   ];
   const parts = [
     gateway(status, problems.length > 0),

@@ -7,7 +7,11 @@ import { boolFlag, textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { CommandFailure, exitCodeOf } from '../../compat/client/failure.ts';
 import { Api } from '../../compat/client/api.ts';
-import { migrationTroubles, unreadMigration } from '../../migration/status-troubles.ts';
+import {
+  migrationProblems,
+  unreadMigration,
+  type MigrationProblem,
+} from '../../migration/status-troubles.ts';
 import { ofOwnRegion, type StatusView } from '../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from './render-status.ts';
 import type { StatusBody } from '../../migration/status.ts';
@@ -54,7 +58,7 @@ const attentionExitCode = 3;
 async function once(flags: StatusFlags): Promise<number> {
   let attention = false;
   const code = await withGateway(flags, 'Error reading the status', async (api) => {
-    if (flags.json === true) return api.ownText('/v1/grapevine/status?cuts');
+    if (flags.json === true) return readJson(api);
     const shown = await read(api, flags.ownRegion);
     ({ attention } = shown);
     return shown.text;
@@ -62,15 +66,28 @@ async function once(flags: StatusFlags): Promise<number> {
   return code === 0 && attention ? attentionExitCode : code;
 }
 
+async function problemsOf(api: Api, { Zones }: StatusView): Promise<readonly MigrationProblem[]> {
+  // A gateway that migrates nothing need not load what does.
+  if (!Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back')) return [];
+  return api
+    .own<StatusBody>('GET', '/v1/grapevine/migration/status')
+    .then(migrationProblems, (error: Error) => unreadMigration(error.message));
+}
+
+async function readJson(api: Api): Promise<string> {
+  const value = await api.own<StatusView>('GET', '/v1/grapevine/status?cuts');
+  const problems = (await problemsOf(api, value)).map(({ kind, needsAttention, text, rule }) => ({
+    Kind: kind,
+    NeedsAttention: needsAttention,
+    Text: text,
+    Rule: rule && { Kind: rule.kind, Prefix: rule.prefix },
+  }));
+  return JSON.stringify({ ...value, MigrationProblems: problems }, null, 4);
+}
+
 async function read(api: Api, ownRegion = false): Promise<ReturnType<typeof renderStatus>> {
   const value = await api.own<StatusView>('GET', '/v1/grapevine/status?cuts');
-  // A gateway that migrates nothing need not load what does.
-  const migrates = value.Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back');
-  const troubles = migrates
-    ? await api
-        .own<StatusBody>('GET', '/v1/grapevine/migration/status')
-        .then(migrationTroubles, (error: Error) => unreadMigration(error.message))
-    : [];
+  const troubles = await problemsOf(api, value);
   const shown = renderStatus(value, Date.now(), troubles);
   return ownRegion
     ? { ...shown, attention: renderStatus(ofOwnRegion(value), Date.now(), troubles).attention }

@@ -23,6 +23,9 @@ export function openFleetStatus(
 ): () => Promise<StatusBody> {
   const { gateway, phases, copier } = context;
 
+  let copierChangedMs = gateway.clock.monoMs();
+  copier.onChange(() => (copierChangedMs = gateway.clock.monoMs()));
+
   const own = (): GatewayStatus => ({
     node: gateway.nodeName,
     runner: copier.nodeName ?? null,
@@ -63,6 +66,8 @@ export function openFleetStatus(
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
       openGateways: context.openGateways.names(),
       runner: copier.nodeName ?? null,
+      withoutRunnerMs: copier.nodeName === undefined ? gateway.clock.monoMs() - copierChangedMs : undefined,
+      lagMsMax: context.settings.lagMsMax,
       rules: phases.rules.map((rule) => ({
         ...rule,
         kind: rule.of,

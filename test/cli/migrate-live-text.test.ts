@@ -1,9 +1,12 @@
 import { expect, test } from '@jest/globals';
 import { renderStep } from '../../cli/migrate/live-text.ts';
 import { renderWhy, type Why } from '../../cli/fleet/why.ts';
+import { callerWith } from '../../compat/acl/access-control.ts';
+import { allowsAll } from '../../compat/acl/authorizer.ts';
+import { shownTo } from '../../migration/acl/shown-to.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
-import { migrationTroubles } from '../../migration/status-troubles.ts';
+import { migrationProblems, textsOf } from '../../migration/status-troubles.ts';
 
 const report: StepReport = {
   kind: 'kv',
@@ -57,6 +60,44 @@ const statusOf = (more: Partial<RuleStatus>): StatusBody => {
     gateways: [{ name: 'a', alive: true, problem: null, status }],
   };
 };
+
+const migrationTroubles = (status: StatusBody): readonly string[] => textsOf(migrationProblems(status), true);
+
+test('of a pause, a lag and the lack of a copier, only what outlasts a restart needs attention', () => {
+  const serving = (lagMs: number, parts = {}): StatusBody => {
+    const tail = { backfilled: true, items: 1, itemsPerSecond: 0, lagMs, throttledBy: [] };
+    const rule = { kind: 'kv', prefix: '', phase: 'local-reads', step: 5 } as const;
+    const status = { known: true, hasSource: true, rules: [{ ...rule, tail }], parts };
+    return {
+      source: null,
+      runner: 'a',
+      rules: [{ ...rule, sinceMs: 0, reason: '', overridden: [] }],
+      gateways: [{ name: 'a', alive: true, problem: null, status }],
+    };
+  };
+  const kinds = (status: StatusBody): readonly string[] =>
+    migrationProblems(status).map(({ kind, needsAttention }) => `${kind}${needsAttention ? '!' : ''}`);
+  expect(kinds(serving(9000))).toEqual([]);
+  expect(kinds(serving(40_000))).toEqual(['lag!']);
+  expect(kinds({ ...serving(40_000), lagMsMax: 60_000 })).toEqual([]);
+  expect(kinds(serving(40_000, { tail: { paused: 'maintenance' } }))).toEqual(['paused!']);
+  expect(kinds({ ...serving(0), runner: null, withoutRunnerMs: 5000 })).toEqual(['copier-changes']);
+  expect(kinds({ ...serving(0), runner: null, withoutRunnerMs: 40_000 })).toEqual(['no-copier!']);
+  expect(kinds({ ...serving(0), openGateways: ['b'] })).toEqual(['open-gateways']);
+});
+
+test('a key that Consul refuses is named only to a token that may read it', () => {
+  const some = [{ key: 'secret//a', why: 'unnameable' as const }];
+  const body = statusOf({
+    reverse: { pending: 0, lagMs: 0, quarantined: 0, lost: false, leftOut: { count: 1, some } },
+  });
+  const shownWith = (mayRead: boolean): string => {
+    const caller = callerWith({ ...allowsAll, allows: () => mayRead, allowsEvery: () => false }, 'operator');
+    return JSON.stringify(shownTo(caller, 'status', { status: 200, body }));
+  };
+  expect(shownWith(true)).toContain('secret//a');
+  expect(shownWith(false)).not.toContain('secret//a');
+});
 
 test('contested keys, and whatever is not copied whole, need a person', () => {
   const reverse = { pending: 0, lagMs: 0, quarantined: 2, lost: true, problem: null };

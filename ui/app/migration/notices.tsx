@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import { problemKinds } from '../../../migration/status-troubles.ts';
 import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { counted, ruleName } from './format.ts';
@@ -22,7 +23,7 @@ const reportTitles = new Map([
 ]);
 
 export function noticesOf(
-  { rules, gateways, copying, copier, openGateways }: View,
+  { rules, problems }: View,
   checks: ReadonlyMap<string, RuleChecks>,
 ): readonly Notice[] {
   const notices: Notice[] = [];
@@ -33,31 +34,13 @@ export function noticesOf(
     )
       notices.push({ key: `${title} ${text} ${notices.length}`, title, text, ...more });
   };
-  if (openGateways.length > 0) {
-    add(
-      `Open to everybody at ${openGateways.join(', ')}`,
-      'An earlier release checks no permissions, although Consul has ACLs. Reverse replication waits until it is upgraded.',
+  for (const { kind, text, rule } of problems) {
+    const asks = rules.find(
+      (each) => kind === 'deletes' && each.kind === rule?.kind && each.prefix === rule.prefix,
     );
+    add(problemKinds[kind][0], text, asks && { asks });
   }
-  const gone = gateways.filter(({ alive }) => !alive).map(({ name }) => name);
-  if (gone.length > 0)
-    add(`${gone.join(', ')} cannot be reached`, 'No step is made until it is back, or left out.');
-  for (const { name, problem } of gateways.filter(({ alive, answers }) => alive && !answers)) {
-    add(`${name} does not respond`, problem ?? '');
-  }
-  if (copying.otherCluster !== null) {
-    add(
-      'Another cluster responds at the address of Consul',
-      `${copying.otherCluster}. Nothing is replicated until that is settled.`,
-    );
-  }
-  const trouble = copying.problem ?? gateways.find((gateway) => gateway.trouble !== null)?.trouble ?? null;
-  if (trouble !== null) add('Consul', trouble);
-  if (copier === null && rules.length > 0)
-    add('No gateway replicates from Consul', 'No live gateway has migration.source.');
-  if (copying.paused !== null) add('Replication is paused', `“${copying.paused}”`);
   for (const rule of rules) {
-    addOfRule(rule, trouble, add);
     const ofRule = checks.get(`${rule.kind} ${rule.prefix}`);
     const found = ofRule?.ways.flatMap(({ gates }) => gates) ?? [];
     // The gate has more to say, but only some steps have it.
@@ -91,31 +74,6 @@ function addDifferences(
       title,
       `${counted(ofEntries, 'entry', 'entries')} differed in the last full comparison. Verify lists them.`,
     );
-}
-
-function addOfRule(
-  rule: Rule,
-  trouble: string | null,
-  add: (title: string, text: string, more?: Partial<Notice>) => void,
-): void {
-  const { tail, reverse } = rule;
-  const name = ruleName(rule);
-  if (tail?.breaker) add('Many deletes, held back', tail.breaker, { asks: rule });
-  // A source that does not answer stops copying of every rule, which is said already.
-  if (tail?.problem && trouble === null) add(`Replication of ${name}`, tail.problem);
-  if (reverse?.problem && trouble === null) add(`Reverse replication of ${name}`, reverse.problem);
-  if (reverse?.lost === true) {
-    add(
-      `No rollback for ${name}`,
-      'Too many keys waited for reverse replication; a comparison must catch up first.',
-    );
-  }
-  if ((reverse?.contested ?? 0) > 0) {
-    add(
-      `Changed at Consul after the cutover, below ${name}`,
-      `${counted(reverse?.contested ?? 0, 'key is', 'keys are')} contested, and not replicated to Consul.`,
-    );
-  }
 }
 
 export function NoticeList(props: {

@@ -1,4 +1,5 @@
 import { fields, list, number, text, texts, type Fields, fieldsOf } from './json-fields.ts';
+import { migrationProblems } from '../../../migration/status-troubles.ts';
 import type {
   GatewayAnswer,
   GatewayStatus,
@@ -46,8 +47,7 @@ export function readStatus(body: unknown) {
   const rules = list(said['rules']).map((rule) => readRule(rule, gateways, copier));
   const runs = gateways.find(({ name }) => name === copier);
   return {
-    /** Gateways that answer everybody though the source has ACLs. */
-    openGateways: texts(said['openGateways']),
+    problems: gateways.length === 0 ? [] : migrationProblems(body as StatusBody),
     source:
       text(source['id']) === null ? null : { id: String(source['id']), timeline: number(source['timeline']) },
     copier,

@@ -10,7 +10,7 @@ import { Prose } from '../parts/prose.tsx';
 import { plural, visible, zoneName } from '../parts/text.ts';
 import { useRights } from '../rights.ts';
 import type { StatusBody } from '../../../migration/status.ts';
-import { migrationTroubles, unreadMigration } from '../../../migration/status-troubles.ts';
+import { migrationProblems, textsOf, unreadMigration } from '../../../migration/status-troubles.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { StartPage } from './start.tsx';
 import { FailingServices, useFailingServices } from '../parts/failing-services.tsx';
@@ -28,7 +28,7 @@ export function OverviewPage() {
   const failing = useFailingServices();
   const troubles =
     migration.problem === undefined
-      ? migration.value && migrationTroubles(migration.value)
+      ? migration.value && migrationProblems(migration.value)
       : unreadMigration(migration.problem.text);
   if (isDenied(status.problem)) {
     return (
@@ -44,7 +44,7 @@ export function OverviewPage() {
       <Loaded of={status}>
         {(fleet) => {
           const regions = [...new Set(fleet.Members.map(({ Region }) => Region))].toSorted();
-          const problems = [...fleet.Problems, ...(troubles ?? [])];
+          const problems = [...fleet.Problems, ...textsOf(troubles ?? [], true)];
           if (failing.problem !== undefined)
             problems.push(`The health of services cannot be read: ${failing.problem.text}`);
           const services = failing.value ?? [];
