@@ -18,7 +18,14 @@ export function askerOfQuestion(name: string, host: string, domains: readonly st
     const found = whole.endsWith(`.${domain}`) ? serviceName.exec(whole.slice(0, -domain.length)) : null;
     if (found === null) continue;
     const isNarrowed = found[1] === undefined ? found.index > 0 : !whole.includes('._tcp.');
-    return { host, service: found[1] ?? found[2], datacenter: found[3], isNarrowed };
+    const tag = whole.slice(0, found[1] === undefined ? found.index : whole.indexOf('.service.'));
+    return {
+      host,
+      service: found[1] ?? found[2],
+      datacenter: found[3],
+      isNarrowed,
+      ...(isNarrowed && { tag }),
+    };
   }
   return { host };
 }

@@ -5,7 +5,7 @@ const behindMs = 10_000;
 
 /** What the headers of a response to a read tell its client. `headers`: names and values in turn. */
 export function readHeadOf(headers: readonly string[]): ReadHead {
-  let [index, isBehind] = ['', false];
+  let [index, isLate, lacksLeader, isStreamed] = ['', false, false, false];
   let isFiltered: boolean | undefined;
   for (let at = 0; at < headers.length; at += 2) {
     const value = headers[at + 1] ?? '';
@@ -17,16 +17,17 @@ export function readHeadOf(headers: readonly string[]): ReadHead {
         break;
       case 'X-Consul-Knownleader':
       case 'x-consul-knownleader':
-        isBehind ||= value === 'false';
+        lacksLeader = value === 'false';
         break;
       case 'X-Consul-Lastcontact':
       case 'x-consul-lastcontact':
-        isBehind ||= Number(value) >= behindMs;
+        isLate = Number(value) >= behindMs;
         break;
       // Versions of Consul that name their backend also say when they filter.
       case 'X-Consul-Query-Backend':
       case 'x-consul-query-backend':
         isFiltered ??= false;
+        isStreamed = value === 'streaming';
         break;
       case 'X-Consul-Results-Filtered-By-ACLs':
       case 'X-Consul-Results-Filtered-By-Acls':
@@ -36,5 +37,6 @@ export function readHeadOf(headers: readonly string[]): ReadHead {
       default:
     }
   }
-  return { index, isBehind, isFiltered };
+  // Consul names no leader with any streamed result, however healthy it is.
+  return { index, isBehind: isLate || (lacksLeader && !isStreamed), isFiltered };
 }

@@ -95,6 +95,8 @@ export interface Asker {
   readonly service?: string | undefined;
   /** The request asks only for some instances of the service, as by a tag. */
   readonly isNarrowed?: boolean | undefined;
+  /** Of a DNS query for a service: the labels that may name a tag. */
+  readonly tag?: string | undefined;
   /** Of the key or service, if the request names one. */
   readonly datacenter?: string | undefined;
   /** The response is a list without entries. */

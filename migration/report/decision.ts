@@ -1,7 +1,7 @@
 import type { RuleRef } from './evidence/window.ts';
 import { comparedRules, gateLine, responsesGate, ruleName, thinEvidenceText } from './gates.ts';
 import { reportMinor, type Gate, type Report } from './model.ts';
-import { msText } from './number-text.ts';
+import { clockText, msText } from './number-text.ts';
 import { failingKinds } from './responses.ts';
 import { reportRowOf } from './gate-table.ts';
 
@@ -13,8 +13,10 @@ export function decisionOf(report: Report): Decision | undefined {
   if (first === undefined || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
   const gates = [...stopping, ...(report.redStepGates ?? [])].map(({ name }) => name);
-  // A red gate about the evidence, such as its age, says nothing against the gateways.
-  const isRefused = stopping.some(({ name, state }) => state === 'red' && !isOfEvidence(name));
+  // A red gate about the evidence, such as its age, says nothing against the gateways. Nor does one that turns green with time.
+  const isRefused = stopping.some(
+    ({ name, state, waitMs }) => state === 'red' && waitMs === undefined && !isOfEvidence(name),
+  );
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
   return {
     answer: isRefused ? 'no' : gates.length > 0 ? 'not-yet' : 'yes',
@@ -82,7 +84,8 @@ export function decisionText(report: Report): string {
   if (answer === 'yes') return `Yes, ${names} may go to ${phase}.`;
   if (answer === 'no') return `No, ${names} may not go to ${phase}.`;
   if (waitMs === null) return `Not yet: ${names} may go to ${phase} once the open gates are green.`;
-  return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, if nothing differs until then.`;
+  const at = clockText(new Date(Date.parse(report.run.finishedAt) + waitMs).toISOString());
+  return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, at ${at}, if nothing differs until then.`;
 }
 
 function namesOf(rules: readonly RuleRef[]): string {

@@ -6,6 +6,7 @@ import type { Metric, MetricVerdict } from './judge-metric.ts';
 import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
+import { healthChangesOf } from './subjects/health-changes.ts';
 import { type SubjectChanges, subjectChangesOf } from './subjects/subject-metrics.ts';
 import { hiddenNamesTexts, losingHosts, subjectGaps } from './subjects/subject-text.ts';
 import type { DiffLimits, Thresholds } from './thresholds.ts';
@@ -15,6 +16,9 @@ import { responseMetricsOf } from './response-metrics.ts';
 import { total, type Traffic, trafficOf, unseenTexts } from './responses.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
+
+/** For so long after a light agent has attached, the Consul agent that it replaces may still write. */
+const swapMsMax = 5000;
 
 /** 0 no regression, 1 regression, 3 not comparable, 4 too little data. The command uses 2 for I/O errors. */
 export type DiffExitCode = 0 | 1 | 3 | 4;
@@ -118,15 +122,32 @@ export function compareReports(
     };
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
-  const { metrics: ofSubjects, harmed, listed } = subjectChangesOf(a, b);
-  // Only the subjects know why a name was not found.
-  const isExplained = ({ name }: Metric): boolean =>
-    name.endsWith(':unknown-names') &&
-    a.subjects !== undefined &&
-    b.subjects?.isDetailed === true &&
-    !harmed.some(({ kind }) => kind === 'dns');
-  const responses = [...responseMetricsOf(a, b, limits).filter((each) => !isExplained(each)), ...ofSubjects];
-  const named = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
+  const [subjects, health] = [subjectChangesOf(a, b), healthChangesOf(a, b)];
+  const harmed = [...health.harmed, ...subjects.harmed];
+  // Only the subjects know why a name was not found, or a request was refused.
+  const isExplained = ({ name }: Metric): boolean => {
+    const [, kind = '', harm] = name.split(':');
+    if (a.subjects === undefined || b.subjects?.isDetailed !== true) return false;
+    if (harmed.some((each) => each.kind === kind)) return false;
+    return (
+      harm === 'unknown-names' || (harm === 'refused' && subjects.kindsAsAtConsul?.includes(kind) === true)
+    );
+  };
+  // The first of these that is worse makes the headline, so those that name a client come first.
+  const responses = [
+    ...health.metrics,
+    ...subjects.metrics,
+    ...responseMetricsOf(a, b, limits).filter((each) => !isExplained(each)),
+  ];
+  const figures = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
+  const isOfSwaps = ({ name, verdict }: Metric): boolean =>
+    name.endsWith('bypass-writes') && (verdict === 'worse' || verdict === 'unknown') && haveEndedWithSwaps(b);
+  const named = figures.filter((each) => !isOfSwaps(each));
+  const listed = [
+    ...health.listed,
+    ...subjects.listed,
+    ...(figures.some(isOfSwaps) ? ['Writes that bypassed the gateways ended with the last swap.'] : []),
+  ];
   // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
   const hasCause = isNew || [...responses, ...named].some(({ cause }) => cause !== undefined);
   const symptoms = metricsOf(a, b, limits).map((metric) =>
@@ -136,6 +157,7 @@ export function compareReports(
     .filter((metric) => !isByResponses || responses.includes(metric) || saysSomething(metric))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
+    .map((metric) => (lacksOnlyBaseline(metric, a, b, limits) ? { ...metric, isMinor: true } : metric))
     .filter(({ name }) => !isRefused || name === 'persistent')
     .map((metric) =>
       isNew && metric.name === 'persistent' ? asWorse(metric, a, b, newDifferences.length) : metric,
@@ -154,6 +176,24 @@ export function compareReports(
     newDifferences,
     reasons,
   };
+}
+
+/** Consul's agent passes its clients' writes to Consul until it is swapped. Replication brings the last of them a little later. */
+function haveEndedWithSwaps({ operations, run }: Report): boolean {
+  const { lastBypassAt = '', lastSwapAt = '', tailLagP99Ms } = operations ?? {};
+  const lastMs = Date.parse(lastBypassAt);
+  const isQuiet = Date.parse(run.finishedAt) - lastMs > swapMsMax;
+  return isQuiet && lastMs <= Date.parse(lastSwapAt) + swapMsMax + (tailLagP99Ms ?? 0);
+}
+
+/**
+ * Where clients use the agent of their host, the report from before the swaps has seen few reads, and it cannot be made again. The
+ * second report then has to show by itself that nothing differs.
+ */
+function lacksOnlyBaseline({ name, verdict }: Metric, a: Report, b: Report, limits: DiffLimits): boolean {
+  const isThin = a.run.mode === 'shadow' && a.totals.compared < limits.comparisonsMin;
+  const isOfReads = /^(persistent|uncompared|source-latency)/.test(name);
+  return verdict === 'unknown' && isThin && isOfReads && lastingCount(b) === 0;
 }
 
 /** Whether both reports count responses, and one of them compares no reads, as after the cutover. */
@@ -220,12 +260,14 @@ function overall(
   if (a.run.id === b.run.id && metrics.every((each) => each.verdict === 'same' || each.isAbsent))
     return { result: 'same', reasons: [] };
   const isByResponses = isJudgedByResponses(a, b);
-  const few = Math.min(
-    ...[a, b].map(({ responses = [], totals }) => (isByResponses ? total(responses) : totals.compared)),
-  );
   const isCensus = a.run.mode === 'sweep' && b.run.mode === 'sweep';
+  const few = Math.min(
+    ...(isCensus ? [a, b] : [b]).map(({ responses = [], totals }) =>
+      isByResponses ? total(responses) : totals.compared,
+    ),
+  );
   if (few < (isCensus ? 1 : limits.comparisonsMin)) {
-    const reason = `One side has ${plural(few, isByResponses ? 'response' : 'comparison')}, and each needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
+    const reason = `${isCensus ? 'One' : 'The second'} report has ${plural(few, isByResponses ? 'response' : 'comparison')}, and needs ${count(isCensus ? 1 : limits.comparisonsMin)}.`;
     return { result: 'unknown', reasons: [reason] };
   }
   const unknown = unjudgedOf({ metrics }).filter((each) => !each.isMinor);

@@ -1,7 +1,7 @@
 import { count, plural } from '../../compat/text/format.ts';
 import { clientText } from './client-text.ts';
 import { differencesOf } from './differences.ts';
-import { acrossText, upperOf } from './gates.ts';
+import { acrossText, oneReadIn } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText } from './number-text.ts';
 import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
@@ -36,10 +36,7 @@ export function findingsOf(report: Report): readonly string[] {
 
 /** `1 read in 1,800`: the highest share of differing reads that is plausible. Undefined: too few reads bound it. */
 export function boundText({ totals }: Report): string | undefined {
-  const every = Math.floor(1 / upperOf(totals.rate));
-  if (totals.compared < samplesMin || every < 2) return undefined;
-  const unit = 10 ** Math.max(0, String(every).length - 2);
-  return `1 read in ${count(every - (every % unit))}`;
+  return totals.compared < samplesMin ? undefined : oneReadIn(totals.rate);
 }
 
 /** Within how long 99 % of the measured changes were visible. `withinMs` Infinity: never. Undefined: too few were measured. */

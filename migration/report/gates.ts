@@ -23,17 +23,25 @@ export function gatesState(gates: readonly Gate[]): 'green' | 'red' | 'unknown' 
 /** Fewer compared reads, or a shorter time, say little about what clients will get. */
 const [thinReadsMax, thinMsMax] = [1000, 600_000];
 
-/** How little a short shadow proves. Undefined: it was not short. By the rule of three, n equal reads bound the rate at 3 in n. */
-export function thinEvidenceText({ totals: { compared }, coverage }: Report): string | undefined {
+/** `1 read in 1,800`: the upper bound of a rate, rounded to two digits. Undefined: it bounds nothing. */
+export function oneReadIn(rate: Bounds): string | undefined {
+  const every = Math.floor(1 / upperOf(rate));
+  const unit = 10 ** Math.max(0, String(every).length - 2);
+  return every < 2 ? undefined : `1 read in ${count(every - (every % unit))}`;
+}
+
+/** How little a short shadow proves. Undefined: it was not short. */
+export function thinEvidenceText({ totals: { compared, rate }, coverage }: Report): string | undefined {
   const spanMs = coverage.continuousMs ?? Infinity;
   if (compared >= thinReadsMax && spanMs >= thinMsMax) return undefined;
   const span = spanMs === Infinity ? '' : ` in ${msText(spanMs)}`;
   if (compared === 0) return `no read of a client was compared${span}, so nothing is proved`;
+  const bound = oneReadIn(rate);
   const proves =
-    compared < 6
+    compared < 6 || bound === undefined
       ? 'which proves nothing'
       : compared < thinReadsMax
-        ? `so as many as 1 read in ${Math.floor(compared / 3)} could still differ`
+        ? `so as many as ${bound} could still differ`
         : 'which says nothing about clients that read less often';
   return `only ${plural(compared, 'read of a client was', 'reads of clients were')} compared${span}, ${proves}`;
 }
@@ -327,11 +335,13 @@ interface Ceiling {
   readonly remedy: string;
   /** When the figure last rose, if it counts only what is recent. */
   readonly lastAt?: string | undefined;
+  /** For how long it counts. Left out: ten minutes. */
+  readonly countsMs?: number | undefined;
 }
 
 function ceilingGate(
   report: Report,
-  { title, value, max, isTime, lastAt, ...texts }: Ceiling,
+  { title, value, max, isTime, lastAt, countsMs = recentMs, ...texts }: Ceiling,
 ): ReportFinding {
   const limit = max === null ? null : `at most ${(isTime ? msText : count)(max)}`;
   return gate(title, limit, () => {
@@ -339,7 +349,7 @@ function ceilingGate(
     const observed = texts.observed(value);
     if (value <= (max ?? 0)) return { state: 'green', observed };
     if (lastAt === undefined) return { state: 'red', observed, why: texts.remedy };
-    const waitMs = Math.max(0, Date.parse(lastAt) + recentMs - Date.parse(report.run.finishedAt));
+    const waitMs = Math.max(0, Date.parse(lastAt) + countsMs - Date.parse(report.run.finishedAt));
     const why = `${texts.remedy}, then wait ${msText(waitMs)} or begin a new window with \`grapevine migrate report -restart -reason TEXT\``;
     return { state: 'red', observed: `${observed}, last at ${clockText(lastAt)}`, why, waitMs };
   });
@@ -390,6 +400,7 @@ export const bypassWritesGate: ReportJudge = (report, limits) =>
         : `writes bypassed the gateways (${seenWritesText(writes)})`,
     remedy: 'point the writers of the keys in `grapevine migrate status` at a gateway',
     lastAt: report.operations?.lastBypassAt,
+    countsMs: report.operations?.bypassWindowMs,
   });
 
 export const heldLocksGate: ReportJudge = (report, limits) =>

@@ -170,6 +170,8 @@ export const operations = z
       .describe('What is wrong with replication from Consul, rule by rule.'),
     bypassWrites: count.nullable(),
     lastBypassAt: time.optional().describe('When the last of them was seen.'),
+    bypassWindowMs: ms.optional().describe('For how long each of them counts. Left out: ten minutes.'),
+    lastSwapAt: time.optional().describe('When the newest light agent first attached.'),
     bypassed: z
       .array(z.object({ key: z.string(), at: time, deleted: z.boolean() }))
       .optional()

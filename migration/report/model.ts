@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { healthModel } from './subjects/health-model.ts';
 import { subjectsModel } from './subjects/subject-model.ts';
 import { usageModel } from './usage/usage-model.ts';
 import { coverage, operations, run } from './model-run.ts';
@@ -24,7 +25,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 7;
+export const reportMinor = 8;
 
 const countedShape = {
   compared: count,
@@ -316,6 +317,7 @@ export const reportModel = z.object({
     .optional()
     .describe('All responses to clients, of all rules and phases. Not sampled.'),
   subjects: subjectsModel.optional(),
+  health: healthModel.optional(),
   redStepGates: z
     .array(z.object({ name: z.string(), detail: z.string() }))
     .optional()

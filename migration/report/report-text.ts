@@ -29,8 +29,7 @@ const unjudgedShown = 8;
 export function reportText(report: Report): string {
   const { run, notes } = report;
   const differences = differenceLines(differencesOf(report));
-  // "Not yet" already says that the verdict is unknown.
-  const isWaiting = report.verdict.result === 'unknown' && decisionOf(report)?.answer === 'not-yet';
+  const isWaiting = report.verdict.result !== 'different' && decisionOf(report)?.answer === 'not-yet';
   return [
     ...block(
       isWaiting ? decisionText(report) : `${verdictWord(report)}: ${decisionText(report)}`,
@@ -108,7 +107,6 @@ export function comparisonText(comparison: Comparison): string {
   const changed = (['worse', 'better'] as const).flatMap((verdict) =>
     metrics
       .filter((each) => each.verdict === verdict)
-      .toSorted((x, y) => Number(namesWho(y)) - Number(namesWho(x)))
       .map((each) => `${verdict.toUpperCase().padEnd(7)} ${each.title}: ${sidesText(each)}`),
   );
   const side = (name: string, run: RunRef): string =>
@@ -151,7 +149,7 @@ function sidesText(metric: Metric): string {
 
 /** Whether a metric names tokens, hosts or services. */
 export function namesWho({ name }: Metric): boolean {
-  return name.startsWith('subjects:') || name === 'lost-sessions';
+  return name.startsWith('subjects:') || name.startsWith('health:') || name === 'lost-sessions';
 }
 
 /** Requests, errors and latency, below a row of headings. Empty: a report counts no responses. */

@@ -89,7 +89,6 @@ export class SourcePass {
     const { proxy, gateway } = this.#context;
     const { request, route } = asked;
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
-    this.unsupported.note(request, route);
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
     const upstream = upstreamRequest(request, proxy.highWater);
@@ -99,6 +98,7 @@ export class SourcePass {
       near === undefined
         ? proxy.pass(upstream, gone.signal)
         : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
+    this.unsupported.note(request, route, passed);
     if (isObserved && request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }
@@ -185,8 +185,15 @@ class UnsupportedEndpoints {
   readonly #counts = new Map<string, number>();
   #unknown = 0;
 
-  note(request: ApiRequest, route: Route): void {
+  note(request: ApiRequest, route: Route, passed: Promise<ProxiedReply>): void {
     if (route.state !== 'refused' && route.state !== 'later') return;
+    const count = (): void => this.#count(request, route);
+    if (route.path !== '') return count();
+    // The gateways respond to an unknown path with 404. If Consul does too, nothing changes for that client.
+    return void passed.then(({ status }) => status === 404 || count(), count);
+  }
+
+  #count(request: ApiRequest, route: Route): void {
     const name = `${request.method} ${route.path === '' ? shortened(request.path) : route.path}`;
     const stored = this.#counts.get(name);
     if (stored === undefined && route.path === '') {

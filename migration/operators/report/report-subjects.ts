@@ -9,29 +9,40 @@ import type { Report } from '../../report/model.ts';
 import type { Subject } from '../../report/subjects/subject-model.ts';
 import { failingOf } from '../../report/subjects/subject-text.ts';
 import { isMissedService, sumSubjects, type SubjectFacts } from '../../report/subjects/sum-subjects.ts';
+import { healthOf, type Naming } from './report-health.ts';
 import { tokenDescriptions } from './report-clients.ts';
 
 const waitMs = 3000;
 const servicesSchema = z.record(z.string(), z.unknown());
 
-/** Adds the subjects to a report, with the names that its reader may see. */
+interface Reader {
+  readonly caller: Caller;
+  readonly reveals: boolean;
+  /** Left out: the window is in the past, about which the catalog's health says nothing. */
+  readonly idOf?: Naming['idOf'] | undefined;
+}
+
+/** Adds the subjects and their health to a report, with the names that its reader may see. */
 export async function withSubjectsOf(
   context: PartContext,
-  { caller, reveals }: { readonly caller: Caller; readonly reveals: boolean },
+  { caller, reveals, idOf }: Reader,
   { parts }: EvidenceSnapshot,
   report: Report,
 ): Promise<Report> {
   const isAnyMissed = parts.some((part) => part.subjects?.rows.some(isMissedService));
   let isRevealed = false;
+  const mayRead: Naming['mayRead'] = (resource, name) => {
+    const isNamed = reveals && caller.rights.allows(resource, name, 'read');
+    isRevealed ||= isNamed;
+    return isNamed;
+  };
+  const mayName: SubjectFacts['mayName'] = (type, name) => {
+    if (type !== 'key' && !isOfCatalog({ type, name })) return true;
+    return mayRead(type === 'key' ? type : type === 'host' ? 'node' : 'service', name);
+  };
   const subjects = sumSubjects(parts, {
     isUnregistered: (isAnyMissed ? await unregistered(context) : undefined) ?? (() => false),
-    mayName: (type, name) => {
-      if (type !== 'key' && !isOfCatalog({ type, name })) return true;
-      const resource = type === 'key' ? type : type === 'host' ? 'node' : 'service';
-      const isNamed = reveals && caller.rights.allows(resource, name, 'read');
-      isRevealed ||= isNamed;
-      return isNamed;
-    },
+    mayName,
   });
   if (subjects === undefined) return report;
   // Only some descriptions are fetched: first those of the tokens that a text may name.
@@ -52,11 +63,14 @@ export async function withSubjectsOf(
     const description = row.type === 'token' ? descriptions.get(row.name ?? '') : undefined;
     return description ? { ...row, description } : row;
   });
+  const isCopied = !['passthrough', 'mirror'].includes(context.phases.catalog?.phase ?? 'passthrough');
+  const health = isCopied && idOf ? healthOf(context.gateway.view, { idOf, mayRead }) : undefined;
   const { run } = report;
   return {
     ...report,
     run: isRevealed ? { ...run, redaction: { ...run.redaction, mode: 'revealed' } } : run,
     subjects: { ...subjects, rows },
+    ...(health && { health }),
   };
 }
 

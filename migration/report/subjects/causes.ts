@@ -3,6 +3,7 @@ import type { Authorizer } from '../../../compat/acl/authorizer.ts';
 import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
 import { RecentValues } from '../../../src/kernel/recent-values.ts';
 import type { CopyFacts, Found } from './copy-facts.ts';
+import { FoundNames } from './found-names.ts';
 import { isMiss, slowMs, type Detail } from './outcomes.ts';
 import { isUnrestricted } from '../../../compat/acl/access-control.ts';
 
@@ -26,6 +27,7 @@ export class Causes {
   readonly #fleetMs: () => number;
   /** Names that existed once. Tombstones are removed after a while, and before the initial copy there are none. */
   readonly #existed = new RecentValues<true>(memoryBytesMax);
+  readonly #foundNames = new FoundNames();
   /** By a client's attempt: how often it has ended in the same way, and since when. */
   readonly #attempts = new RecentValues<{ times: number; readonly sinceMs: number }>(memoryBytesMax);
 
@@ -41,6 +43,7 @@ export class Causes {
     if (isMiss(outcome)) return this.#ofMiss(response, asker);
     if (outcome !== 'ok') return undefined;
     if (!this.#copy.has(asker.key)) this.#remember(asker);
+    this.#foundNames.add(response.kind, asker);
     if ((response.fromMs ?? 0) >= slowMs) return 'slow';
     const { head } = asker;
     if (head === undefined && response.kind !== 'dns') return undefined;
@@ -55,14 +58,17 @@ export class Causes {
     // The DNS handler counts a name that ACLs hide as `hidden`.
     if (response.kind !== 'dns' && this.#isFiltered(response, asker) !== false) return undefined;
     const state = this.#found(asker)?.state;
-    // Consul's response may be newer than the copy.
-    if (state === 'live') return asker.key === undefined ? 'absent' : 'deleted';
+    const missed = this.#foundNames.missed(response.kind, asker);
+    // Consul's response may be newer than the copy, and a key that Consul no longer has was deleted there.
+    if (asker.key !== undefined && (state === 'live' || (missed === 'vanished' && response.by === 'consul')))
+      return 'deleted';
+    if (state === 'live') return missed;
     if (state === 'deleted') this.#remember(asker);
     // Without a copy, a service that is gone looks like one without a healthy instance.
     const seesAllInstances =
       response.kind === 'catalog-read' && asker.isNarrowed !== true && !/[?&]passing/.test(asker.url ?? '');
-    if (state === undefined && asker.key === undefined && !seesAllInstances) return 'absent';
-    return this.#existed.get(nameOf(asker) ?? '') === true ? 'deleted' : 'absent';
+    if (state === undefined && asker.key === undefined && !seesAllInstances) return missed;
+    return this.#existed.get(nameOf(asker) ?? '') === true ? 'deleted' : missed;
   }
 
   /** Undefined: not known. Consul tells no anonymous client, and its older versions tell nobody. */

@@ -27,8 +27,9 @@ export class DnsCauses {
   }
 
   note({ host, service = '' }: Asker, outcome: string, detail: Detail): void {
-    // A deleted service must not explain what ACLs hide.
-    if (detail === 'deleted' && this.of(host, outcome)?.detail === 'hidden') return;
+    // A deleted service or a typing error must not explain the loss of another name.
+    const held = this.of(host, outcome)?.detail;
+    if ((detail === 'deleted' || detail === 'never') && (held === 'hidden' || held === 'vanished')) return;
     const name = copyOf(service.slice(0, nameLengthMax));
     const cause = {
       detail,

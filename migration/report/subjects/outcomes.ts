@@ -11,7 +11,7 @@ export type Counts = Record<string, number>;
 export type OutcomeClass = 'served' | 'absent' | 'empty' | 'refused' | 'failed' | 'degraded' | 'explained';
 
 /** Why nothing was found. */
-const causes = ['hidden', 'deleted', 'absent'] as const;
+const causes = ['hidden', 'deleted', 'vanished', 'never', 'absent'] as const;
 
 /**
  * What a response was beyond its outcome; see `details` in subject-model.ts. Release 0.6 takes every outcome that it does not know
@@ -42,8 +42,8 @@ const classes = new Map<string, OutcomeClass>(
     [
       // 401 only says that ACLs are off, and 409 that a transaction lost.
       ['served', ['ok', '401', '409', 'unchecked']],
-      ['absent', ['absent']],
-      ['empty', ['empty', '404', 'NXDOMAIN', 'lost']],
+      ['absent', ['absent', 'never']],
+      ['empty', ['empty', '404', 'NXDOMAIN', 'lost', 'vanished']],
       ['refused', ['400', '403', '405', '4xx', 'REFUSED', 'hidden', 'denied']],
       ['degraded', ['false', 'filtered', 'at-once', 'behind', 'slow']],
       ['explained', ['logged-out', 'unregistered', 'deleted', 'contended']],
@@ -61,7 +61,12 @@ export function isMiss(outcome: string): boolean {
 }
 
 export function isNothingFound(outcome: string): boolean {
-  return isMiss(outcome) || outcome === 'absent' || outcome === 'deleted' || outcome === 'unregistered';
+  return isMiss(outcome) || ['absent', 'never', 'vanished', 'deleted', 'unregistered'].includes(outcome);
+}
+
+/** Whether a token's permissions may be the cause. A miss for another reason has a detail. */
+export function isByAcls(outcome: string): boolean {
+  return outcome === '403' || outcome === 'denied' || outcome === 'filtered' || isMiss(outcome);
 }
 
 export function isTiming(outcome: string): boolean {

@@ -12,7 +12,7 @@ import {
   type Tally,
 } from './outcomes.ts';
 import { rowsOf, type Subject, type Subjects } from './subject-model.ts';
-import type { Finding, Share } from './subject-text.ts';
+import { isAsAtConsul, type Finding, type Share } from './subject-text.ts';
 
 // The diff of subjects has one rule: a subject's share of an outcome has changed by more than chance, allowing for the number of
 // comparisons. This file finds every such change, and then says which of them are harm.
@@ -29,8 +29,8 @@ const hitsMin = 10;
 const runFactorMin = 3;
 const doubtfulMin = 3;
 
-/** `doubtful`: all of very few requests went wrong. */
-export type Verdict = 'worse' | 'better' | 'explained' | 'doubtful';
+/** `doubtful`: all of very few requests went wrong. `as-at-consul`: a new client gets what Consul gives it. */
+export type Verdict = 'worse' | 'better' | 'explained' | 'as-at-consul' | 'doubtful';
 export type Change = Finding & { readonly verdict: Verdict };
 
 /** A subject of the second report, with its outcomes by kind of request in both windows. */
@@ -89,7 +89,9 @@ export function changesOf(
   return pairs
     .flatMap((pair) => casesOf(pair, windows))
     .flatMap((each) => {
-      const verdict = verdictOf(each);
+      const found = verdictOf(each);
+      const verdict =
+        (found === 'worse' || found === 'doubtful') && isConsulsAnswer(each) ? 'as-at-consul' : found;
       const { pair: _, windows: __, ...finding } = each;
       return verdict === undefined ? [] : { ...finding, verdict };
     });
@@ -111,7 +113,8 @@ function casesOf(pair: Pair, windows: Windows): readonly Case[] {
       kind,
       outcome,
       now: shareOf(now, outcome),
-      before: before && shareOf(before, outcome),
+      // Release 0.7 counted a name that had vanished as absent.
+      before: before && shareOf(before, outcome, outcome === 'vanished' ? 'absent' : ''),
       seen: subject.seen?.[`${kind}:${outcome}`],
       pair,
       windows,
@@ -184,15 +187,36 @@ function arrivesWith(each: Case): boolean {
   );
 }
 
-/** Clients ask for names that do not exist, and list what they may see only in part. That is harm only if it is new for them. */
+/**
+ * A token that is new to these requests, and that Consul treats alike, has lost nothing. But it may have replaced a token that was
+ * served: its host, service or prefix is then served much less than before.
+ */
+function isConsulsAnswer(each: Case): boolean {
+  const { seen, pair, kind, windows } = each;
+  const token = windows.pairs.get(seen?.by[0] ?? '');
+  if (!isAsAtConsul(each, token?.subject) || token?.before.has(kind) === true) return false;
+  const usual = servedOf(pair.before.get(kind)) * Math.min(1, windows.lengthRatio);
+  return isPlace(each) || servedOf(pair.now.get(kind)) >= usual / 2;
+}
+
+function servedOf(tally: Tally | undefined): number {
+  return hitsOf(tally, (each) => classOf(each) === 'served');
+}
+
+/**
+ * Clients ask for names that do not exist, and list what they may see only in part. A name that was never found is no harm. Where
+ * that is not known, a miss is harm only if it is new for its client.
+ */
 function isOrdinary(each: Case): boolean {
   const { subject, kind, outcome, before, seen } = each;
   const isNew = before === undefined || clientsOf(each).some((client) => !client.before.has(kind));
   if (outcome === 'filtered') return isPlace(each) || (isNew && seen?.about !== 'service');
   // A service without a healthy instance. Its clients are judged by themselves.
   if (subject.type === 'service' && classOf(outcome) === 'empty') return before === undefined;
-  if (outcome !== 'absent') return false;
-  const hadSuch = (client: Pair): boolean => hitsOf(client.before.get(kind), isNothingFound) > 0;
+  if (outcome !== 'absent') return outcome === 'never';
+  // A light agent filters by tag itself, so the gateway has no name for that miss. A typing error must not hide it.
+  const isSuch = (miss: string): boolean => isNothingFound(miss) && (kind !== 'dns' || miss !== 'never');
+  const hadSuch = (client: Pair): boolean => hitsOf(client.before.get(kind), isSuch) > 0;
   const hasToken = clientsOf(each).some(
     (client) => client.subject.type === 'token' && client.subject.name !== 'anonymous',
   );
@@ -203,8 +227,7 @@ function isOrdinary(each: Case): boolean {
 
 /** An outcome also falls when another one takes its place. */
 function isServedBetter({ pair, kind }: Case): boolean {
-  const served = (tally: Tally | undefined): number =>
-    hitsOf(tally, (each) => classOf(each) === 'served') / (tally?.of ?? 1);
+  const served = (tally: Tally | undefined): number => servedOf(tally) / (tally?.of ?? 1);
   return served(pair.now.get(kind)) > served(pair.before.get(kind));
 }
 
@@ -221,8 +244,8 @@ function riseMinOf(each: Case): number {
   return isTiming(each.outcome) || isPlace(each) ? wideRiseMin : 0;
 }
 
-function shareOf({ of, outcomes }: Tally, outcome: string): Share {
-  return { hits: outcomes.get(outcome) ?? 0, of };
+function shareOf({ of, outcomes }: Tally, outcome: string, also = ''): Share {
+  return { hits: (outcomes.get(outcome) ?? 0) + (outcomes.get(also) ?? 0), of };
 }
 
 function rateOf({ hits, of }: Share): number {
@@ -245,6 +268,7 @@ function regionsOf({ subjects, gateways = [] }: WithSubjects): readonly Subject[
   return (regions.length < 2 ? [] : regions).map((members) => {
     const name = members[0]?.region ?? '';
     const own = rows.filter((row) => members.some((member) => member.name === row.name));
-    return { type: 'region', id: `region ${name}`, name, ...sumOfRows(own) };
+    const seen = Object.fromEntries(own.flatMap((row) => Object.entries(row.seen ?? {})));
+    return { type: 'region', id: `region ${name}`, name, seen, ...sumOfRows(own) };
   });
 }

@@ -3,11 +3,12 @@ import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.
 import type { EvidenceWindow } from '../evidence/window.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
 import { EndedSessions } from './ended-sessions.ts';
+import { ConsulAnswers, type AskConsul } from './consul-answers.ts';
 import { Causes } from './causes.ts';
 import type { CopyFacts } from './copy-facts.ts';
 import { DnsCauses } from './dns-causes.ts';
 import { copyOf, exampleOf, nameLengthMax } from './examples.ts';
-import { classOf, isMiss, lateMs, type Detail } from './outcomes.ts';
+import { classOf, isByAcls, isMiss, lateMs, type Detail } from './outcomes.ts';
 import {
   type SavedSighting,
   type SavedSubjects,
@@ -41,6 +42,7 @@ export class SubjectCounter {
   readonly #fleetMs: () => number;
   readonly #causes: Causes;
   readonly #dnsCauses: DnsCauses;
+  readonly #consulAnswers: ConsulAnswers;
   readonly #endedSessions = new EndedSessions();
   /** Responses from before `open`. */
   #waiting: (readonly [ResponseCount, Asker])[] | undefined = [];
@@ -50,7 +52,9 @@ export class SubjectCounter {
     redactor: Redactor,
     fleetMs: () => number,
     copy: CopyFacts,
+    askConsul: AskConsul = () => Promise.resolve(undefined),
   ) {
+    this.#consulAnswers = new ConsulAnswers(askConsul, fleetMs);
     this.#causes = new Causes(copy, fleetMs);
     this.#dnsCauses = new DnsCauses(fleetMs);
     this.#gateway = gateway;
@@ -100,6 +104,8 @@ export class SubjectCounter {
       this.table.add(subject, key, count, isServed);
       subject.requests[kind] = (subject.requests[kind] ?? 0) + count;
     }
+    if (token !== undefined && isByAcls(detail ?? outcome))
+      this.#consulAnswers.check(`${token.id} ${kind}:${detail ?? outcome}`, response, asker);
     if (!isServed || detail !== undefined)
       this.#note(
         { token, host, service, prefix, gateway },
@@ -142,7 +148,7 @@ export class SubjectCounter {
       if (subject === undefined) continue;
       // A service that is no longer found is harmed, whatever its clients are used to.
       const isDown = type === 'service' && subject.served > 0 && asker.isNarrowed !== true;
-      const own = isDown && detail === 'absent' ? undefined : detail;
+      const own = isDown && (detail === 'absent' || detail === 'never') ? undefined : detail;
       if (own !== undefined) table.addDetail(subject, keyOf(kind, `${outcome}/${own}`), count);
       if (own === 'unchecked') continue;
       const requests = subject.requests[kind] ?? 0;
@@ -171,7 +177,11 @@ export class SubjectCounter {
 
   within(window: EvidenceWindow): SubjectEvidence {
     const counted = this.table.within(window, this.#fleetMs());
-    return { ...counted, endedSessions: this.#endedSessions.toldWith(counted) };
+    const sightings = counted.sightings?.map((each) => {
+      const isAsAtConsul = this.#consulAnswers.of(`${each.id} ${each.key}`);
+      return isAsAtConsul === undefined ? each : { ...each, isAsAtConsul };
+    });
+    return { ...counted, sightings, endedSessions: this.#endedSessions.toldWith(counted) };
   }
 
   /** Notes the end of a session, and returns the outcome to count. */
@@ -179,8 +189,8 @@ export class SubjectCounter {
     const session = outcome === '404' ? asker.renews : outcome === 'ok' ? asker.destroys : undefined;
     if (session === undefined) return outcome;
     const end = {
-      id: this.#idOf('session', session.toLowerCase()),
-      client: this.#idOf('client', `${asker.host} ${asker.token}`),
+      id: this.idOf('session', session.toLowerCase()),
+      client: this.idOf('client', `${asker.host} ${asker.token}`),
       atMs: this.#fleetMs(),
       spanMs: this.table.spanMs,
     };
@@ -192,9 +202,9 @@ export class SubjectCounter {
     return outcome;
   }
 
-  #idOf(type: string, identity: string): string {
-    return this.#redactor.keyHmac(type, identity).slice(0, 16);
-  }
+  /** The HMAC by which reports with one secret know a subject. */
+  readonly idOf = (type: string, identity: string): string =>
+    this.#redactor.keyHmac(type, identity).slice(0, 16);
 
   /** Notes what a request says of its token, and returns the outcome to count. */
   #followToken(token: KnownSubject, outcome: string, { caller, logsOut }: Asker): string {
@@ -220,7 +230,7 @@ export class SubjectCounter {
     const name = type === 'token' ? (text === '' ? 'anonymous' : '') : nameOf(type, text);
     // Case does not matter to the catalog. It does to permissions, so the name keeps it.
     const identity = type === 'token' ? text : type === 'service' ? name.toLowerCase() : name;
-    const subject = this.table.subject(type, this.#idOf(type, identity), name);
+    const subject = this.table.subject(type, this.idOf(type, identity), name);
     // One subject has many spellings.
     if (seen.size >= 2 * subjectsMax[type]) seen.clear();
     seen.set(text, subject);

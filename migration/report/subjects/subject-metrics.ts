@@ -26,6 +26,8 @@ export interface SubjectChanges {
   })[];
   /** Changes that are no regression. */
   readonly listed: readonly string[];
+  /** The kinds of requests in which a new client gets what Consul gives it. */
+  readonly kindsAsAtConsul?: readonly string[];
 }
 
 export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
@@ -69,7 +71,9 @@ export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
       ...harmsOf(those('better')).map((harm) => metricOf(harm, 'better')),
     ],
     harmed: [...new Map(harmed.map((each) => [`${each.id} ${each.kind}`, each])).values()],
+    kindsAsAtConsul: those('as-at-consul').map(({ kind }) => kind),
     listed: [
+      ...harmsOf(those('as-at-consul')).map((harm) => lineOf('Consul gives this new client the same', harm)),
       ...harmsOf(those('doubtful')).map((harm) => lineOf('Too few requests to judge', harm)),
       ...(silent.length === 0 ? [] : [`Gone silent: ${subjectsText(silent)}.`]),
       ...harmsOf(those('explained')).map((harm) =>
@@ -125,6 +129,10 @@ const causes = new Map([
   ],
   ['false', `${oddIndex}, or a free lock cannot be taken`],
   ['at-once', oddIndex],
+  [
+    'vanished',
+    'a service has lost a tag or its last healthy instance, or a key is missing that nobody has deleted',
+  ],
   ['absent', 'the client asks for other names than before, or a service has no healthy instance'],
 ]);
 

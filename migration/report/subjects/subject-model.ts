@@ -32,6 +32,10 @@ const sighting = z
     longestRun: count.describe('The most hits that any run has had.'),
     example: z.string().optional().describe('One request, with the names that the reader may see.'),
     about: z.string().optional().describe('What the example names: key or service.'),
+    isAsAtConsul: z
+      .boolean()
+      .optional()
+      .describe('Of a valid token: whether Consul refuses or filters the same.'),
     by: z.array(z.string()).describe('The ids of the token and the host of the example.'),
   })
   .meta({ id: 'sighting' });
@@ -51,7 +55,7 @@ const subject = z
     details: counts
       .optional()
       .describe(
-        'Those of `counts` of which more is known, by `kind:outcome/detail`. Why nothing was found: hidden (by ACLs), deleted, absent. A write that was not made: denied, contended (another client won), false. A response with a good status: slow, behind (by its own word), at-once (a blocking query with nothing new), filtered (by ACLs), unchecked (it may be filtered).',
+        'Those of `counts` of which more is known, by `kind:outcome/detail`. Why nothing was found: hidden (by ACLs), deleted, vanished (it was found before), never (it was not), absent (that is not known). A write that was not made: denied, contended (another client won), false. A response with a good status: slow, behind (by its own word), at-once (a blocking query with nothing new), filtered (by ACLs), unchecked (it may be filtered).',
       ),
     seen: z
       .record(z.string(), sighting)
@@ -129,7 +133,7 @@ const savedSighting = z.object({
   example: example.nullable(),
   by: z.array(text).max(2),
 });
-const toldSighting = savedSighting.extend({ isOngoing: z.boolean() });
+const toldSighting = savedSighting.extend({ isOngoing: z.boolean(), isAsAtConsul: z.boolean().optional() });
 
 export type SavedSighting = z.infer<typeof savedSighting>;
 export type ToldSighting = z.infer<typeof toldSighting>;

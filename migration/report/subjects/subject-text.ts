@@ -24,6 +24,8 @@ export interface Finding {
   readonly seen: Sighting | undefined;
 }
 
+export type Named = Pick<Subject, 'type' | 'id' | 'name' | 'description'>;
+
 const namesShown = 3;
 const linesShown = 5;
 /** Fewer may be somebody's typing errors. */
@@ -33,14 +35,14 @@ function pluralOf(type: string): string {
   return type === 'prefix' ? 'prefixes' : `${type}s`;
 }
 
-function nameOf({ type, id, name, description }: Subject): string {
+function nameOf({ type, id, name, description }: Named): string {
   if (name === undefined) return `#${id.slice(0, 8)}`;
   const short = type === 'token' && name !== 'anonymous' ? `${name.slice(0, 8)}…` : name;
   return description ? `${short} (${description})` : short;
 }
 
 /** `token 5f1c07aa… (billing)`, `5 hosts (a, b, c and 2 more)`. */
-export function subjectsText(subjects: readonly Subject[]): string {
+export function subjectsText(subjects: readonly Named[]): string {
   return groupBy(subjects, ({ type }) => type)
     .map((same) => {
       const names = same.slice(0, namesShown).map(nameOf).join(', ');
@@ -59,6 +61,7 @@ const outcomeTexts = new Map([
   ['hidden', 'NXDOMAIN for a name that the DNS token may not read'],
   ['absent', 'no result (ACLs are not the cause)'],
   ['deleted', 'no result'],
+  ['never', 'no result for a name that was never found'],
   ['unregistered', 'no instance'],
   ['logged-out', '403'],
   ['denied', '"Permission denied"'],
@@ -68,6 +71,11 @@ const outcomeTexts = new Map([
   ['at-once', 'nothing new, without blocking'],
   ['behind', 'a response from a server that knew it was behind'],
   ['slow', `their response after ${msText(slowMs)} or more`],
+]);
+
+const misses = new Map([
+  ['dns', 'NXDOMAIN'],
+  ['kv-read', '404'],
 ]);
 
 /** Subjects with one cause. */
@@ -154,8 +162,11 @@ function whatText(rows: readonly Finding[]): string {
     kinds.length > namesShown
       ? `${shares(rows)} requests of ${kinds.length} kinds`
       : kinds.map((same) => `${shares(same)} ${kindName(same[0]?.kind ?? '')}`).join(' and ');
-  const outcomes = rows.map(({ outcome }) => outcome);
-  return `${requests} got ${[...new Set(outcomes.map((each) => outcomeTexts.get(each) ?? each))].join(' or ')}`;
+  const outcomes = rows.map(({ kind, outcome }) =>
+    outcome === 'vanished' ? (misses.get(kind) ?? 'empty') : outcome,
+  );
+  const why = rows.some(({ outcome }) => outcome === 'vanished') ? ' for a name that was found before' : '';
+  return `${requests} got ${[...new Set(outcomes.map((each) => outcomeTexts.get(each) ?? each))].join(' or ')}${why}`;
 }
 
 /** The start of the latest run if that has most of the hits, and else the first time. */
@@ -237,21 +248,29 @@ export function failingOf({
         })),
     ),
   );
+  const byId = new Map(subjects.rows.map((each) => [each.id, each]));
   return findings.flatMap((finding) => {
     const { seen, now, outcome } = finding;
     const run = seen?.isOngoing === true && (seen.run?.hits ?? 0) >= hitsMin ? seen.run : undefined;
     // Many clients ask for names that do not exist, or list what they may see only in part.
     const isOrdinary = outcome === 'absent' || outcome === 'filtered';
     const hasArrived = !isOrdinary && Date.parse(seen?.first ?? '') > Date.parse(subjects.since) + newAfterMs;
-    const isNew = run !== undefined && 4 * run.hits >= run.of && (run.wasServed || hasArrived);
+    const isHarm = outcome !== 'never' && !isAsAtConsul(finding, byId.get(seen?.by[0] ?? ''));
+    const isNew = isHarm && run !== undefined && 4 * run.hits >= run.of && (run.wasServed || hasArrived);
     return isNew || (now.hits > now.of / 2 && outcome !== 'filtered') ? { ...finding, isNew } : [];
   });
+}
+
+/** Whether the token of a finding's example has had its outcome from the start, and gets the same from Consul. */
+export function isAsAtConsul({ kind, outcome }: Finding, token: Subject | undefined): boolean {
+  const seen = token?.seen?.[`${kind}:${outcome}`];
+  return seen?.isAsAtConsul === true && seen.run?.wasServed !== true;
 }
 
 /** A key that does not exist is an ordinary answer. An empty catalog is not. */
 function isFailure(kind: string, outcome: string): boolean {
   if (['served', 'explained'].includes(classOf(outcome)) || outcome === 'lost') return false;
-  return !isNothingFound(outcome) || catalogKinds.has(kind);
+  return !isNothingFound(outcome) || outcome === 'vanished' || catalogKinds.has(kind);
 }
 
 /** Who is not served, for the first screen of one report. New failures come before those that were always there. */

@@ -26,12 +26,14 @@ function sumOfOne(all: readonly ToldSighting[], toMs: number, mayName: MayName):
   const { example, by } = latest;
   // Of a window in the past, the latest run says nothing.
   const isInside = latest.lastMs <= toMs;
+  const answers = all.flatMap(({ isAsAtConsul }) => isAsAtConsul ?? []);
   return {
     first: timeOf(Math.min(...all.map(({ firstMs }) => firstMs))),
     last: timeOf(Math.min(toMs, latest.lastMs)),
     isOngoing: isInside && latest.isOngoing,
     longestRun: all.reduce((total, { longest, hits }) => total + Math.max(longest, hits), 0),
     by,
+    ...(answers.length > 0 && { isAsAtConsul: !answers.includes(false) }),
     ...(example && { example: exampleText(example, mayName) }),
     ...(example?.of && { about: example.of }),
     ...(isInside && {

@@ -201,3 +201,30 @@ test('after the cutover and after finish, the report names that state', () => {
   expect(reportText(unrehearsedIn('cutover'))).toContain('grapevine migrate finish -from=');
   expect(verdictWord(unrehearsedIn('final'))).toBe('FINISHED');
 });
+
+test('a first report without reads does not keep the second from showing that nothing differs', () => {
+  const [none, many] = [report('before', { reads: 0 }), report('after', { seed: 2 })];
+  expect(compareReports(none, many, defaultThresholds).exitCode).toBe(0);
+  expect(compareReports(many, none, defaultThresholds).exitCode).toBe(4);
+});
+
+const ago = (seconds: number): string =>
+  new Date(Date.parse(clean.run.finishedAt) - seconds * 1000).toISOString();
+
+test.each([
+  ['ended with the last swap', 61, 60, 0],
+  ['went on after it', 20, 60, 1],
+  ['may still go on', 1, 2, 1],
+])('direct writes that %s', (_, writtenAgo, swappedAgo, exitCode) => {
+  const operations = { bypassWrites: 9, lastBypassAt: ago(writtenAgo), lastSwapAt: ago(swappedAgo) };
+  expect(compareReports(clean, report('after', { seed: 2 }, operations), defaultThresholds).exitCode).toBe(
+    exitCode,
+  );
+});
+
+test('a site that only has to wait after a direct write reads "Not yet", and until when', () => {
+  const made = report('waiting', {}, { bypassWrites: 1, lastBypassAt: ago(60) });
+  const phases = made.run.phases?.map((rule) => ({ ...rule, phase: 'local-reads' }));
+  const waiting = { ...made, run: { ...made.run, phases } };
+  expect(reportText(waiting)).toMatch(/^Not yet: .* in about .*, at .*\d\d:\d\d:\d\d/);
+});

@@ -90,8 +90,7 @@ export function* compareAnswers(
   const compareStatus = (): void =>
     compare(
       wholeAnswer.status,
-      (source) =>
-        source.status === here.status ? null : isRefused(source) !== isRefused(here) ? 'access' : 'status',
+      (source) => statusDifference(source, here),
       ({ status }) => String(status),
     );
 
@@ -166,6 +165,15 @@ function entryDifference(
   const behind = source.version !== undefined && here.version !== undefined && here.version < source.version;
   if (behind || source.lockIndex !== here.lockIndex) return 'metadata-only';
   return source.strict === here.strict ? null : 'ignored';
+}
+
+function statusDifference(source: NormalizedAnswer, here: NormalizedAnswer): MismatchKind | 'ignored' | null {
+  if (source.status === here.status) return null;
+  if (isRefused(source) !== isRefused(here)) return 'access';
+  // A list of nothing but the migration's own keys stands for the 404 of an empty store.
+  const isEmpty = ({ status, entries, leftOut }: NormalizedAnswer): boolean =>
+    entries.size === 0 && (status === 404 || leftOut !== '');
+  return isEmpty(source) && isEmpty(here) ? 'ignored' : 'status';
 }
 
 function isRefused({ status }: NormalizedAnswer): boolean {

@@ -205,6 +205,16 @@ test('a request is answered with 429 while 4,096 others wait for a connection', 
   await few.close();
 });
 
+test('an unknown path is not counted if Consul responds with 404, as the gateways do', async () => {
+  source.bend = () => ({ status: 404, body: '' });
+  expect((await get('/v1/operator/license')).status).toBe(404);
+  const { interceptor } = migrating.requests;
+  expect(interceptor.unsupportedEndpoints['GET /v1/operator/license']).toBeUndefined();
+  source.bend = () => ({ status: 200, body: '{}' });
+  await get('/v1/operator/license');
+  expect(interceptor.unsupportedEndpoints['GET /v1/operator/license']).toBe(1);
+});
+
 test('endpoints that a gateway lacks go to the source during a migration, and are counted', async () => {
   source.bend = () => ({ status: 200, body: '[]' });
   for (const path of ['/v1/config/service-defaults', '/v1/query', '/v1/peerings', '/v1/peerings']) {

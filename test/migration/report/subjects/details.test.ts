@@ -101,8 +101,36 @@ test('without tokens and behind a balancer, the prefix names the client', () => 
   );
 });
 
-test('a known client that begins to ask for keys that never existed is WORSE', () => {
-  expect(diff(...reportsOf({}, { path: '/v1/kv/app/never', got: '404' })).result).toBe('worse');
+test.each<Partial<Sent>>([
+  { path: '/v1/kv/app/never', got: '404' },
+  { path: '/v1/kv/app/never/?keys', got: '404' },
+  { path: '/v1/health/service/web?tag=canary', got: 'empty' },
+  { path: 'canary.web.service.consul', got: 'NXDOMAIN' },
+])('a known client that begins to ask for $path, which it never found, is not harmed', (miss) => {
+  const served = { path: miss.path?.replace(/never.*/, 'a').replace(/\?tag=canary|canary\./, '') ?? '' };
+  const before = { ...served, got: miss.got === 'NXDOMAIN' ? 'ok' : '200' };
+  expect(diff(...reportsOf(before, miss)).exitCode).toBe(0);
+});
+
+test.each([
+  ['primary.web.service.consul', 'ok', 'typo.service.consul', 'NXDOMAIN'],
+  ['_web._primary.service.consul', 'ok', 'typo.service.consul', 'NXDOMAIN'],
+  ['/v1/health/service/web?tag=primary', '200', '/v1/health/service/typo', 'empty'],
+  ['/v1/kv/app/lost', '200', '/v1/kv/app/typo', '404'],
+])('typing errors do not hide that %s is no longer found', (path, served, typo, missed) => {
+  const window = (got: string) => (fleet: CountingFleet) => {
+    fleet.phase = 'local-reads';
+    fleet.send({ ...billing, path: typo, got: missed }, 60);
+    fleet.send({ ...billing, path, got }, 60);
+  };
+  expect(comparisonText(diff(...reportsOf(window(served), window(missed))))).toMatch(
+    /^WORSE: .* for a name that was found before/,
+  );
+});
+
+test('a result that Consul has streamed is not behind, although it names no leader', () => {
+  const headers = ['X-Consul-Knownleader', 'false', 'X-Consul-Query-Backend', 'streaming'];
+  expect(diff(...reportsOf({}, { headers })).result).toBe('same');
 });
 
 test('a service that has instances and no healthy one is WORSE, although its client often finds nothing', () => {
@@ -110,7 +138,9 @@ test('a service that has instances and no healthy one is WORSE, although its cli
     fleet.send({ ...billing, path: '/v1/health/service/typo', got: 'empty' }, 60);
     fleet.send({ ...billing, path: '/v1/health/service/web?passing', got }, 60);
   };
-  expect(diff(...reportsOf(window('200'), window('empty'))).harmed).toMatchObject([{ name: 'web' }]);
+  expect(diff(...reportsOf(window('200'), window('empty'))).harmed).toContainEqual(
+    expect.objectContaining({ name: 'web' }),
+  );
 });
 
 test.each([

@@ -5,6 +5,7 @@ import { askerOfQuestion } from '../../../../compat/dns/count-answer.ts';
 import { countResponse } from '../../../../compat/http/count-response.ts';
 import type { Exchange } from '../../../../compat/http/exchange.ts';
 import { ResponseCounts, timeClassOf, type ResponseSink } from '../../../../compat/wire/response-counts.ts';
+import { healthOf } from '../../../../migration/operators/report/report-health.ts';
 import { buildReport } from '../../../../migration/report/build.ts';
 import type { Report } from '../../../../migration/report/model.ts';
 import { Redactor } from '../../../../migration/report/rules/redactor.ts';
@@ -62,6 +63,8 @@ export class CountingFleet {
   nowMs = endMs;
   readonly unregistered = new Set<string>();
   mayName = true;
+  /** What a look at Consul says of a refused or filtered request. */
+  isAsAtConsul: boolean | undefined;
   #phase: Phase = 'shadow';
   readonly #state = new StateFixture();
   readonly #phases = new FakePhases(ruleOf('kv', '', 'shadow'), ruleOf('catalog', '', 'shadow'));
@@ -72,6 +75,7 @@ export class CountingFleet {
       new Redactor('redacted', 'per-fleet', new Uint8Array(32)),
       () => this.nowMs,
       this.#copy,
+      () => Promise.resolve(this.isAsAtConsul),
     );
     counter.open(undefined);
     const sent = new ResponseCounts();
@@ -188,6 +192,10 @@ export class CountingFleet {
     };
     const report = {
       ...base,
+      health: healthOf(this.#state.store, {
+        idOf: must(this.gateways[0]).counter.idOf,
+        mayRead: () => this.mayName,
+      }),
       run: { ...base.run, ...times, id: `run-${fromMs}`, durationMs: this.nowMs - fromMs },
       responses: this.gateways.flatMap(({ gateway, sent }) =>
         sent.take().map((row) => ({ ...row, gateway: gateway.name })),

@@ -113,6 +113,18 @@ describe('answers of the catalog', () => {
   });
 });
 
+test.each([
+  ['/v1/kv/?recurse', (Key: string): unknown => ({ Key })],
+  ['/v1/kv/_?keys', (key: string): unknown => key],
+])('%s with only keys of the migration is the 404 of an empty store', (url, entryOf) => {
+  const here = normalized(url, '', { status: 404 });
+  const verdictOf = (...keys: string[]): string => {
+    const source = normalized(url, keys.map(entryOf));
+    return atOnce(compareAnswers(source, here, source)).kind;
+  };
+  expect([verdictOf('_gw/fence'), verdictOf('_gw/fence', '_other')]).toEqual(['ignored', 'differs']);
+});
+
 describe('what a token may not see', () => {
   const denying = parseRules('key_prefix "" { policy = "read" } key "k/secret" { policy = "deny" }');
   if (!denying.ok) throw new Error(denying.error);

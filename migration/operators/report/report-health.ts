@@ -1,0 +1,132 @@
+import { attachedNodes } from '../../../src/state/catalog/attached-nodes.ts';
+import { checkValue, getNode, livePartsOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import { findCheck } from '../../../src/state/catalog/find-check.ts';
+import { nonPassingChecks } from '../../../src/state/catalog/reads.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
+import type { ReadView, Row } from '../../../src/state/store.ts';
+import type { CheckValue } from '../../../src/state/values.ts';
+import { locksBelow } from '../../locks/held-locks.ts';
+import { firstSegment } from '../../report/rules/redactor.ts';
+import { healthRowsMax, type Health } from '../../report/subjects/health-model.ts';
+
+export interface Naming {
+  readonly idOf: (type: string, identity: string) => string;
+  /** Whether the report may show this name in clear. */
+  readonly mayRead: (resource: 'node' | 'service' | 'key', name: string) => boolean;
+}
+
+interface Critical extends CheckValue {
+  /** The indexes of gateways are times in microseconds. */
+  readonly sinceUs: number;
+}
+
+const servicesMax = 20;
+
+/** The failed hosts and critical instances in this gateway's copy of the catalog, and who holds locks. */
+export function healthOf(view: ReadView, { idOf, mayRead }: Naming): Health {
+  const hostId = (node: string): string => idOf('host', node.toLowerCase());
+  const hostOf = (name: string) => ({ id: hostId(name), ...(mayRead('node', name) && { name }) });
+  const serviceOf = (name: string) => ({
+    id: idOf('service', name.toLowerCase()),
+    ...(mayRead('service', name) && { name }),
+  });
+  const hosts: (Failure & { readonly services: readonly Row[] })[] = [];
+  const instances: (Failure & { readonly row: Row })[] = [];
+  /** By the name of a service, in lower case: how many of its instances are critical. */
+  const down = new Map<string, number>();
+  for (const [node, checks] of Map.groupBy(criticalChecks(view), (check) => check.node.toLowerCase())) {
+    if (getNode(view, node) === undefined) continue;
+    const services = [...livePartsOfNode(view, Kind.service, node)];
+    const failed = checks.find(({ checkId }) => checkId === 'serfHealth');
+    if (failed)
+      hosts.push({
+        ...failureOf(
+          [failed],
+          checks.filter(({ serviceId }) => serviceId === ''),
+        ),
+        services,
+      });
+    for (const row of services) {
+      const id = serviceValue(row).id.toLowerCase();
+      const own = checks.filter(({ serviceId }) => serviceId === '' || serviceId.toLowerCase() === id);
+      if (own.length > 0) down.set(row.ix ?? '', (down.get(row.ix ?? '') ?? 0) + 1);
+      if (own.length > 0 && !failed) instances.push({ ...failureOf(own, own), row });
+    }
+  }
+  const sizes = new Map(
+    [...down.keys()].map((name) => [name, [...view.liveByIndex(Kind.service, name)].length]),
+  );
+  const shown = ({ node, sinceUs, isInMaintenance }: Failure) => ({
+    host: hostOf(node),
+    since: timeOf(sinceUs),
+    isInMaintenance,
+  });
+  return {
+    failedHosts: latest(hosts).map((each) => ({
+      ...shown(each),
+      services: [...new Set(each.services.map((row) => serviceValue(row).service))]
+        .slice(0, servicesMax)
+        .map(serviceOf),
+    })),
+    criticalInstances: latest(instances).map(({ row, ...each }) => {
+      const of = sizes.get(row.ix ?? '') ?? 0;
+      return {
+        ...shown(each),
+        id: idOf('instance', row.key),
+        service: serviceOf(serviceValue(row).service),
+        registeredAt: timeOf(row.createIndex),
+        passing: Math.max(0, of - (down.get(row.ix ?? '') ?? 0)),
+        of,
+      };
+    }),
+    locks: locksBelow(view, '')
+      .slice(0, healthRowsMax)
+      .flatMap(({ key, session }) => {
+        const row = getSession(view, session);
+        if (row === undefined) return [];
+        const { sourceNode, node } = sessionValue(row);
+        return { host: hostId(sourceNode || node), key: mayRead('key', key) ? key : `${firstSegment(key)}…` };
+      }),
+    omitted: Math.max(0, hosts.length - healthRowsMax) + Math.max(0, instances.length - healthRowsMax),
+  };
+}
+
+/** When the newest light agent first attached. */
+export function lastSwapOf(view: ReadView): string | undefined {
+  let bornUs = 0;
+  for (const { health } of attachedNodes(view)) bornUs = Math.max(bornUs, health.born);
+  return bornUs === 0 ? undefined : timeOf(bornUs);
+}
+
+interface Failure {
+  readonly node: string;
+  readonly sinceUs: number;
+  readonly isInMaintenance: boolean;
+}
+
+function failureOf(causes: readonly Critical[], all: readonly Critical[]): Failure {
+  return {
+    node: causes[0]?.node ?? '',
+    sinceUs: Math.min(...causes.map(({ sinceUs }) => sinceUs)),
+    isInMaintenance: all.some(({ checkId }) => /^_(node|service)_maintenance/.test(checkId)),
+  };
+}
+
+/** Membership overrules the registered serfHealth of a gateway, and of the hosts of a failed gateway. */
+function* criticalChecks(view: ReadView): Iterable<Critical> {
+  for (const row of [...nonPassingChecks(view), ...view.live(Kind.memberHealth)]) {
+    const check = checkValue(row);
+    if (check.status === 'critical' && findCheck(view, check.node, check.checkId)?.status === 'critical')
+      yield { ...check, sinceUs: row.modifyIndex };
+  }
+}
+
+function latest<T extends Failure>(all: readonly T[]): readonly T[] {
+  return all.toSorted((a, b) => b.sinceUs - a.sinceUs).slice(0, healthRowsMax);
+}
+
+function timeOf(us: number): string {
+  return new Date(us / 1000).toISOString();
+}
