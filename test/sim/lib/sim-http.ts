@@ -1,6 +1,7 @@
 import { ClientCounts } from '../../../compat/incident/clients/client-counts.ts';
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
 import { freshnessCheck } from '../../../compat/fleet/before-read.ts';
+import { writerView } from '../../../compat/fleet/fleet-views.ts';
 import type { DispatcherOptions } from '../../../compat/http/dispatcher-options.ts';
 import { Dispatcher } from '../../../compat/http/dispatcher.ts';
 import { serveInProcess, type InProcessRequest } from '../../../compat/http/in-process.ts';
@@ -52,10 +53,15 @@ export function simHttp(
   };
 }
 
-/** What the routes of replicated data use. A simulated gateway has no agent. */
+/** What the routes of replicated data use. Of an agent, a simulated gateway has only what tells the regions of nodes. */
 export function contextOf({ gateway, rng }: Life): RouteContext {
-  const { port } = gateway.process;
+  const { port, machine } = gateway.process;
+  const fleet = {
+    members: () => machine.swim.members(),
+    writer: (ref: number) => writerView(machine, ref),
+  };
   const context: Partial<RouteContext> = {
+    agent: { fleet } as never,
     view: gateway.store,
     clientCounts: new ClientCounts(() => gateway.now.monoMs),
     gateway: {
