@@ -24,8 +24,8 @@ interface Critical extends CheckValue {
 
 const servicesMax = 20;
 
-/** The failed hosts and critical instances in this gateway's copy of the catalog, and who holds locks. */
-export function healthOf(view: ReadView, { idOf, mayRead }: Naming): Health {
+/** The failed hosts and critical instances in this gateway's copy of the catalog, and who holds locks. `atConsul`: the nodes of Consul's sessions. */
+export function healthOf(view: ReadView, { idOf, mayRead }: Naming, atConsul?: ReadonlyMap<string, string>): Health {
   const hostId = (node: string): string => idOf('host', node.toLowerCase());
   const hostOf = (name: string) => ({ id: hostId(name), ...(mayRead('node', name) && { name }) });
   const serviceOf = (name: string) => ({
@@ -85,9 +85,9 @@ export function healthOf(view: ReadView, { idOf, mayRead }: Naming): Health {
       .slice(0, healthRowsMax)
       .flatMap(({ key, session }) => {
         const row = getSession(view, session);
-        if (row === undefined) return [];
-        const { sourceNode, node } = sessionValue(row);
-        return { host: hostId(sourceNode || node), key: mayRead('key', key) ? key : `${firstSegment(key)}…` };
+        const node = row ? sessionValue(row).sourceNode || sessionValue(row).node : atConsul?.get(session);
+        if (node === undefined) return [];
+        return { host: hostId(node), key: mayRead('key', key) ? key : `${firstSegment(key)}…` };
       }),
     omitted: Math.max(0, hosts.length - healthRowsMax) + Math.max(0, instances.length - healthRowsMax),
   };

@@ -3,6 +3,8 @@ import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import { inTime } from '../../../src/kernel/clock.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
+import { locksBelow } from '../../locks/held-locks.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { EvidenceSnapshot } from '../../report/evidence/snapshot.ts';
 import type { Report } from '../../report/model.ts';
@@ -13,6 +15,7 @@ import { healthOf, type Naming } from './report-health.ts';
 import { tokenDescriptions } from './report-clients.ts';
 
 const waitMs = 3000;
+const sessionsSchema = z.array(z.object({ ID: z.string(), Node: z.string() }));
 const servicesSchema = z.record(z.string(), z.unknown());
 
 interface Reader {
@@ -64,7 +67,7 @@ export async function withSubjectsOf(
     return description ? { ...row, description } : row;
   });
   const isCopied = !['passthrough', 'mirror'].includes(context.phases.catalog?.phase ?? 'passthrough');
-  const health = isCopied && idOf ? healthOf(context.gateway.view, { idOf, mayRead }) : undefined;
+  const health = isCopied && idOf ? healthOf(context.gateway.view, { idOf, mayRead }, await sessionNodes(context)) : undefined;
   const { run } = report;
   return {
     ...report,
@@ -72,6 +75,18 @@ export async function withSubjectsOf(
     subjects: { ...subjects, rows },
     ...(health && { health }),
   };
+}
+
+/** The copy has a lock before it has its session. Undefined: that is not so, or Consul does not tell. */
+async function sessionNodes({ gateway, consul }: PartContext): Promise<ReadonlyMap<string, string> | undefined> {
+  const { view, clock } = gateway;
+  if (locksBelow(view, '').every(({ session }) => getSession(view, session) !== undefined)) return undefined;
+  const read = async (): Promise<ReadonlyMap<string, string> | undefined> => {
+    const answer = await consul?.ask({ method: 'GET', path: '/v1/session/list', signal: AbortSignal.timeout(waitMs) });
+    if (answer?.kind !== 'answer' || answer.status !== 200) return undefined;
+    return new Map(sessionsSchema.parse(JSON.parse(answer.body.toString())).map(({ ID, Node }) => [ID, Node]));
+  };
+  return inTime(clock, waitMs, read().catch(() => undefined));
 }
 
 /** Whether a subject has the name of a service or a node. Addresses, accessor IDs and gateways are in clear in every report. */
