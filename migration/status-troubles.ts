@@ -216,7 +216,7 @@ function leftOutLines(leftOut: UncopiedKeys | undefined): readonly string[] {
   ];
 }
 
-export function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse']): readonly string[] {
+function uncopiedLines(tail: RuleStatus['tail'], reverse: RuleStatus['reverse']): readonly string[] {
   const uncopied = tail?.uncopied ?? reverse?.uncopied;
   return uncopied && uncopied.count > 0 ? [uncopiedText(uncopied)] : [];
 }
@@ -227,8 +227,4 @@ export function isSet(text: string | null | undefined): boolean {
 
 export function shownPrefix(prefix: string): string {
   return prefix === '' ? '(all)' : printable(prefix);
-}
-
-export function clientTroubles(status: StatusBody): readonly string[] {
-  return textsOf(problemsOf('clients', clientTexts(status)), true);
 }

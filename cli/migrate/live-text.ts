@@ -22,7 +22,7 @@ import { bytes, duration, shellWord } from '../../compat/text/format.ts';
 import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
-import { clientTroubles, isSet, shownPrefix, uncopiedLines } from '../../migration/status-troubles.ts';
+import { isSet, migrationProblems, shownPrefix } from '../../migration/status-troubles.ts';
 import { blockingOf } from '../../migration/operators/step-runner.ts';
 
 // The texts that the commands of a live migration print.
@@ -97,7 +97,10 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
     ...rightsLines(body),
-    ...clientTroubles(body).map((line) => `TROUBLE: ${line}`),
+    // The lines above, the line of a rule and the table of gateways show these kinds.
+    ...migrationProblems(body)
+      .filter(({ kind }) => !['open-gateways', 'copier-changes', 'deletes', 'gateway'].includes(kind))
+      .map(({ text }) => `TROUBLE: ${text}`),
   ];
   const rules = body.rules.flatMap((rule) => {
     const told = body.gateways.flatMap(({ name, status }) =>
@@ -220,7 +223,6 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     }
     if (tail.throttledBy.length > 0) parts.push(`slowed by ${tail.throttledBy.join(', ')}`);
     if (isSet(tail.breaker)) parts.push(`ASKS: ${tail.breaker}`);
-    if (isSet(tail.problem)) parts.push(`TROUBLE: ${tail.problem}`);
   }
   if ((repairs?.keys ?? 0) > 0) parts.push(`${repairs?.keys ?? 0} keys to repair`);
   if (reverse !== null && reverse !== undefined && showsCopyingBack(reverse, phase)) {
@@ -228,9 +230,7 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     parts.push(reverse.lagMs === null ? 'lag not known' : `lag ${Math.round(reverse.lagMs)} ms`);
     if (reverse.quarantined > 0) parts.push(`${reverse.quarantined} CONTESTED`);
     if (reverse.lost) parts.push('ROLLBACK DISABLED');
-    if (isSet(reverse.problem)) parts.push(`TROUBLE: ${reverse.problem}`);
   }
-  parts.push(...uncopiedLines(tail, reverse).map((line) => `TROUBLE: ${printable(line)}`));
   return parts.length === 0 ? '' : `${name}: ${parts.join(', ')}`;
 }
 

@@ -25,7 +25,11 @@ interface Critical extends CheckValue {
 const servicesMax = 20;
 
 /** The failed hosts and critical instances in this gateway's copy of the catalog, and who holds locks. `atConsul`: the nodes of Consul's sessions. */
-export function healthOf(view: ReadView, { idOf, mayRead }: Naming, atConsul?: ReadonlyMap<string, string>): Health {
+export function healthOf(
+  view: ReadView,
+  { idOf, mayRead }: Naming,
+  atConsul?: ReadonlyMap<string, string>,
+): Health {
   const hostId = (node: string): string => idOf('host', node.toLowerCase());
   const hostOf = (name: string) => ({ id: hostId(name), ...(mayRead('node', name) && { name }) });
   const serviceOf = (name: string) => ({

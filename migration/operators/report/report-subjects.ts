@@ -67,7 +67,10 @@ export async function withSubjectsOf(
     return description ? { ...row, description } : row;
   });
   const isCopied = !['passthrough', 'mirror'].includes(context.phases.catalog?.phase ?? 'passthrough');
-  const health = isCopied && idOf ? healthOf(context.gateway.view, { idOf, mayRead }, await sessionNodes(context)) : undefined;
+  const health =
+    isCopied && idOf
+      ? healthOf(context.gateway.view, { idOf, mayRead }, await sessionNodes(context))
+      : undefined;
   const { run } = report;
   return {
     ...report,
@@ -78,15 +81,28 @@ export async function withSubjectsOf(
 }
 
 /** The copy has a lock before it has its session. Undefined: that is not so, or Consul does not tell. */
-async function sessionNodes({ gateway, consul }: PartContext): Promise<ReadonlyMap<string, string> | undefined> {
+async function sessionNodes({
+  gateway,
+  consul,
+}: PartContext): Promise<ReadonlyMap<string, string> | undefined> {
   const { view, clock } = gateway;
   if (locksBelow(view, '').every(({ session }) => getSession(view, session) !== undefined)) return undefined;
   const read = async (): Promise<ReadonlyMap<string, string> | undefined> => {
-    const answer = await consul?.ask({ method: 'GET', path: '/v1/session/list', signal: AbortSignal.timeout(waitMs) });
+    const answer = await consul?.ask({
+      method: 'GET',
+      path: '/v1/session/list',
+      signal: AbortSignal.timeout(waitMs),
+    });
     if (answer?.kind !== 'answer' || answer.status !== 200) return undefined;
-    return new Map(sessionsSchema.parse(JSON.parse(answer.body.toString())).map(({ ID, Node }) => [ID, Node]));
+    return new Map(
+      sessionsSchema.parse(JSON.parse(answer.body.toString())).map(({ ID, Node }) => [ID, Node]),
+    );
   };
-  return inTime(clock, waitMs, read().catch(() => undefined));
+  return inTime(
+    clock,
+    waitMs,
+    read().catch(() => undefined),
+  );
 }
 
 /** Whether a subject has the name of a service or a node. Addresses, accessor IDs and gateways are in clear in every report. */
