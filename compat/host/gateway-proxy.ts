@@ -5,7 +5,7 @@ import { acceptsGzip, gzipped } from '../http/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
 import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts';
-import { failure, nodeHeader, type ApiRequest } from '../wire/http.ts';
+import { failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
@@ -135,6 +135,8 @@ export class GatewayProxy {
       if (typeof reply === 'string')
         return this.#withHeaders((await cached?.last()) ?? ownReply(failure(500, reply)));
       if (reply.isRebuilt && acceptsGzip({ headers })) reply = await compressed(reply);
+      if (request.isInProcess === true)
+        reply = { ...reply, headers: [...reply.headers, servedByHeader, journey.gateway] };
       return this.#withHeaders(cached === undefined ? reply : await cached.keep(reply));
     } catch (error) {
       // The body of the request or of the response has broken off.

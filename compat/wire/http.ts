@@ -202,3 +202,6 @@ export function failure(status: number, message: string): Reply {
 
 /** A 200 without a body, as the agent's mutations answer. Consul names a content type even so. */
 export const empty: Reply = { kind: 'reply', status: 200, body: '', contentType: jsonType };
+
+/** Tells a light agent's own watches which gateway has responded. Clients do not get it. */
+export const servedByHeader = 'x-grapevine-served-by';

@@ -3,6 +3,7 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { WatchConfig } from '../../config/resolve-watches.ts';
 import { parseJson, renderJson, type JsonObject } from '../../wire/go-json.ts';
+import { servedByHeader } from '../../wire/http.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
 import { isSameAcrossStep, type Watched } from '../../watch/across-step.ts';
@@ -101,18 +102,19 @@ export class Watches {
     const isAbsentKey = status === 404 && (watch.type === 'key' || watch.type === 'keyprefix');
     if (status !== 200 && !isAbsentKey) throw new Error(`Unexpected response code: ${status} (${text})`);
     const index = headers[waited === 'hash' ? 'x-consul-contenthash' : 'x-consul-index'] ?? '0';
-    if (index === before?.index) return before;
+    const gateway = headers[servedByHeader];
+    if (index === before?.index) return { ...before, gateway };
     const answer = isAbsentKey ? { ok: true as const, value: null } : parseJson(text);
     if (!answer.ok) throw new Error(answer.error);
     const all = dataOf(watch.type, answer.value, before?.index);
     const unhandled =
       isHandled && (all as readonly JsonObject[]).filter(({ ID }) => !isHandled(ID as string));
     const data = unhandled ?? all;
-    const now = { index, data, json: `${renderJson(data)}\n` };
+    const now = { index, data, gateway, json: `${renderJson(data)}\n` };
     if (unhandled?.length === 0) return now;
     if (
       before !== undefined &&
-      (now.json === before.json || (await isSameAcrossStep(before, now, this.#rollbacks)))
+      (isSame(before, now) || (await isSameAcrossStep(before, now, this.#rollbacks)))
     )
       return now;
     // A hash is no index: as in Consul, its handler gets 0.
@@ -133,4 +135,13 @@ export class Watches {
 
 interface Seen extends Watched {
   readonly json: string;
+  /** Undefined: this process has served it. */
+  readonly gateway: string | undefined;
+}
+
+/** Two gateways can show the same entry under different indexes. At one gateway, a new index shows a write. */
+function isSame(before: Seen, now: Seen): boolean {
+  if (before.gateway === now.gateway) return before.json === now.json;
+  const indexes = /"(?:Create|Modify)Index":\d+/g;
+  return before.json.replaceAll(indexes, '') === now.json.replaceAll(indexes, '');
 }
