@@ -35,7 +35,7 @@ interface Rule {
   readonly term: number;
 }
 
-describe.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6'])(
+describe.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85'])(
   'what gateways of %s stored',
   (commit) => {
     const stored = join(import.meta.dirname, commit);

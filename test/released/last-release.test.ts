@@ -6,17 +6,18 @@ import { hasCommit, releasedProgram } from '../support/released.ts';
 import { describeMixedMigration } from './mixed-migration.ts';
 
 // upgrade.test.ts has the releases before this one.
-const commit = 'eda9dbd6';
+describeMixedMigration('93767d85', { keepsNodes: true });
 
-describeMixedMigration(commit, { keepsNodes: true });
+/** Release 0.6, the last one without a history. */
+const commit = 'eda9dbd6';
 
 const testWithRelease = hasCommit(commit) ? test : test.skip;
 
 testWithRelease(
-  'a gateway with a history works beside the last release, which opens its data again',
+  'a gateway with a history works beside release 0.6, which opens its data again',
   async () => {
     const old = releasedProgram(commit);
-    // The last release does not know this key, so only the upgraded program gets it.
+    // That release does not know this key, so only the upgraded program gets it.
     const withHistory = [
       'sh',
       '-c',
