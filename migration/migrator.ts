@@ -205,8 +205,7 @@ export function openMigrator(
   );
   const shadow: Shadow = openShadow(context, {
     ...host,
-    isLagging: ({ of, prefix }) =>
-      (replication?.progress(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
+    isLagging: ({ of, prefix }) => (replication?.lag(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
   });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {

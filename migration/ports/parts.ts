@@ -138,10 +138,14 @@ export function isTrial({ settings }: Pick<SourceContext, 'settings'>): boolean 
   return settings.source?.isReadOnly === true;
 }
 
+export type ReplicationLag = Pick<ReplicationProgress, 'backfilled' | 'lagMs'>;
+
 /** What steps and operators need from the replication from Consul. Only the copier has any progress to report. */
 export interface ReplicationControl {
   /** How far replication of a rule is; undefined: it has not begun. */
   progress(of: MigrationKind, prefix: string): ReplicationProgress | undefined;
+  /** For regular rounds, because `progress` sums up every part of the store. */
+  lag(of: MigrationKind, prefix: string): ReplicationLag | undefined;
   pause(reason: string): void;
   resume(): void;
   /** Why an operator paused replication; undefined: it is not paused. */

@@ -22,6 +22,7 @@ import type {
   CompareOptions,
   MigrationPart,
   ReplicationControl,
+  ReplicationLag,
   ReplicationProgress,
   ConsulContext,
 } from '../ports/parts.ts';
@@ -153,21 +154,32 @@ class LiveConsulReplication implements ConsulReplication {
     return this.#run;
   }
 
+  lag(of: MigrationKind, prefix: string): ReplicationLag | undefined {
+    const run = this.#run;
+    const replication = run?.replication(of, prefix);
+    return run && replication && this.#lagOf(run, replication);
+  }
+
+  #lagOf({ agreement }: ReplicationRun, replication: RuleReplication): ReplicationLag {
+    const backfilled = replication.parts.isCopied && replication.timeline === agreement.timeline;
+    const isTroubled = agreement.other !== undefined || agreement.problem !== undefined;
+    const isKnown = backfilled && !isTroubled && this.#paused === undefined;
+    return { backfilled, lagMs: isKnown ? this.#lagMs(replication) : Infinity };
+  }
+
   progress(of: MigrationKind, prefix: string): ReplicationProgress | undefined {
     const run = this.#run;
     const replication = run?.replication(of, prefix);
     if (run === undefined || replication === undefined) return undefined;
     const { parts, breaker, size, uncopied } = replication;
     const trouble = run.agreement.other === undefined ? run.agreement.problem : 'other-cluster';
-    const backfilled = parts.isCopied && replication.timeline === run.agreement.timeline;
+    const { backfilled, lagMs } = this.#lagOf(run, replication);
     const counts = parts.counts;
     const names = of === 'catalog' ? of : undefined;
     const rate = this.#rate(`${of} ${prefix}`, size.items, size.total ?? size.items);
     // Consul does not tell how many instances it has, only how many services.
     const { etaMs } = of === 'kv' ? rate : this.#rate('parts', counts.read, counts.all);
-    const isKnown = backfilled && trouble === undefined && this.#paused === undefined;
-    const lagMs = isKnown ? this.#lagMs(replication) : Infinity;
-    const isLate = isKnown && lagMs > this.#context.settings.lagMsMax / 2;
+    const isLate = Number.isFinite(lagMs) && lagMs > this.#context.settings.lagMsMax / 2;
     const ageMs = (...roles: readonly Role[]): number | undefined => finite(parts.ageMs(...roles));
     return {
       backfilled,

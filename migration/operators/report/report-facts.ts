@@ -59,7 +59,7 @@ export function openReportFacts(
       .filter((rule) => (rule.of === 'kv' ? rule.prefix.startsWith(asked) : asked === ''))
       .flatMap((rule) => {
         const lagMs = isCompared(rule.phase)
-          ? parts.replication?.progress(rule.of, rule.prefix)?.lagMs
+          ? parts.replication?.lag(rule.of, rule.prefix)?.lagMs
           : undefined;
         return (
           parts.lags.lagOf(rule, startMs, { atMs: gateway.clock.fleetMs(), lagMs: lagMs ?? Infinity }) ?? []
