@@ -18,7 +18,7 @@ import {
 import { refusalLines, type Gate } from '../../migration/gates/gates.ts';
 import type { KvRemark } from '../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../migration/report/usage/usage-text.ts';
-import { bytes, duration, shellWord } from '../../compat/text/format.ts';
+import { bytes, duration, shellWord, plural } from '../../compat/text/format.ts';
 import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
@@ -224,7 +224,7 @@ function progressOf({ name, tail, repairs, reverse, phase }: RuleStatus & { read
     if (tail.throttledBy.length > 0) parts.push(`slowed by ${tail.throttledBy.join(', ')}`);
     if (isSet(tail.breaker)) parts.push(`ASKS: ${tail.breaker}`);
   }
-  if ((repairs?.keys ?? 0) > 0) parts.push(`${repairs?.keys ?? 0} keys to repair`);
+  if ((repairs?.keys ?? 0) > 0) parts.push(`${plural(repairs?.keys ?? 0, 'key')} to repair`);
   if (reverse !== null && reverse !== undefined && showsCopyingBack(reverse, phase)) {
     parts.push(`${reverse.pending} to replicate to Consul`);
     parts.push(reverse.lagMs === null ? 'lag not known' : `lag ${Math.round(reverse.lagMs)} ms`);
@@ -260,7 +260,7 @@ export function renderPlan(plan: Plan): string {
     `${count(plan.keys, 'key')}, about ${bytes(plan.bytesEstimated)}; ${count(plan.services, 'service')} on ` +
       `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
-    `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${sample.keys} keys took ${sample.tookMs} ms)`,
+    `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${plural(sample.keys, 'key')} took ${sample.tookMs} ms)`,
     ...(plan.reads ?? []).map((sentence) => `Load on Consul: ${sentence}`),
     ...((plan.settings ?? []).length === 0
       ? []

@@ -1,3 +1,4 @@
+import { plural } from '../../compat/text/format.ts';
 import { gateNames, type Gate } from './gates.ts';
 import type { StepOrder } from '../steps/step-order.ts';
 
@@ -32,5 +33,7 @@ export function blockedText(blocking: readonly Gate[], order: Passes): string {
       ? [`-override does not pass ${name}, only "-skip ${name}"`]
       : [];
   });
-  return [`${names.length} gates are not green: ${names.join(', ')}`, ...notes].join('; ');
+  return [`${plural(names.length, 'gate is', 'gates are')} not green: ${names.join(', ')}`, ...notes].join(
+    '; ',
+  );
 }

@@ -1,4 +1,5 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
+import { availableParallelism, loadavg } from 'node:os';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { GroupRow } from '../../compat/fleet/fleet-json.ts';
@@ -49,6 +50,7 @@ export class Story {
     await step('Report', (waiting) => this.#report(waiting));
     await step('Cutover', (waiting) => this.#cutOver(waiting));
     const afterMs = await writeLatencyMs(this.#url);
+    const [load = 0] = loadavg();
     await step('Cut', (waiting) => this.#cutOffEu(waiting));
     await step('Failover', (waiting) => this.#killLeader(waiting));
     await step('Lock', () => this.#lockIsHeld());
@@ -57,6 +59,10 @@ export class Story {
     say(
       `\nA write in us took ${msText(this.#beforeMs)} with Consul, and ${msText(afterMs)} after the cutover (medians).`,
     );
+    if (load > 2 * availableParallelism())
+      say(
+        `This machine was too busy for that figure: its load was ${Math.round(load)} on ${availableParallelism()} cores, so writes mostly waited for the CPU.`,
+      );
     const page = join(demoOut, 'report.html');
     say(`The report: ${page.startsWith(root) ? relative(root, page) : page}`);
     if (keeps) say(this.#howToGoOn());

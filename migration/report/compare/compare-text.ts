@@ -1,4 +1,4 @@
-import { bytes, count, duration, percent, shownKey } from '../../../compat/text/format.ts';
+import { bytes, count, duration, percent, shownKey, plural } from '../../../compat/text/format.ts';
 import type { MirrorKind } from '../../consul/rules/canonical.ts';
 import type { SweepReport } from './sweep-report.ts';
 
@@ -61,7 +61,7 @@ function comparedText(report: SweepReport): string {
   const { 'unnameable-keys': keys = 0, ...byRule } = ignored;
   const nodes = Object.values(byRule).reduce((sum, many) => sum + many, 0);
   if (nodes > 0) parts.push(`; ${count(nodes)} nodes left out by rule`);
-  if (keys > 0) parts.push(`; ${count(keys)} keys left out, which Consul refuses requests for`);
+  if (keys > 0) parts.push(`; ${plural(keys, 'key')} left out, which Consul refuses requests for`);
   return parts.join(', ').replaceAll(', ;', ';');
 }
 
