@@ -161,6 +161,11 @@ zone.
 Consul's other keys have no effect; most are about Raft, gRPC, the service mesh or licences. \`grapevine validate\` and the log name those
 that your files set.
 
+${keys
+  .filter(({ name, ignored }) => ignored && name !== 'tls.internal_rpc')
+  .map(({ name }) => `\`${name}\``)
+  .join(', ')}.
+
 Gateways encrypt their own traffic with the gossip key. So \`tls.internal_rpc\` has an effect only on checks (\`enable_agent_tls_for_checks\`), and on
 light agents (\`verify_outgoing\`, \`verify_server_hostname\`).
 

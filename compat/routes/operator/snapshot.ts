@@ -67,7 +67,7 @@ export const snapshotRoutes: readonly Route[] = [
     ...archives,
     note:
       "Consul's archives cannot be restored. In a migration it reaches Consul while Consul owns everything, and is refused while " +
-      'Consul owns a part, even only the ACLs. A restore may return `Notes`.',
+      'Consul owns a part, even only the ACLs. A swapped server passes it to Consul until `finish`. A restore may return `Notes`.',
   },
   {
     path: '/v1/grapevine/snapshot',
