@@ -1,5 +1,5 @@
 import { autopilotOf } from '../../compat/config/autopilot.ts';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { noAccessControl, type AccessControl } from '../../compat/acl/access-control.ts';
 import type { AgentConfig, MigrationConfig } from '../../compat/config/agent-config.ts';
 import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
@@ -7,6 +7,7 @@ import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { MigrationPort } from '../../compat/routes/grapevine/migration-port.ts';
 import type { SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
+import { filesIn } from '../../compat/connections/authority-files.ts';
 import { parseAddress, type TlsSettings } from '../../migration/consul/http/address.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -235,9 +236,11 @@ function tlsOf(config: MigrationConfig): TlsSettings {
   };
 }
 
+/** On a swapped server, `ca_file` may be the directory of Consul's `ca_path`. */
 function fileText(key: string, path: string): string {
   try {
-    return readFileSync(path, 'utf8');
+    const files = key === 'ca_file' && statSync(path).isDirectory() ? filesIn(path) : [path];
+    return files.map((file) => readFileSync(file, 'utf8')).join('\n');
   } catch (error) {
     throw new StartupError(`migration.${key}: ${errorText(error)}`);
   }

@@ -8,7 +8,7 @@ import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } f
 import { deferredReply } from '../deferred-reply.ts';
 import { decodeBody } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { needs, needsRule } from '../../acl/rights.ts';
+import { needs, needsRule, withoutDefault } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** Highest relay factor that Serf allows. */
@@ -16,7 +16,7 @@ const relayFactorMax = 5;
 
 /** GET /v1/operator/keyring?local-only=…&relay-factor=… */
 function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  const refusal = badRelayFactor(request);
+  const refusal = readerRefusal(request) ?? badRelayFactor(request);
   if (refusal !== undefined) return refusal;
   const localOnly = localOnlyOf(request);
   if (typeof localOnly !== 'boolean') return localOnly;
@@ -184,6 +184,17 @@ export const keyringRoutes: readonly Route[] = [
     },
     common: 'none',
     state: 'differs',
-    note: 'Needs a `keyring` rule, also with `default_policy = "allow"`. `relay-factor` is validated and ignored: responses come straight from each gateway.',
+    note: 'Needs a `keyring` rule, also with `default_policy = "allow"`. A token that may only read ACLs, as with `builtin/global-read-only`, needs `keyring = "write"` to list the keys. `relay-factor` is validated and ignored: responses come straight from each gateway.',
   },
 ];
+
+/** Consul hides the secrets of tokens from a token that may only read ACLs, such as one with `builtin/global-read-only`. */
+function readerRefusal({ caller }: ApiRequest): Reply | undefined {
+  const { rights } = withoutDefault(caller);
+  const mayWrite = rights.allowsPlain('acl', 'write') || rights.allowsPlain('keyring', 'write');
+  if (mayWrite || !rights.allowsPlain('acl', 'read')) return undefined;
+  return failure(
+    403,
+    "Permission denied: the gateways' gossip key opens the secrets of all tokens, which this token may not see. Use a management token",
+  );
+}

@@ -16,7 +16,7 @@ import { loopbackSite, type Site } from '../../support/reference/site.ts';
 jest.setTimeout(240_000);
 
 // These tests share their Consul, and each goes on from the one before.
-describeRealConsul('one server that requires client certificates, and has a default token', () => {
+describeRealConsul('one server that requires client certificates of a ca_path, and has a default token', () => {
   const root = randomUUID();
   const children: ChildProcess[] = [];
   let [cwd, address] = ['', ''];
@@ -63,6 +63,7 @@ describeRealConsul('one server that requires client certificates, and has a defa
     }))
       writeFileSync(join(cwd, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
     await type('consul tls ca create; consul tls cert create -server; consul tls cert create -cli');
+    await type('mkdir authorities; cp consul-agent-ca.pem authorities');
     const config = {
       server: true,
       bootstrap_expect: 1,
@@ -74,7 +75,7 @@ describeRealConsul('one server that requires client certificates, and has a defa
       performance: { raft_multiplier: 1 },
       ports: { http: -1, https: 8501, ...withoutGrpc() },
       dns_config: { only_passing: true },
-      ca_file: 'consul-agent-ca.pem',
+      ca_path: 'authorities',
       cert_file: 'dc1-server-consul-0.pem',
       key_file: 'dc1-server-consul-0-key.pem',
       verify_incoming: true,
