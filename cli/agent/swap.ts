@@ -46,7 +46,7 @@ export function registerSwap(program: Command): void {
     textFlag(
       'token',
       'token',
-      'Has agent:write on this node. Default: $CONSUL_HTTP_TOKEN, then those of the configuration.',
+      'Without -keep-node it needs agent:write on this node. Default: $CONSUL_HTTP_TOKEN, then those of the configuration.',
     ),
     textFlag('token-file', 'path', 'File that holds that token. Default: $CONSUL_HTTP_TOKEN_FILE.'),
   ])

@@ -380,15 +380,19 @@ export class LocalAgent implements LocalPort {
     return this.#rights.allowed(() =>
       catalogDiff(this.#options.view, {
         node: this.#node,
-        services: [
-          ...(this.#options.isClient === true ? [] : [serverService(this.#options.gateway)]),
-          ...this.#held.serviceValues(),
-        ],
+        services: this.#catalogServices(),
         checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
         coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
         isGateway: this.#options.isClient !== true,
       }),
     );
+  }
+
+  /** A file may define a service with the id `consul`. As at Consul's leader, the server's own entry replaces it in the catalog. */
+  #catalogServices(): readonly ServiceValue[] {
+    const held = this.#held.serviceValues();
+    if (this.#options.isClient === true) return held;
+    return [serverService(this.#options.gateway), ...held.filter(({ id }) => id.toLowerCase() !== serverServiceId)];
   }
 
   #alignRunner(): void {

@@ -3,6 +3,7 @@ import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
 import type { Standing, StandingOf } from '../acl/registration-rights.ts';
 import type { LocalCheck, LocalService } from './local-entries.ts';
 import type { LocalState } from './local-state.ts';
+import { serverServiceId } from './own-catalog-entries.ts';
 
 export interface PublishingOptions {
   /** Whether a registration's token may still publish it. Default: always. */
@@ -39,7 +40,8 @@ export class PublishingRights {
     );
     this.awaitsRights = false;
     return wanted().filter((command) => {
-      if (command.kind !== 'catalog-register') return true;
+      // A gateway's own entry needs no token, also if a file defines a service with its id.
+      if (command.kind !== 'catalog-register' || command.service?.id === serverServiceId) return true;
       const held =
         command.service === undefined
           ? this.#held.checks.get(command.checks[0]?.checkId ?? '')

@@ -3,6 +3,7 @@ import { keySeparator } from '../../src/state/catalog/key.ts';
 import { metaProblem } from '../../src/state/catalog/meta.ts';
 import type { ServiceAddress, ServiceValue } from '../../src/state/values.ts';
 import { decodeCheckDefinition, type CheckDefinition } from '../checks/definition.ts';
+import { isCheckStatus } from '../checks/thresholds.ts';
 import { validateCheck, validateServiceChecks, type CheckPolicy } from '../checks/validate.ts';
 import { isAnyAddress, refuseForeign, serviceProblems, multiError } from '../wire/catalog-decode.ts';
 import { decodeServiceExtra } from '../wire/catalog-extra.ts';
@@ -57,7 +58,12 @@ export function validateService(
       bad('Invalid SidecarService: this gateway has no service mesh; register the proxy as a service'),
     );
   }
-  const admitted = validateServiceChecks({ id: service.id, name: service.service }, check, checks, policy);
+  const admitted = validateServiceChecks(
+    { id: service.id, name: service.service },
+    check && withKnownStatus(check, form),
+    checks.map((each) => withKnownStatus(each, form)),
+    policy,
+  );
   if (!admitted.ok) return err(admitted.error);
   if (admitted.value.some(({ checkId }) => checkId.includes(keySeparator))) return err(bad(oddNameText));
   return ok({ service, checks: admitted.value });
@@ -71,10 +77,16 @@ export function validateCheckBody(
 ): Result<CheckRegistration, RegistrationRefusal> {
   const decoded = decodeCheckDefinition(value, form === 'api' ? 'check' : 'config');
   if (!decoded.ok) return err(bad(`Request decode failed: ${decoded.error}`));
-  const admitted = validateCheck(decoded.value, policy);
+  const admitted = validateCheck(withKnownStatus(decoded.value, form), policy);
   if (!admitted.ok) return err(admitted.error);
   if (admitted.value.checkId.includes(keySeparator)) return err(bad(oddNameText));
   return ok({ check: admitted.value });
+}
+
+/** Consul takes any first status from a file, such as "failing". Such a check is not passing until it has run. */
+function withKnownStatus(check: CheckDefinition, form: RegistrationForm): CheckDefinition {
+  const isKnown = check.status === '' || isCheckStatus(check.status);
+  return form === 'api' || isKnown ? check : { ...check, status: 'critical' };
 }
 
 /** This character separates the parts of catalog keys. */

@@ -1,13 +1,15 @@
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { agentTokenNames } from '../../compat/acl/agent-tokens.ts';
 import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
 import { AgentFileFollower } from '../../migration/swap/agent-file-follower.ts';
+import { findConsulProcess } from '../../migration/swap/consul-process.ts';
+import { signal, textOf } from '../../migration/swap/processes.ts';
 import type { Results } from '../../migration/swap/host.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { openStoreProblem } from '../../migration/swap/server/access-findings.ts';
-import { ClientPorts } from '../../migration/swap/server/client-ports.ts';
+import { ClientPorts, idleMs } from '../../migration/swap/server/client-ports.ts';
 import { persistedTokens } from '../../migration/swap/server/inspect-server.ts';
 import { socketOf, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
@@ -54,6 +56,7 @@ export class ServerGateway implements ServerHooks {
     this.#tasks = [
       this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
       this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
+      this.#task(async () => this.#keepPidFile(), "pid_file cannot be written, so a reload by its process id fails"),
     ];
   }
 
@@ -93,6 +96,24 @@ export class ServerGateway implements ServerHooks {
 
   async stop(): Promise<void> {
     await Promise.all(this.#tasks.map((task) => task.stop()));
+    const { pidFile } = this.#files.consul;
+    if (pidFile !== undefined && textOf(pidFile) === String(process.pid)) rmSync(pidFile, { force: true });
+  }
+
+  /** Behind the gateway, Consul still runs this machine's services and checks from the same files. */
+  reloadConsul(): void {
+    if (this.#ports.consulIs === 'front' || this.#isConsulOff) return;
+    const found = findConsulProcess(this.#files.consul);
+    if (found.ok) signal(found.value.pid, 'SIGHUP');
+  }
+
+  /** `pid_file` names the process that has the client ports. Consul writes it itself when it starts with them. */
+  #keepPidFile(): number {
+    const { pidFile } = this.#files.consul;
+    if (pidFile === undefined) return Infinity;
+    const isOwn = this.#ports.consulIs === 'behind' && this.state !== 'to-consul';
+    if (isOwn && textOf(pidFile) !== String(process.pid)) writeFileSync(pidFile, String(process.pid));
+    return idleMs;
   }
 
   registered(): ReturnType<ServerHooks['registered']> {

@@ -57,9 +57,15 @@ export async function swapServer(
   const { startGateway } = await import('../gateway/gateway.ts');
   const sources = record.read() === 'consul-off' ? [] : gateway.migration.sources;
   const warnings = [...gateway.warnings, ...ofFile.map(({ text }) => text)];
-  return runAgent({ ...gateway, warnings, migration: { ...gateway.migration, sources } }, (started) => {
+  return runAgent({ ...gateway, warnings, migration: { ...gateway.migration, sources } }, async (started) => {
     const log = started.logging.log.child({ name: 'agent.swap' });
-    return startGateway({ ...started, server: new ServerGateway(files, first?.results ?? new Map(), log) });
+    const server = new ServerGateway(files, first?.results ?? new Map(), log);
+    const running = await startGateway({ ...started, server });
+    const reload: typeof running.reload = () => {
+      server.reloadConsul();
+      return running.reload();
+    };
+    return { ...running, reload };
   });
 }
 

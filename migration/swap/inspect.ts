@@ -1,11 +1,13 @@
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { checkValueOf } from '../../compat/agent/local-entries.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
+import { flagFindings, pathFindings } from './command-line.ts';
 import { readConsulFiles, type Registrations } from './consul-files.ts';
 import type { ConsulProcess } from './consul-process.ts';
 import {
@@ -25,7 +27,7 @@ import {
 import type { Gateways, Write } from './gateways.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
 import { inspectKeeping } from './inspect-keeping.ts';
-import type { RunningAgent, Self } from './running-agent.ts';
+import type { Running, RunningAgent, Self } from './running-agent.ts';
 import { createdFiles, unwritableFile } from './agent-paths.ts';
 import { unitFindings } from './inspect-unit.ts';
 import { settingsFindings, tokenFindings } from './inspect-settings.ts';
@@ -77,7 +79,12 @@ export async function inspect(
   const ofSettings =
     self === undefined || self.Config.Server
       ? []
-      : [...settingsFindings(config, self.DebugConfig, sides.settings()), ...(await tokenFindings(sides))];
+      : [
+          ...pathFindings(config),
+          ...(self.isFromFiles === true ? flagFindings(config) : []),
+          ...settingsFindings(config, { ...(self.isFromFiles && sides.settings()), ...self.DebugConfig }, sides.settings()),
+          ...(await tokenFindings(sides)),
+        ];
   // Nothing else can be trusted, and the checks may be those of another host.
   if (ofHost.length > 0)
     return { findings: [...ofHost, ...ofSettings], host, results: new Map(), facts: undefined };
@@ -115,6 +122,7 @@ export async function inspect(
     ? [note('-keep-node has no effect, because Consul does not serve a catalog that is migrated')]
     : [];
   const findings = [
+    ...(agent.mayLeave || (keepsNode && (isNeeded || isBlocked)) ? [] : [blocks(agent.leaveProblem)]),
     ...ofGateways,
     ...(isBlocked
       ? []
@@ -124,10 +132,35 @@ export async function inspect(
     ...ofSettings,
     ...servingFindings(config),
     ...unmovableFindings(files, host),
-    ...runningFindings(self, running, host, files),
+    ...(await lastingDifferences(config, runningFindings(self, running, host, files), async () => [
+      await agent.identify(),
+      await agent.running([...writes.keys()]),
+    ])),
     ...checkFindings(running.results, probed),
   ];
   return { findings, host, results, facts, consul: keeping?.consul };
+}
+
+const looksMax = 10;
+const lookMs = 50;
+
+/**
+ * Those of `runningFindings` that every further reading shows too. A program may change a registration between the reading of
+ * Consul's files and that of its API, and the swap follows such changes.
+ */
+export async function lastingDifferences(
+  config: AgentConfig,
+  found: readonly Finding[],
+  ask: () => Promise<readonly [Self, Running]>,
+): Promise<readonly Finding[]> {
+  let lasting = found;
+  for (let looks = 1; lasting.length > 0 && looks < looksMax; looks += 1) {
+    await delay(lookMs);
+    const files = readConsulFiles(config);
+    const now = runningFindings(...(await ask()), hostRegistrations(config, files), files);
+    lasting = lasting.filter(({ text }) => now.some((each) => each.text === text));
+  }
+  return lasting;
 }
 
 export function nodeIdOf({ nodeId, dataDir = '' }: AgentConfig): string {

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { join } from 'node:path';
 import * as z from 'zod/mini';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { isCheckStatus } from '../../compat/checks/thresholds.ts';
@@ -7,6 +8,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
 import { findTarget, openClient } from '../../compat/client/http-client.ts';
 import type { Results } from './host.ts';
+import { textOf } from './processes.ts';
 
 export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
 
@@ -33,7 +35,14 @@ export const selfForm = z.object({
     serf_lan: z.optional(z.object({ encrypted: z.optional(z.string()), event_time: z.optional(z.string()) })),
   }),
 });
-export type Self = z.infer<typeof selfForm>;
+export type Self = z.infer<typeof selfForm> & {
+  /** No token has `agent:read`, so the settings are those of the files. */
+  readonly isFromFiles?: true;
+};
+
+const membersForm = z.array(
+  z.object({ Name: z.string(), Addr: z.string(), Tags: z.record(z.string(), z.string()) }),
+);
 
 export const servicesForm = z.record(
   z.string(),
@@ -61,13 +70,13 @@ export class RunningAgent {
   readonly #tls: ClientFlags;
   /** The tokens that may be allowed to make the agent leave. */
   #tokens: readonly string[];
+  readonly #config: AgentConfig;
+  /** Whether `identify` has found such a token. */
+  mayLeave = false;
 
   /** @throws StartupError if the configuration has no HTTP API */
-  constructor(
-    { httpListeners, httpsListeners, httpsTls }: AgentConfig,
-    flags: TokenFlags,
-    tokens: AgentTokens,
-  ) {
+  constructor(config: AgentConfig, flags: TokenFlags, tokens: AgentTokens) {
+    const { httpListeners, httpsListeners, httpsTls } = (this.#config = config);
     const [listener] = [...httpListeners, ...httpsListeners];
     if (listener === undefined)
       throw new StartupError(
@@ -111,12 +120,13 @@ export class RunningAgent {
     return [200, 503].includes((await this.#ask('GET', '/v1/grapevine/ready', '')).status);
   }
 
-  /** Finds a token that may make Consul's agent leave, and returns who the agent is. @throws StartupError */
+  /** Returns who Consul's agent is, and looks for a token that may make it leave. @throws StartupError */
   async identify(): Promise<Self> {
+    let shown: Self | undefined;
     for (const token of this.#tokens) {
       const { status, text } = await this.#ask('GET', '/v1/agent/self', token);
       if (status === 403) continue;
-      const self = this.#decoded(selfForm, status, text);
+      const self = (shown = this.#decoded(selfForm, status, text));
       const question = JSON.stringify([
         { Resource: 'agent', Segment: self.Config.NodeName, Access: 'write' },
       ]);
@@ -124,11 +134,54 @@ export class RunningAgent {
       // An agent that cannot tell, for lack of ACLs or of servers, may still leave.
       if (verdict.status === 403 || verdict.text.replaceAll(/\s/g, '').includes('"Allow":false')) continue;
       this.#tokens = [token];
+      this.mayLeave = true;
       return self;
     }
+    return shown ?? this.#asMember();
+  }
+
+  get leaveProblem(): string {
+    return (
+      `no token may make the agent at ${this.address} leave: add -keep-node during a migration, give a token with agent:write on its ` +
+      'node by -token-file or CONSUL_HTTP_TOKEN, or set acl.tokens.agent_recovery. Check http_config.allow_write_http_from, too'
+    );
+  }
+
+  /** A node identity may not read `/v1/agent/self`, but sees its own member, and all services with their checks. */
+  async #asMember(): Promise<Self> {
+    const { nodeName, dataDir = '', given } = this.#config;
+    for (const token of this.#tokens) {
+      const { status, text } = await this.#ask('GET', '/v1/agent/members', token);
+      const members = status === 403 ? [] : this.#decoded(membersForm, status, text);
+      const { Addr, Tags } = members.find(({ Name }) => Name === nodeName) ?? {};
+      if (Addr === undefined || Tags === undefined) continue;
+      const { services, results } = await this.running([]);
+      const clocks = textOf(join(dataDir, 'serf/local.snapshot')).matchAll(/^event-clock: (\d+)$/gm);
+      return {
+        isFromFiles: true,
+        Config: {
+          Datacenter: Tags['dc'] ?? '',
+          NodeName: nodeName,
+          NodeID: Tags['id'] ?? '',
+          Server: Tags['role'] === 'consul',
+          Version: /^[\d.]*/.exec(Tags['build'] ?? '')?.[0] ?? '',
+        },
+        DebugConfig: {
+          ACLsEnabled: true,
+          DisableRemoteExec: given.disable_remote_exec !== false,
+          EnableUI: this.#config.ui.enabled,
+          GRPCPort: Math.max(given.ports?.grpc ?? -1, given.ports?.grpc_tls ?? -1),
+        },
+        Member: { Addr },
+        Stats: {
+          agent: { services: String(Object.keys(services).length), checks: String(results.size) },
+          serf_lan: { event_time: String(Number([...clocks].at(-1)?.[1] ?? 0) + 1) },
+        },
+      };
+    }
     throw new StartupError(
-      `no token may make the agent at ${this.address} leave: give one with agent:write on its node by -token-file or ` +
-        'CONSUL_HTTP_TOKEN, or set acl.tokens.agent_recovery. Check http_config.allow_write_http_from, too',
+      `no token sees the node ${JSON.stringify(nodeName)} at ${this.address}: set acl.tokens.agent, give a token by -token-file or ` +
+        "CONSUL_HTTP_TOKEN, or pass the flags that Consul's agent was started with (-node)",
     );
   }
 

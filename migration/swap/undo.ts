@@ -55,7 +55,7 @@ export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number):
     await new Placeholder(config).remove();
     throw new StartupError(`there is nothing to undo: ${database} does not exist`);
   }
-  if (isRunning) await endLightAgent(sides, database);
+  const hasLeft = isRunning && (await endLightAgent(sides, database));
   const lines: string[] = [];
   const store = await openStore(config, isRunning ? timeoutMs : 0, lines);
   try {
@@ -82,7 +82,7 @@ export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number):
     join(config.dataDir ?? '', lastRunFile),
   ])
     rmSync(file, { force: true });
-  if (!isRunning)
+  if (!hasLeft)
     lines.push(
       `If "grapevine members" still lists ${config.nodeName}, run "grapevine force-leave ${config.nodeName}".`,
     );
@@ -93,15 +93,19 @@ export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number):
   ];
 }
 
-/** While the gateways are down, the light agent cannot check the token of a request to leave. It then gets a signal. */
-async function endLightAgent({ agent, gateways, tokens }: Sides, database: string): Promise<void> {
+/**
+ * The light agent gets a signal if no token has `agent:write`, or if it cannot check tokens because the gateways are down. Returns
+ * whether it has surely left.
+ */
+async function endLightAgent({ agent, gateways, tokens, config }: Sides, database: string): Promise<boolean> {
   const areDown = !(await gateways.denied(nodeToken(tokens), [['node', '']])).ok;
-  if (areDown && interruptUserOf(realpathSync(database))) return;
+  if (areDown && interruptUserOf(realpathSync(database))) return false;
   const refusal = await agent.leave();
-  if (refusal !== undefined)
-    throw new StartupError(
-      `the light agent refuses to leave: ${refusal}. Stop it, as with "systemctl stop grapevine-agent", and repeat this command`,
-    );
+  if (refusal === undefined) return true;
+  if (interruptUserOf(realpathSync(database))) return !config.leave.skipOnInterrupt;
+  throw new StartupError(
+    `the light agent refuses to leave: ${refusal}. Stop it, as with "systemctl stop grapevine-agent", and repeat this command`,
+  );
 }
 
 /** Returns whether an agent has the database open, and got the signal. */

@@ -2,6 +2,7 @@ import { z } from 'zod';
 import { AgentTokens, agentTokens } from '../../../compat/acl/agent-tokens.ts';
 import { duration } from '../../../compat/text/format.ts';
 import { nsPerMs } from '../../../compat/wire/go-duration.ts';
+import { pathFindings } from '../command-line.ts';
 import { readConsulFiles } from '../consul-files.ts';
 import { findConsulProcess, supervisionOf } from '../consul-process.ts';
 import {
@@ -15,10 +16,10 @@ import {
   type Finding,
 } from '../findings.ts';
 import { hostRegistrations, probeOnce, type Results } from '../host.ts';
-import { nodeIdOf, nodeToken } from '../inspect.ts';
+import { lastingDifferences, nodeIdOf, nodeToken } from '../inspect.ts';
 import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
 import { textOf } from '../processes.ts';
-import { checksForm, isListening, resultsOf, selfForm, servicesForm } from '../running-agent.ts';
+import { checksForm, isListening, resultsOf, selfForm, servicesForm, type Running } from '../running-agent.ts';
 import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
@@ -42,7 +43,7 @@ export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway',
   const token = given ?? (tokenFile === undefined ? own : textOf(tokenFile).trim());
   if (place === 'gateway') return new Api({ httpAddr: `unix://${socketOf(files)}`, token });
   const tls = {
-    CONSUL_CACERT: caFile,
+    [caFile === files.consul.httpsTls.caPath ? 'CONSUL_CAPATH' : 'CONSUL_CACERT']: caFile,
     CONSUL_CLIENT_CERT: certFile,
     CONSUL_CLIENT_KEY: keyFile,
     CONSUL_TLS_SERVER_NAME: tlsServerName,
@@ -62,10 +63,11 @@ export async function inspectServer(
   const site = await readSite(api);
   const stored = readConsulFiles(consul);
   const host = hostRegistrations(consul, stored);
-  const running = {
+  const readRunning = async (): Promise<Running> => ({
     services: await api.json('/v1/agent/services', servicesForm),
     results: resultsOf(await api.json('/v1/agent/checks', checksForm)),
-  };
+  });
+  const running = await readRunning();
   const expected = gateway.bootstrap ? 1 : gateway.bootstrapExpect;
   const findings = [
     ...identityFindings({ ...consul, server: true }, nodeIdOf(consul), self),
@@ -84,13 +86,17 @@ export async function inspectServer(
     (await isListening(behind)) &&
       blocks(`${urlOf(behind)} is in use, and Consul needs it behind the gateway`),
     ...(await processFindings(files)),
+    ...pathFindings(consul),
     ...writeFindings(files, site.hosts),
     ...grpcFindings(files, self.DebugConfig),
     ...(site.hosts.length > 0 ? attachFindings(files) : []),
     ...(await tokenFindings(files, host.services.length + host.checks.length > 0)),
     ...differenceFindings(consul, self.DebugConfig, settings),
     ...unmovableFindings(stored, host),
-    ...runningFindings(self, running, host, stored),
+    ...(await lastingDifferences(consul, runningFindings(self, running, host, stored), async () => [
+      await api.json('/v1/agent/self', selfForm),
+      await readRunning(),
+    ])),
   ].filter((each) => each !== false);
   return { findings, results: running.results };
 }
@@ -194,10 +200,19 @@ async function tokenFindings(files: ServerFiles, hasServices: boolean): Promise<
     hasOtherDnsToken &&
       loses(`Consul has a token for DNS that was set by API, and that its restart would lose. ${remedy}`),
     mayLoseAgentToken &&
-      (hasServices ? loses : note)(
+      (hasServices && (await mayHaveAgentToken(files)) ? loses : note)(
         `these files give no agent token, and Consul's restart loses one that was set by API. ${remedy}`,
       ),
   ].filter((each) => each !== false);
+}
+
+/** Consul stores the coordinate of a node only with its agent token, at most half a minute after that was set. */
+async function mayHaveAgentToken(files: ServerFiles): Promise<boolean> {
+  const { gossip, nodeName } = files.consul;
+  if (gossip.disableCoordinates) return true;
+  const path = `/v1/coordinate/node/${encodeURIComponent(nodeName)}`;
+  const answer = await apiOf(files, 'front').ask({ method: 'GET', path });
+  return answer.kind !== 'answer' || answer.status !== 404;
 }
 
 export function persistedTokens({ fleetAcl, dataDir }: AgentConfig): AgentTokens {

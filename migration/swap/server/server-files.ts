@@ -88,6 +88,8 @@ export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFile
     // All clients now come from one address.
     `limits { http_max_conns_per_client = ${connectionsBehind(consul, filesMax)} }`,
     'leave_on_terminate = false',
+    // The gateway writes that file, so that a reload by signal reaches both.
+    ...(consul.pidFile === undefined ? [] : ['pid_file = ""']),
   ].join(' ');
 }
 
@@ -130,7 +132,8 @@ function gatewayDefaults(consul: AgentConfig, behind: ApiAddress): Fragment {
 function sourceTls(given: Fragment, { scheme }: ApiAddress): Fragment {
   if (scheme === 'http') return {};
   const tls = { ...given, ...given.tls?.defaults, ...given.tls?.https };
-  const { ca_file = '', cert_file = '', key_file = '' } = tls;
+  const { cert_file = '', key_file = '' } = tls;
+  const ca_file = tls.ca_file || tls.ca_path || '';
   const isAsked = tls.verify_incoming === true || given.verify_incoming_https === true;
   return {
     migration: { ca_file, tls_server_name: firstName(cert_file), ...(isAsked && { cert_file, key_file }) },
