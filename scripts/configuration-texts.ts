@@ -92,8 +92,12 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'grapevine.gateway_tls_server_name': [
-    "The name that a light agent expects in the gateways' certificates.",
+    'The name that a light agent expects in the gateways\' certificates. `"*"` takes any certificate of the CA, unless `verify_server_hostname` is set.',
     'the host of each address',
+  ],
+  'grapevine.listen_for_hosts': [
+    "Serves light agents at `bind_addr`, on `ports.server` plus 10, with the TLS settings of Consul's RPC port. See docs/security.md.",
+    '`false`',
   ],
   'grapevine.mass_failure_percent': [
     'If more than this share of the light agents of a gateway, and at least 10, fall silent at once, they keep their last ' +
@@ -145,7 +149,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     '',
   ],
   'migration.token_file': ['A file that holds that token.', ''],
-  'migration.ca_file': ["CA that signed Consul's certificate.", ''],
+  'migration.ca_file': ["CA that signed Consul's certificate: a file, or a directory of files.", ''],
   'migration.cert_file': ['Certificate to show to Consul.', ''],
   'migration.key_file': ['Key of that certificate.', ''],
   'migration.tls_server_name': ["Name that Consul's certificate must have.", 'the name in the address'],

@@ -46,13 +46,14 @@ export class CertificateExpiry {
   }
 
   /** To be called after a reload. A file that was renewed without one is not in use yet. */
-  read({ httpsListeners, httpsTls, gatewayTls, checks, migration }: AgentConfig): void {
+  read({ httpsListeners, httpsTls, gatewayTls, hostListener, checks, migration }: AgentConfig): void {
     const files = new Map<string, CertificateFile>();
     const ofSource = migration.sources.length > 0 ? migration : undefined;
     for (const tls of [
       ofSource,
       httpsListeners.length > 0 ? httpsTls : undefined,
       gatewayTls,
+      hostListener?.tls,
       checks.agentTls,
     ]) {
       const { caFile = '', caPath = '', certFile = '' }: Partial<AgentTlsConfig> = tls ?? {};

@@ -34,7 +34,13 @@ export function consulMembers(options: ConsulMembersOptions): ClusterPort {
 /** A member as Consul shows it. The region is added as a tag if it differs from the datacenter. */
 function memberInfo(view: MemberView, datacenter: string): MemberInfo {
   const { name, endpoint, region } = view.facts;
-  const { process: _process, http_addr: _http, https_addr: _https, ...tags } = view.facts.tags;
+  const {
+    process: _process,
+    http_addr: _http,
+    https_addr: _https,
+    hosts_addr: _hosts,
+    ...tags
+  } = view.facts.tags;
   return {
     name,
     address: endpoint.address,

@@ -392,7 +392,10 @@ export class LocalAgent implements LocalPort {
   #catalogServices(): readonly ServiceValue[] {
     const held = this.#held.serviceValues();
     if (this.#options.isClient === true) return held;
-    return [serverService(this.#options.gateway), ...held.filter(({ id }) => id.toLowerCase() !== serverServiceId)];
+    return [
+      serverService(this.#options.gateway),
+      ...held.filter(({ id }) => id.toLowerCase() !== serverServiceId),
+    ];
   }
 
   #alignRunner(): void {

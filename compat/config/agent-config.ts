@@ -63,6 +63,15 @@ export interface TlsConfig {
 
 export type AgentTlsConfig = Omit<TlsConfig, 'verifyIncoming'>;
 
+/** `grapevine.listen_for_hosts`. */
+export interface HostListenerConfig {
+  readonly port: number;
+  /** Undefined: the server has no certificate. */
+  readonly tls: AgentTlsConfig | undefined;
+  /** What a connection must prove. `token`: a certificate, or a token for which `auto_encrypt` would issue one. */
+  readonly requires: 'nothing' | 'certificate' | 'token';
+}
+
 /** `limits.request_limits`. Rates are per second, and `Infinity` for no limit. */
 export interface RequestLimitsConfig {
   readonly mode: 'disabled' | 'permissive' | 'enforcing';
@@ -287,6 +296,7 @@ export interface AgentConfig {
   readonly gateways: readonly string[];
   /** Set if one of them is reached by HTTPS. */
   readonly gatewayTls: (AgentTlsConfig & { readonly serverName: string | undefined }) | undefined;
+  readonly hostListener: HostListenerConfig | undefined;
   /** Set if `verify_outgoing` requires TLS and a gateway is listed with plain HTTP: what is wrong, and what to do. */
   readonly plaintextProblem: string | undefined;
   /** `advertise_reconnect_timeout` of a light agent, with `grapevine.region` if that is set. */

@@ -74,6 +74,7 @@ export const fragmentSchema = block({
     allow_plaintext_gossip: flag(),
     gateways: texts(),
     gateway_tls_server_name: text(),
+    listen_for_hosts: flag(),
     mass_failure_percent: int(),
     dns_prefer_region: flag(),
     auto_group: flag(),

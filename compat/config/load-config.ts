@@ -12,9 +12,10 @@ import { mergeFragments, splitFlags, withSinglesInLists } from './merge-fragment
 import type { ConfigProblem } from './problems.ts';
 import { resolveAgent } from './resolve-agent.ts';
 import { resolveFleet } from './resolve-fleet.ts';
+import { resolveHostListener } from './resolve-host-listener.ts';
 import { resolveIdentity } from './resolve-identity.ts';
 import { resolveAcl, resolveFleetAcl } from './resolve-acl.ts';
-import { resolveLight } from './resolve-light.ts';
+import { resolveLight, serverCertificateName } from './resolve-light.ts';
 import { resolveMigration } from './resolve-migration.ts';
 import { resolveNetwork } from './resolve-network.ts';
 import { resolveServing } from './resolve-serving.ts';
@@ -90,7 +91,8 @@ export async function loadAgentConfig(
   const serving = resolveServing(settings);
   const fleet = resolveFleet(settings, network, identity.server);
   const agent = resolveAgent(settings);
-  const light = resolveLight(settings, identity.server);
+  const light = resolveLight(settings, identity.server, serverCertificateName({ ...identity, ...serving }));
+  const hostListener = resolveHostListener(settings, identity.server, network.ports.server);
   const acl = resolveAcl(settings);
   const migration = resolveMigration(settings);
   const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
@@ -108,6 +110,7 @@ export async function loadAgentConfig(
     ...fleet,
     ...agent,
     ...light,
+    hostListener,
     acl,
     fleetAcl,
     migration,
@@ -123,13 +126,15 @@ export async function loadAgentConfig(
 }
 
 /**
- * Turning gRPC off gives what was asked for. Checks can use the files of `tls.internal_rpc`, which otherwise has no effect as
+ * Turning gRPC off gives what was asked for. Checks and the listener for hosts can use the files of `tls.internal_rpc`, which otherwise has no effect as
  * a whole.
  */
 function partsWithoutEffect(key: string, given: Fragment): readonly string[] {
   const isOff = (name: 'grpc' | 'grpc_tls'): boolean =>
     key === `ports.${name}` && (given.ports?.[name] ?? 0) < 0;
   if (isOff('grpc') || isOff('grpc_tls')) return [];
+  const ofListener = ['tls.internal_rpc', 'verify_incoming_rpc', 'auto_encrypt'];
+  if (given.grapevine?.listen_for_hosts === true && ofListener.includes(key)) return [];
   if (key !== 'tls.internal_rpc' || given.enable_agent_tls_for_checks !== true) return [key];
   const used = ['ca_file', 'ca_path', 'cert_file', 'key_file', 'tls_min_version'];
   return Object.keys(given.tls?.internal_rpc ?? {}).flatMap((name) =>

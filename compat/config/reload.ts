@@ -111,6 +111,10 @@ export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
     checks: { ...running.checks, discardOutput: read.checks.discardOutput, agentTls: read.checks.agentTls },
     dns: { ...read.dns, domain: running.dns.domain, altDomain: running.dns.altDomain },
     httpsTls: read.httpsTls,
+    hostListener: running.hostListener && {
+      ...(read.hostListener ?? running.hostListener),
+      port: running.hostListener.port,
+    },
     // Only a restart turns a gateway into a light agent, or back.
     gateways: running.gateways.length > 0 && read.gateways.length > 0 ? read.gateways : running.gateways,
     gatewayTls: read.gatewayTls ?? running.gatewayTls,

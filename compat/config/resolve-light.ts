@@ -14,14 +14,18 @@ const gatewaysMax = 64;
 /** Keys of a Consul client's configuration that are about the gossip pool, and those that only gateways follow. */
 const unusedKeys = ['retry_join', 'start_join', 'encrypt', 'migration', 'ui', 'ui_config'] as const;
 
+/** As `gateway_tls_server_name`, it takes every certificate of the CA, as Consul does without `verify_server_hostname`. */
+export const anyServerName = '*';
+
+/** The name that `verify_server_hostname` expects of a server. */
+export function serverCertificateName({ datacenter, dns }: Pick<AgentConfig, 'datacenter' | 'dns'>): string {
+  return `server.${datacenter}.${dns.domain.slice(0, -1)}`;
+}
+
 /** Settings of a light agent, and of the gateways that light agents attach to. */
-export function resolveLight(settings: Settings, isServer: boolean): Light {
+export function resolveLight(settings: Settings, isServer: boolean, usualName: string): Light {
   const { set } = settings;
-  const {
-    gateways: given = [],
-    gateway_tls_server_name: serverName,
-    mass_failure_percent: percent = 90,
-  } = set.grapevine ?? {};
+  const { gateways: given = [], mass_failure_percent: percent = 90 } = set.grapevine ?? {};
   const key = 'grapevine.gateways';
   if (percent < 1 || percent > 100) {
     const name = 'grapevine.mass_failure_percent';
@@ -44,11 +48,22 @@ export function resolveLight(settings: Settings, isServer: boolean): Light {
   const isTls = gateways.some((address) => address.startsWith('https:'));
   return {
     gateways,
-    gatewayTls: isTls ? { ...resolveAgentTls(settings), serverName: serverName || undefined } : undefined,
+    gatewayTls: isTls ? gatewayTls(settings, usualName) : undefined,
     plaintextProblem: plaintextProblem(settings, gateways),
     massFailurePercent: percent,
     reconnect: reconnect(settings, given.length > 0),
   };
+}
+
+function gatewayTls(settings: Settings, usualName: string): Light['gatewayTls'] {
+  const { set } = settings;
+  const files = resolveAgentTls(settings);
+  const serverName = set.grapevine?.gateway_tls_server_name || undefined;
+  if (serverName !== anyServerName) return { ...files, serverName };
+  const { verify_server_hostname } = { ...set, ...set.tls?.defaults, ...set.tls?.internal_rpc };
+  // Without a CA, the certificate of any web site would do.
+  const needsName = verify_server_hostname === true || (files.caFile ?? files.caPath) === undefined;
+  return { ...files, serverName: needsName ? usualName : serverName };
 }
 
 function reconnect(settings: Settings, isLight: boolean): Light['reconnect'] {

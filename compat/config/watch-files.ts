@@ -8,15 +8,16 @@ export function watchedPaths({
   loadOptions,
   httpsTls,
   gatewayTls,
+  hostListener,
   migration,
   checks: { agentTls },
 }: AgentConfig): readonly string[] {
-  const certificates = [httpsTls, agentTls, gatewayTls, migration].flatMap((tls) => [
+  const certificates = [httpsTls, agentTls, gatewayTls, hostListener?.tls, migration].flatMap((tls) => [
     tls?.certFile,
     tls?.keyFile,
     tls?.caFile,
   ]);
-  const directories = [httpsTls, agentTls, gatewayTls].map((tls) => tls?.caPath);
+  const directories = [httpsTls, agentTls, gatewayTls, hostListener?.tls].map((tls) => tls?.caPath);
   return [
     ...loadOptions.paths,
     ...new Set([...certificates, ...directories, migration.tokenFile].flatMap((path) => path || [])),

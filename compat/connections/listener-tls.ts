@@ -1,4 +1,4 @@
-import type { TlsConfig } from '../config/agent-config.ts';
+import type { AgentTlsConfig, TlsConfig } from '../config/agent-config.ts';
 import { readTlsFiles, type TlsFiles } from './tls-files.ts';
 
 /** Options of an HTTPS listener, for Node's `https.createServer`. */
@@ -15,6 +15,16 @@ export function readTls(config: TlsConfig, handshakeMsMax: number): TlsOptions {
     ...readTlsFiles(config, 'HTTPS'),
     requestCert: config.verifyIncoming,
     rejectUnauthorized: config.verifyIncoming,
+    handshakeTimeout: handshakeMsMax,
+  };
+}
+
+/** The listener for hosts asks every client for a certificate, and judges it with the first request, because a token may do instead. */
+export function readHostTls(config: AgentTlsConfig, handshakeMsMax: number): TlsOptions {
+  return {
+    ...readTlsFiles(config, 'grapevine.listen_for_hosts'),
+    requestCert: true,
+    rejectUnauthorized: false,
     handshakeTimeout: handshakeMsMax,
   };
 }

@@ -5,6 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { Readable } from 'node:stream';
 import type { AgentConfig } from '../config/agent-config.ts';
+import { anyServerName } from '../config/resolve-light.ts';
+import { proofHeader, proofText, type HostProof } from '../light/host-proof.ts';
 import { clientTls } from '../connections/client-tls.ts';
 import { readTlsFiles } from '../connections/tls-files.ts';
 import type { Ready, Trouble } from '../light/gateway-choice.ts';
@@ -48,8 +50,12 @@ export class GatewayClient implements GatewayCalls {
   /** What carries clients' requests now, with the gateway at its other end. */
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
-  /** @throws StartupError if the certificates cannot be read */
-  constructor(tls: AgentConfig['gatewayTls'], names: readonly string[] = []) {
+  readonly #proof: (() => HostProof) | undefined;
+  #lacksCertificate = false;
+
+  /** `proof`: what a host without a certificate sends instead. @throws StartupError if the certificates cannot be read */
+  constructor(tls: AgentConfig['gatewayTls'], names: readonly string[] = [], proof?: () => HostProof) {
+    this.#proof = proof;
     this.renewTls(tls, names);
   }
 
@@ -60,7 +66,11 @@ export class GatewayClient implements GatewayCalls {
   renewTls(tls: AgentConfig['gatewayTls'], names: readonly string[]): void {
     if (tls === undefined) return;
     const files = readTlsFiles(tls, 'grapevine.gateways');
-    const options = clientTls('gateway', { ...files, servername: tls.serverName, otherNames: names });
+    const options =
+      tls.serverName === anyServerName
+        ? { ...clientTls('gateway', files), checkServerIdentity: () => undefined }
+        : clientTls('gateway', { ...files, servername: tls.serverName, otherNames: names });
+    this.#lacksCertificate = files.cert === undefined;
     const outdated = this.#agents;
     // The machine's authorities may change at any time, so a context with them is not kept.
     this.#pools = newPools({ ...options, ...(files.ca && { secureContext: createSecureContext(options) }) });
@@ -126,9 +136,10 @@ export class GatewayClient implements GatewayCalls {
   }
 
   #request(gateway: string, use: Use, options: http.RequestOptions): http.ClientRequest {
-    return isTls(gateway)
-      ? https.request(gateway, { ...options, agent: this.#pools[use].https })
-      : http.request(gateway, { ...options, agent: this.#pools[use].http });
+    if (!isTls(gateway)) return http.request(gateway, { ...options, agent: this.#pools[use].http });
+    const request = https.request(gateway, { ...options, agent: this.#pools[use].https });
+    if (this.#lacksCertificate && this.#proof) request.setHeader(proofHeader, proofText(this.#proof()));
+    return request;
   }
 
   /** Sends a request on an ordinary connection. */

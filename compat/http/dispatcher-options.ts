@@ -21,6 +21,8 @@ export interface DispatcherOptions extends ResultSenderOptions {
   readonly interceptor?: Interceptor | undefined;
   /** Where responses are counted. Left out: as the interceptor says. */
   readonly responses?: Interceptor['responses'];
+  /** The refusal of a route that this listener does not offer. A path that is no endpoint has a route with the path ''. */
+  readonly notOffered?: (route: Route, req: HttpRequest) => Reply | undefined;
   /** http_config.block_endpoints: prefixes answered with 403. */
   readonly blockEndpoints: readonly string[];
   /** http_config.allow_write_http_from: whether this address may write. */

@@ -161,6 +161,8 @@ export class Dispatcher {
     const { context, blockEndpoints } = this.#options;
     const method = req.method ?? '';
     this.#options.onRequest?.(route, method);
+    const notOffered = this.#options.notOffered?.(route, req);
+    if (notOffered !== undefined) return this.#refuse(exchange, notOffered);
     if (blockEndpoints.some((prefix) => path.startsWith(prefix))) {
       return this.#refuse(exchange, failure(403, 'Endpoint is blocked by agent configuration'));
     }

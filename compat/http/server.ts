@@ -6,7 +6,7 @@ import {
   type ServerResponse,
 } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
-import { Socket } from 'node:net';
+import { createServer as createTcpServer, Socket, type Server as TcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
   clientErrorAnswer,
@@ -27,6 +27,8 @@ import type { TlsOptions } from '../connections/listener-tls.ts';
 import { grantAccess, removeStaleSocket, type UnixSocketAccess } from './unix-socket.ts';
 import { MultiplexServer } from './multiplex/server.ts';
 import type { HttpRequest, HttpResponse, Serve } from './exchange.ts';
+import { failure } from '../wire/http.ts';
+import { writeReply } from './reply-writer.ts';
 
 export type ListenAddress =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
@@ -48,6 +50,11 @@ export interface HttpServerOptions {
   readonly answersPlain?: boolean;
   /** Whether light agents may open multiplexed connections. Default: false. */
   readonly multiplexes?: boolean;
+  /**
+   * Sees each request and each CONNECT before anything else does, and resolves with the reason if it is refused. With it, no
+   * request is answered as a plain one.
+   */
+  readonly refusalOf?: (req: IncomingMessage) => Promise<string | undefined>;
   /** Learns of requests that cannot be read, and from which address they came. */
   readonly onUnreadable?: (error: Error, from: string) => void;
 }
@@ -62,8 +69,12 @@ export interface HttpTimeouts {
   readonly stalledMs: number;
 }
 
+const socketSettings = { keepAlive: true, keepAliveInitialDelay: 15_000, noDelay: true };
+
 const timeoutsDefault: HttpTimeouts = { headersMs: 10_000, requestMs: 300_000, stalledMs: 60_000 };
 const sweepsPerTimeout = 4;
+/** The first byte of a client of TLS. */
+const tlsHandshake = 0x16;
 
 /** With this many unanswered pipelined requests, a connection is not read any further. Guess. */
 const pipelinedMax = 64;
@@ -78,7 +89,7 @@ interface Pipeline {
 /** The HTTP and HTTPS listeners of the gateway, and the limits on their connections. */
 export class HttpServer {
   readonly #options: HttpServerOptions;
-  readonly #servers: Server[] = [];
+  readonly #servers: (Server | TcpServer)[] = [];
   readonly #tlsServers = new Map<
     TlsServer,
     { readonly address: ListenAddress; readonly requestCert: boolean }
@@ -161,9 +172,60 @@ export class HttpServer {
   async listen(address: ListenAddress, tls?: TlsOptions): Promise<number> {
     const server = this.#createServer(tls);
     server.on('connection', (socket: Socket) => this.#onConnection(socket, tls !== undefined));
+    const port = await bind(server, address);
+    if (tls !== undefined) this.#keepForRenewal(server, address, port, tls);
+    return port;
+  }
+
+  /** As `listen`, for a port that takes connections with and without TLS, as Consul's RPC port does. */
+  async listenForBoth(address: ListenAddress, tls: TlsOptions): Promise<number> {
+    const [plain, secure] = [this.#createServer(undefined), this.#createServer(tls)];
+    // At this event Node's servers begin to enforce their time limits.
+    for (const each of [plain, secure]) each.emit('listening');
+    const front = createTcpServer(socketSettings, (socket) => {
+      this.#onConnection(
+        socket.on('error', () => undefined),
+        true,
+      );
+      const late = setTimeout(() => socket.destroy(), this.#timeouts.headersMs).unref();
+      socket.once('data', (first: Buffer) => {
+        clearTimeout(late);
+        socket.pause().unshift(first);
+        if (first[0] === tlsHandshake) return void secure.emit('connection', socket);
+        this.#track(socket);
+        plain.emit('connection', socket);
+        return void socket.resume();
+      });
+    });
+    this.#servers.push(front);
+    const port = await bind(front, address);
+    this.#keepForRenewal(secure, address, port, tls);
+    return port;
+  }
+
+  #keepForRenewal(server: Server, address: ListenAddress, port: number, { requestCert }: TlsOptions): void {
+    this.#tlsServers.set(server as TlsServer, {
+      address: address.kind === 'unix' ? address : { ...address, port },
+      requestCert,
+    });
+  }
+
+  #onConnect(req: IncomingMessage, socket: Socket): void {
+    const { refusalOf } = this.#options;
+    if (refusalOf === undefined) return this.#multiplexed.accept(req, socket);
+    socket.on('error', () => undefined);
+    const go = (refusal: string | undefined): void => {
+      if (refusal === undefined && !socket.destroyed) return this.#multiplexed.accept(req, socket);
+      socket.write('HTTP/1.1 403 Forbidden\r\n\r\n');
+      return socket.destroySoon();
+    };
+    return void refusalOf(req).then(go, () => socket.destroy());
+  }
+
+  #watch(server: Server): void {
     server.on('secureConnection', (socket: Socket) => this.#track(socket));
     if (this.#options.multiplexes === true)
-      server.on('connect', (req, socket) => this.#multiplexed.accept(req, socket as Socket));
+      server.on('connect', (req, socket) => this.#onConnect(req, socket as Socket));
     // Without a listener Node closes every socket that times out, also one that has nothing left to send.
     server.on('timeout', () => undefined);
     // Node's server ends a connection as soon as the client ends its side. This switch is the only way to answer first.
@@ -176,23 +238,6 @@ export class HttpServer {
       if (mended === undefined) this.#onClientError(error, socket);
       else serveMended(server, socket, mended);
     });
-    if (address.kind === 'unix') removeStaleSocket(address.path);
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      if (address.kind === 'unix') server.listen(address.path, resolve);
-      else server.listen({ host: address.host, port: address.port, backlog: 4096 }, resolve);
-    });
-    if (address.kind === 'unix') grantAccess(address.path, address);
-    const bound = server.address();
-    const port = typeof bound === 'object' && bound !== null ? bound.port : 0;
-    if (tls !== undefined) {
-      const { requestCert } = tls;
-      this.#tlsServers.set(server as TlsServer, {
-        address: address.kind === 'unix' ? address : { ...address, port },
-        requestCert,
-      });
-    }
-    return port;
   }
 
   /** Applies new TLS settings to the HTTPS listeners. Open connections keep theirs. */
@@ -215,17 +260,16 @@ export class HttpServer {
       connectionsCheckingInterval: Math.ceil(this.#timeouts.headersMs / 2),
       // As Go's server, which has no limit for idle connections and finds dead peers by TCP keep-alive.
       keepAliveTimeout: 0,
-      keepAlive: true,
-      keepAliveInitialDelay: 15_000,
-      noDelay: true,
+      ...socketSettings,
       maxHeaderSize: this.#options.headerBytesMax,
       IncomingMessage: DirectRequest,
     };
     const onRequest: RequestListener = (req, res) => this.#onRequest(req, res);
     const secure = tls && createTlsServer({ ...settings, ...tls }, onRequest);
     const server = secure ?? createServer(settings, onRequest);
-    if (this.#options.answersPlain !== false)
+    if (this.#options.answersPlain !== false && this.#options.refusalOf === undefined)
       this.#plain.attach(server, secure ? 'secureConnection' : 'connection');
+    this.#watch(server);
     this.#servers.push(server);
     return server;
   }
@@ -248,7 +292,7 @@ export class HttpServer {
     const closed = this.#servers.map(async (server) => {
       await new Promise<void>((resolve) => server.close(() => resolve()));
     });
-    for (const server of this.#servers) server.closeIdleConnections();
+    for (const server of this.#servers) if ('closeIdleConnections' in server) server.closeIdleConnections();
     this.#plain.close();
     this.#multiplexed.close();
     const kill = setTimeout(() => {
@@ -328,9 +372,20 @@ export class HttpServer {
   }
 
   #serve(req: IncomingMessage, res: ServerResponse): void {
-    const { dispatcher } = this.#options;
+    const { refusalOf } = this.#options;
     req.url = originForm(req.url ?? '/');
-    const endpoint = req.url.startsWith(ownApiPrefix) ? undefined : dispatcher.find(req.url);
+    if (refusalOf === undefined) return this.#dispatch(req, res);
+    const go = (refusal: string | undefined): void => {
+      if (refusal !== undefined) writeReply(req, res, failure(403, refusal), ['Connection', 'close']);
+      else if (!req.socket.destroyed) this.#dispatch(req, res);
+    };
+    return void refusalOf(req).then(go, () => res.destroy());
+  }
+
+  #dispatch(req: IncomingMessage, res: ServerResponse): void {
+    const { dispatcher } = this.#options;
+    const { url = '/' } = req;
+    const endpoint = url.startsWith(ownApiPrefix) ? undefined : dispatcher.find(url);
     this.#observe(req, res, endpoint);
     if (endpoint === undefined) this.#serveByExpress(req, res);
     else this.#timed(req, () => dispatcher.serve({ req, res }, endpoint));
@@ -398,6 +453,19 @@ export class HttpServer {
       if (socket.writableLength > 0 && !isWatched) socket.setTimeout(this.#timeouts.stalledMs);
     }
   }
+}
+
+/** Resolves with the port, which is 0 for a unix socket. */
+async function bind(server: TcpServer, address: ListenAddress): Promise<number> {
+  if (address.kind === 'unix') removeStaleSocket(address.path);
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject);
+    if (address.kind === 'unix') server.listen(address.path, resolve);
+    else server.listen({ host: address.host, port: address.port, backlog: 4096 }, resolve);
+  });
+  if (address.kind === 'unix') grantAccess(address.path, address);
+  const bound = server.address();
+  return typeof bound === 'object' && bound !== null ? bound.port : 0;
 }
 
 const schemeAndHost = /^https?:\/\/[^/?#]*/i;

@@ -15,6 +15,7 @@ export interface Attachment {
   token: string;
   readonly readsDigests: boolean;
   readonly violatesTls: boolean;
+  readonly isHostListener: boolean;
   readonly reconnect: CheckValue['reconnect'];
   readonly home: string;
   /** False for an agent of release 0.7. */

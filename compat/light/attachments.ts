@@ -73,7 +73,7 @@ export interface AttachmentsOptions {
    * is not known yet. Left out: none does.
    */
   readonly claimName?: (node: NodeValue) => Promise<boolean | undefined>;
-  readonly peers: () => Peers;
+  readonly peers: (isHostListener?: boolean) => Peers;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
   /** An id that nobody can guess. */
@@ -107,6 +107,8 @@ const nameUnknown: Answer = {
   problem: "Consul has not told in time whether this host's name is free; the agent tries again",
 };
 const detached: Answer = { kind: 'detached' };
+const ifChanged = (before: Peers, now: Peers): Peers =>
+  JSON.stringify(before) === JSON.stringify(now) ? before : now;
 const unchanged = { blocked: [], isPending: false } as const;
 
 /** The light agents that are attached to this gateway. It writes their nodes, and fails those that fall silent. */
@@ -124,11 +126,13 @@ export class Attachments {
   /** The hosts whose attachment is being written. That commit must not make them look left behind. */
   readonly #attaching = new Set<string>();
   #peers: Peers;
+  #listenerPeers: Peers;
 
   constructor(options: AttachmentsOptions, fitness: Fitness) {
     this.#options = options;
     this.#fitness = fitness;
     this.#peers = options.peers();
+    this.#listenerPeers = options.peers(true);
     this.#silent = new SilentHosts(options.massFailureShare);
   }
 
@@ -167,17 +171,19 @@ export class Attachments {
    * When a gateway fails, all of its hosts come at once. They take turns, and one whose agent would give up before the answer is
    * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
    */
-  async attach(request: AttachRequest): Promise<Answer> {
+  async attach(request: AttachRequest, isHostListener = false): Promise<Answer> {
     const { ports } = this.#options;
     const lateMs = ports.monoMs() + turnMsMax;
     const answer = must(
-      await this.#turns.run(async () => (ports.monoMs() > lateMs ? busy : this.#attach(request))),
+      await this.#turns.run(async () =>
+        ports.monoMs() > lateMs ? busy : this.#attach(request, isHostListener),
+      ),
     );
     if (answer === busy || answer.kind === 'attached') this.#silent.attaching();
     return answer;
   }
 
-  async #attach(request: AttachRequest): Promise<Answer> {
+  async #attach(request: AttachRequest, isHostListener: boolean): Promise<Answer> {
     const { datacenter, generation, token, missedMs, readsDigests = false, violatesTls = false } = request;
     const { view, resolve, ports, newId, coordinate } = this.#options;
     const state = withKeptOutputs(view, request.state);
@@ -253,6 +259,7 @@ export class Attachments {
       token,
       readsDigests,
       violatesTls,
+      isHostListener,
       choosesRegion: request.home !== undefined,
       state,
       entries,
@@ -420,8 +427,8 @@ export class Attachments {
   tick(): void {
     const { view, ports, log } = this.#options;
     const wasMassFailure = this.inMassFailure > 0;
-    const peers = this.#options.peers();
-    if (JSON.stringify(peers) !== JSON.stringify(this.#peers)) this.#peers = peers;
+    this.#peers = ifChanged(this.#peers, this.#options.peers());
+    this.#listenerPeers = ifChanged(this.#listenerPeers, this.#options.peers(true));
     for (const key of this.#silent.tick(ports.monoMs(), this.#fitness.isCutOff)) {
       if (this.#failing.has(key)) continue;
       this.#drop(this.#byNode.get(key));
@@ -530,8 +537,9 @@ export class Attachments {
     const events = this.#events.from(attachment.eventsSent);
     attachment.eventsSent = this.#events.end;
     const eventsAtSource = this.#options.eventsAtSource();
-    const peers = attachment.peersSent === this.#peers ? undefined : this.#peers;
-    attachment.peersSent = this.#peers;
+    const known = attachment.isHostListener ? this.#listenerPeers : this.#peers;
+    const peers = attachment.peersSent === known ? undefined : known;
+    attachment.peersSent = known;
     const news = {
       peers,
       hindrance: this.#fitness.hindrance,

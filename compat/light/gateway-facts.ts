@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { isIPv6 } from 'node:net';
 import type { AgentConfig } from '../config/agent-config.ts';
+import { joinHostPort } from '../config/ip-address.ts';
 import type { FleetPort, GroupView } from '../fleet/fleet-port.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -16,7 +17,7 @@ const peersMax = 16;
 /** Of each other region. A host learns the rest once it is attached there. */
 const othersMax = 3;
 
-/** Member tags: where hosts reach this gateway's API, and an id of its process. */
+/** Member tags: where hosts reach this gateway's API and its listener for hosts, and an id of its process. */
 export function agentTags(config: AgentConfig): Readonly<Record<string, string>> {
   const tags: Record<string, string> = { process: randomUUID().slice(0, 8) };
   for (const scheme of ['http', 'https'] as const) {
@@ -33,11 +34,16 @@ export function agentTags(config: AgentConfig): Readonly<Record<string, string>>
       {};
     if (host !== undefined) tags[`${scheme}_addr`] = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
   }
+  if (config.hostListener !== undefined)
+    tags['hosts_addr'] = joinHostPort(config.advertiseAddr, config.hostListener.port);
   return tags;
 }
 
-/** Failed gateways are included, because a gateway that is cut off takes all others for failed. */
-export function regionPeers(fleet: Pick<FleetPort, 'members' | 'self'>): Peers {
+/**
+ * Failed gateways are included, because a gateway that is cut off takes all others for failed. `isHostListener`: the host has asked
+ * at that listener, and gets the API only of gateways that have none.
+ */
+export function regionPeers(fleet: Pick<FleetPort, 'members' | 'self'>, isHostListener = false): Peers {
   const members = fleet
     .members('lan')
     .filter(({ state }) => state !== 'left')
@@ -48,9 +54,10 @@ export function regionPeers(fleet: Pick<FleetPort, 'members' | 'self'>): Peers {
       .filter(({ facts }) => facts.region === region)
       .slice(0, max)
       .flatMap(({ facts: { tags } }) =>
-        ['http', 'https'].flatMap((scheme) =>
-          tags[`${scheme}_addr`] ? `${scheme}://${tags[`${scheme}_addr`]}` : [],
-        ),
+        ['http', 'https'].flatMap((scheme) => {
+          const address = (isHostListener && tags['hosts_addr']) || tags[`${scheme}_addr`];
+          return address ? `${scheme}://${address}` : [];
+        }),
       )
       .toSorted(),
   });

@@ -33,7 +33,7 @@ export interface LightAgentsPort {
     readonly violatingTls: readonly string[];
     readonly displaced: readonly DisplacedHost[];
     needsNames(node: string): boolean;
-    attach(request: AttachRequest): Promise<Answer>;
+    attach(request: AttachRequest, isHostListener?: boolean): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
     /** Resolves with whether the node was removed. */
     leave(request: LeaveRequest): Promise<boolean>;

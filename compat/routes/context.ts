@@ -91,6 +91,8 @@ export interface RouteContext {
   /** The gateway's own agent and its process. */
   readonly agent: AgentPort;
   readonly lightAgents?: LightAgentsPort;
+  /** The request came to the listener for hosts. */
+  readonly isHostListener?: boolean;
   readonly migration?: MigrationPort;
   readonly sharing?: SharingPort;
   readonly incidents?: IncidentPort;

@@ -2,6 +2,7 @@ import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts'
 import type { HttpServer } from '../../compat/http/server.ts';
 import type { TlsOptions } from '../../compat/connections/listener-tls.ts';
 import type { Log } from '../../src/io/host/logging.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
@@ -14,6 +15,15 @@ export async function listen(http: HttpServer, config: AgentConfig, log: Log): P
   for (const listener of config.httpsListeners) {
     log.info({ address: await open(http, listener, config, tls) }, 'HTTPS API is listening');
   }
+}
+
+/** At the address of Consul's RPC port. */
+export async function listenForHosts(http: HttpServer, config: AgentConfig, log: Log): Promise<void> {
+  const { port, requires } = must(config.hostListener);
+  const address = { kind: 'tcp', host: config.bindAddr, port } as const;
+  const tls = await hostTlsOf(config);
+  await (tls === undefined ? http.listen(address) : http.listenForBoth(address, tls));
+  log.info({ address: `${address.host}:${port}`, requires }, 'listening for hosts');
 }
 
 /** Opens one listener and answers where it is. */
@@ -41,4 +51,15 @@ export async function tlsOnReload(config: AgentConfig): Promise<Result<TlsOption
 async function tlsOf(config: AgentConfig): Promise<TlsOptions> {
   const { readTls } = await import('../../compat/connections/listener-tls.ts');
   return readTls(config.httpsTls, config.limits.httpsHandshakeMsMax);
+}
+
+/** The same for the listener for hosts. */
+export function hostTlsOnReload(config: AgentConfig): Promise<Result<TlsOptions | undefined, string>> {
+  return hostTlsOf(config).then(ok, (error: unknown) => err(errorText(error)));
+}
+
+async function hostTlsOf({ hostListener, limits }: AgentConfig): Promise<TlsOptions | undefined> {
+  if (hostListener?.tls === undefined) return undefined;
+  const { readHostTls } = await import('../../compat/connections/listener-tls.ts');
+  return readHostTls(hostListener.tls, limits.httpsHandshakeMsMax);
 }

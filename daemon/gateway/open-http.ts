@@ -6,7 +6,10 @@ import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
 import { RequestLimits } from '../../compat/http/request-limits.ts';
-import { HttpServer } from '../../compat/http/server.ts';
+import { hostAdmission, notOfferedToHosts } from '../../compat/http/host-listener.ts';
+import { ParsingLimits } from '../../compat/http/parsing-limits.ts';
+import { HttpServer, type HttpServerOptions } from '../../compat/http/server.ts';
+import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { shownUrl } from '../../compat/http/shown-url.ts';
 import { writeAccess } from '../../compat/http/write-access.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
@@ -47,13 +50,15 @@ export interface HttpParts {
   /** A request has read a damaged row. */
   readonly onDamage: (error: DamagedRowError) => void;
   readonly requestLimits: () => RequestLimitsConfig;
+  /** As it is after the last reload. */
+  readonly hostListener: () => AgentConfig['hostListener'];
 }
 
 /** The hosts of a fleet have few different settings. */
 const knownSettingsMax = 64;
 
-/** The HTTP API; it listens nowhere yet. */
-export function openHttp(parts: HttpParts): HttpServer {
+/** The HTTP API, and the listener for hosts if it is on. They listen nowhere yet. */
+export function openHttp(parts: HttpParts): { readonly http: HttpServer; readonly forHosts?: HttpServer } {
   const { config, context, live, agent, replica, log, logging, fleet, interceptor, access, holds } = parts;
   const requests = logging.log.child({ name: 'agent.http' });
   const mayWrite = writeAccess(config.http.allowWriteHttpFrom);
@@ -80,14 +85,18 @@ export function openHttp(parts: HttpParts): HttpServer {
           forOwnClients(await forward(rights.requestAbroad(request), clientLeft), request, translates))
       );
     };
-  const hostOptions = (host: HostSettings, isAttached: boolean): Partial<DispatcherOptions> => {
+  const hostOptions = (
+    base: RouteContext,
+    host: HostSettings,
+    isAttached: boolean,
+  ): Partial<DispatcherOptions> => {
     const { translateWanAddrs, discoveryStaleMsMax } = host;
     const limit = (name: 'kvValueBytesMax' | 'txnBytesMax'): number =>
       Math.min(host[name], Math.max(context.limits[name], isAttached ? hostBytesMax : 0));
     const sizes = { kvValueBytesMax: limit('kvValueBytesMax'), txnBytesMax: limit('txnBytesMax') };
     return {
       context: {
-        ...context,
+        ...base,
         limits: { ...context.limits, ...sizes },
         translateWanAddrs,
         discoveryStaleMsMax,
@@ -97,21 +106,24 @@ export function openHttp(parts: HttpParts): HttpServer {
       ...(isAttached && { blockEndpoints: [], mayWrite: () => true }),
     };
   };
-  const knownSettings = new Map<string, Partial<DispatcherOptions> | undefined>();
-  const ofHost: DispatcherOptions['ofHost'] = ({ headers }) => {
-    const given = headers[settingsHeader];
-    if (typeof given !== 'string' || given.length > 200) return undefined;
-    const [text = '', attachment = '', stale = ''] = given.split(';');
-    const isAttached = context.lightAgents?.attachments.has(attachment) === true;
-    const key = `${isAttached} ${text};${stale}`;
-    if (!knownSettings.has(key)) {
-      if (knownSettings.size >= knownSettingsMax) knownSettings.clear();
-      const host = parseSettings(text, stale);
-      knownSettings.set(key, host && hostOptions(host, isAttached));
-    }
-    return knownSettings.get(key);
+  const hasAttachment = (id: string): boolean => context.lightAgents?.attachments.has(id) === true;
+  const ofHost = (base: RouteContext): DispatcherOptions['ofHost'] => {
+    const knownSettings = new Map<string, Partial<DispatcherOptions> | undefined>();
+    return ({ headers }) => {
+      const given = headers[settingsHeader];
+      if (typeof given !== 'string' || given.length > 200) return undefined;
+      const [text = '', attachment = '', stale = ''] = given.split(';');
+      const isAttached = hasAttachment(attachment);
+      const key = `${isAttached} ${text};${stale}`;
+      if (!knownSettings.has(key)) {
+        if (knownSettings.size >= knownSettingsMax) knownSettings.clear();
+        const host = parseSettings(text, stale);
+        knownSettings.set(key, host && hostOptions(base, host, isAttached));
+      }
+      return knownSettings.get(key);
+    };
   };
-  const dispatcher = new Dispatcher({
+  const options: DispatcherOptions = {
     routes: routeTable,
     context,
     live,
@@ -127,7 +139,7 @@ export function openHttp(parts: HttpParts): HttpServer {
     fromCopy: (asked) => reads.answer(asked),
     hasShared: () => reads.hasShared,
     datacenterForwarder: forwarder(config.translateWanAddrs),
-    ofHost,
+    ofHost: ofHost(context),
     access,
     random: Math.random,
     responseHeaders: {
@@ -138,14 +150,8 @@ export function openHttp(parts: HttpParts): HttpServer {
     mayWrite,
     pageHosts: config.migration.pageHosts,
     onDefect,
-  });
-  return new HttpServer({
-    dispatcher,
-    pages: async () => {
-      const { createExpressApp } = await import('../../compat/http/express-app.ts');
-      const mounts = await openUi({ config, context, access, mayWrite, onDefect });
-      return createExpressApp(dispatcher, mounts);
-    },
+  };
+  const common: Omit<HttpServerOptions, 'dispatcher' | 'pages'> = {
     holds,
     multiplexes: true,
     connectionsPerClientMax: config.limits.httpConnsPerClientMax,
@@ -156,5 +162,49 @@ export function openHttp(parts: HttpParts): HttpServer {
       write: (facts) => requests.debug(facts, 'Request finished'),
     },
     requestTimes: timedRequests(agent.metrics),
+  };
+  const parsing = new ParsingLimits();
+  const dispatcher = new Dispatcher(options, parsing);
+  const http = new HttpServer({
+    ...common,
+    dispatcher,
+    pages: async () => {
+      const { createExpressApp } = await import('../../compat/http/express-app.ts');
+      const mounts = await openUi({ config, context, access, mayWrite, onDefect });
+      return createExpressApp(dispatcher, mounts);
+    },
   });
+  if (config.hostListener === undefined) return { http };
+
+  const hostContext = { ...context, isHostListener: true };
+  const ofHosts = new Dispatcher(
+    {
+      ...options,
+      context: hostContext,
+      ofHost: ofHost(hostContext),
+      notOffered: (route, req) => notOfferedToHosts(route, req, hasAttachment),
+      // The server's default token and its http_config never applied to Consul's RPC.
+      access: {
+        resolve: (secret) => access.resolve(secret),
+        get defaultPolicy() {
+          return access.defaultPolicy;
+        },
+        defaultToken: anonymousSecret,
+      },
+      blockEndpoints: [],
+      mayWrite: () => true,
+    },
+    parsing,
+  );
+  const forHosts = new HttpServer({
+    ...common,
+    dispatcher: ofHosts,
+    pages: () => Promise.resolve((req, res) => ofHosts.handle(req, res)),
+    refusalOf: hostAdmission({
+      requires: () => parts.hostListener()?.requires ?? 'certificate',
+      access,
+      view: context.view,
+    }),
+  });
+  return { http, forHosts };
 }

@@ -77,7 +77,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     claimName: parts.claimName,
     responses: parts.responses,
     gateways: () => knownGateways(fleet),
-    peers: () => regionPeers(fleet),
+    peers: (isHostListener) => regionPeers(fleet, isHostListener),
     ...probes,
     obstacle: () => probes.obstacle() ?? parts.obstacle(),
     electionMs: fleet.electionMs,

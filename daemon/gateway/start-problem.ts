@@ -7,7 +7,7 @@ import { readCheckTls, readTlsFiles } from '../../compat/connections/tls-files.t
 import { agentDatabaseFile, databaseFile } from '../../src/io/host/data-dir.ts';
 import { keyringFile } from '../../src/io/gossip/keyring-file.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { tlsOnReload } from './listeners.ts';
+import { hostTlsOnReload, tlsOnReload } from './listeners.ts';
 import { migrationSettings } from './open-migration.ts';
 
 /** Why an agent would refuse a configuration whose every key is valid; undefined where it would not. */
@@ -37,6 +37,8 @@ export function startProblem(config: AgentConfig): string | undefined {
 export async function missingFile(config: AgentConfig): Promise<string | undefined> {
   const tls = await tlsOnReload(config);
   if (!tls.ok) return tls.error;
+  const ofHosts = await hostTlsOnReload(config);
+  if (!ofHosts.ok) return ofHosts.error;
   const ofChecks = readCheckTls(config.checks.agentTls);
   if (!ofChecks.ok) return ofChecks.error;
   try {

@@ -84,7 +84,12 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const tokens = agentTokens(options.config);
   let config: AgentConfig = { ...options.config, acl: tokens.inSettings(options.config.acl) };
   const log = logging.log.child({ name: 'agent' });
-  const client = new GatewayClient(config.gatewayTls, seedNames(config.gateways));
+  const nodeToken = (): string => tokens.get('agent') || tokens.get('default');
+  const client = new GatewayClient(config.gatewayTls, seedNames(config.gateways), () => ({
+    node: config.nodeName,
+    token: nodeToken(),
+    secret: store.kept('secret').get() ?? '',
+  }));
   const store = new HostStore(config, log);
   const { plaintextProblem } = config;
   if (plaintextProblem !== undefined) {
@@ -110,7 +115,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     datacenter: config.datacenter,
     calls: client,
     state: () => hostState(local.published(), (name) => tokens.get(name)),
-    token: () => tokens.get('agent') || tokens.get('default'),
+    token: nodeToken,
     violatesTls: plaintextProblem !== undefined,
     reconnect: config.reconnect,
     keptNode: placeholder,

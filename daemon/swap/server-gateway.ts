@@ -56,7 +56,10 @@ export class ServerGateway implements ServerHooks {
     this.#tasks = [
       this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
       this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
-      this.#task(async () => this.#keepPidFile(), "pid_file cannot be written, so a reload by its process id fails"),
+      this.#task(
+        async () => this.#keepPidFile(),
+        'pid_file cannot be written, so a reload by its process id fails',
+      ),
     ];
   }
 

@@ -73,10 +73,10 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
     tokens,
     agent,
     gateways: new Gateways(config),
-    settings: () =>
+    settings: (of) =>
       debugConfig(
-        config,
-        gatewayFacts(() => config, nodeIdOf(config), packageVersion()),
+        of,
+        gatewayFacts(() => of, nodeIdOf(of), packageVersion()),
       ),
     startProblems: async () => [
       sqliteProblem(),

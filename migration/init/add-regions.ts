@@ -7,6 +7,7 @@ import type { Api } from '../swap/server/api.ts';
 import {
   dnsTokenStep,
   gatewayFile,
+  hasLocalApi,
   pathOf,
   startSteps,
   type GatewayBasis,
@@ -27,6 +28,11 @@ const membersForm = z.array(
 );
 const keyringForm = z.array(z.object({ WAN: z.boolean(), Keys: z.record(z.string(), z.number()) }));
 const migrationForm = z.object({ rules: z.array(z.object({ phase: z.string() })) });
+const listenerForm = z.object({
+  Stats: z.object({
+    grapevine: z.object({ hosts_prove: z.string().optional(), hosts_tls: z.string().optional() }),
+  }),
+});
 const statusForm = z.object({ Regional: z.boolean().optional() });
 
 export interface AddedRegions {
@@ -46,7 +52,9 @@ export async function addRegions(
   const datacenter = String(fields('Datacenter'));
   if (!isServer)
     throw new StartupError('new gateways need the settings of a server: point -http-addr at one');
-  if (apiPortsOf(fields).length === 0)
+  const { hosts_prove: requires, hosts_tls } = (await fleet.json('/v1/agent/self', listenerForm)).Stats
+    .grapevine;
+  if (apiPortsOf(fields).length === 0 && requires === undefined)
     throw new StartupError(
       'this gateway offers its API to no other machine, and a new region would: point -http-addr at a gateway that hosts use',
     );
@@ -74,6 +82,7 @@ export async function addRegions(
     departures,
     directory,
     gossipKey: await gossipKeyOf(fleet),
+    hostListener: requires === undefined ? undefined : { requires, hasTls: hosts_tls === 'true' },
   };
   const hasAcls = fields('ACLsEnabled') === true;
   const settings = {
@@ -109,6 +118,7 @@ export async function addRegions(
         basis,
         added,
         [...others, ...abroad].map(({ Port }) => Port),
+        grapevine,
       ),
       ...(groups.length === 0
         ? []
@@ -118,7 +128,7 @@ export async function addRegions(
               commands: groups,
             },
           ]),
-      ...(hasAcls ? [dnsTokenStep(basis, added)] : []),
+      ...(hasAcls && !hasLocalApi(basis) ? [dnsTokenStep(basis, added)] : []),
       zonesStep(grapevine),
     ],
   };

@@ -3,6 +3,7 @@ import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
 import type { Member, Site, WanServer } from '../swap/server/site.ts';
 import { addRegionSteps } from './far-hosts.ts';
+import { apiServesHosts, hostPortText } from './hosts-way.ts';
 import {
   asRoot,
   cutoverStep,
@@ -53,11 +54,15 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
     );
   const lanPorts =
     portsOf(datacenters.flatMap(({ site }) => site.servers)) || "Consul's ports.serf_lan plus 10";
+  // Another datacenter's settings are not known here, and a run there must write the same files.
+  const needsListener = ({ site }: Datacenter): boolean =>
+    site.hosts.length > 0 && (federation !== undefined || !apiServesHosts(basis.fields));
   const steps = [
     {
       text:
         `Start a gateway beside each server. Consul is not touched. The servers must reach each other on port ${lanPorts}` +
-        `${federation ? ` within a datacenter, and on port ${portsOf(wan)} of their WAN addresses between datacenters` : ''}, by TCP and UDP.`,
+        `${federation ? ` within a datacenter, and on port ${portsOf(wan)} of their WAN addresses between datacenters` : ''}, by TCP and UDP.` +
+        (datacenters.some(needsListener) ? ` ${hostPortText(basis.fields)}` : ''),
       commands: datacenters.flatMap(({ name, site }) =>
         site.servers.flatMap(({ address }) => [
           installCommand(address, 'consul', fileOf(name), '/etc/grapevine-agent.hcl'),
@@ -81,7 +86,9 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
     ...addRegionSteps(basis.farPlaces, grapevineIn(basis.datacenter)),
   ];
   return {
-    files: new Map(datacenters.map((each) => [fileOf(each.name), fileLines(basis, each, wan)])),
+    files: new Map(
+      datacenters.map((each) => [fileOf(each.name), fileLines(basis, each, wan, needsListener(each))]),
+    ),
     steps,
   };
 }
@@ -90,6 +97,7 @@ function fileLines(
   { gossipKey, token }: Basis,
   { name, site }: Datacenter,
   wan: readonly WanServer[],
+  hasListener: boolean,
 ): readonly string[] {
   const isFederated = wan.length > 0;
   // A gateway joins an address at its own port. So a run in another datacenter, which cannot see these ports, writes the same file.
@@ -107,7 +115,7 @@ function fileLines(
     `retry_join       = ${hclList(peers.length > 1 ? peers.toSorted() : [])}`,
     ...(isFederated ? [`retry_join_wan   = ${hclList(abroad.toSorted())}`] : []),
     `encrypt          = "${gossipKey}"`,
-    `grapevine { region = "${name}", regional = true }`,
+    `grapevine { region = "${name}", regional = true${hasListener ? ', listen_for_hosts = true' : ''} }`,
     ...(token === '' ? [] : [`migration { token = "${token}" }`]),
   ];
 }

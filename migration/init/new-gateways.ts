@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
+import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
 import { shellWord } from '../../compat/text/format.ts';
 import { apiPortsOf, hclOf, settingsBlock, type Departure } from '../consul/rules/agent-settings.ts';
 import { asRoot, installCommand, type Basis, type Step } from './way.ts';
@@ -14,6 +15,8 @@ export interface Region {
 /** `fields` and `departures` are those of a server of Consul, or of a gateway. */
 export interface GatewayBasis extends Pick<Basis, 'datacenter' | 'fields' | 'directory' | 'gossipKey'> {
   readonly departures: readonly Departure[];
+  /** Set if the gateway that was asked has the listener for hosts. */
+  readonly hostListener?: { readonly requires: string; readonly hasTls: boolean } | undefined;
 }
 
 export function pathOf({ directory, datacenter }: GatewayBasis, name: string): string {
@@ -21,16 +24,25 @@ export function pathOf({ directory, datacenter }: GatewayBasis, name: string): s
 }
 
 /** Those that Consul's servers offer to other machines, and HTTPS where hosts insist on TLS. */
-function portsOf({ fields }: GatewayBasis): Readonly<Record<'http' | 'https', number>> {
+function portsOf(basis: GatewayBasis): Readonly<Record<'http' | 'https', number>> {
+  const { fields } = basis;
+  if (hasLocalApi(basis)) return { http: Number(fields('HTTPPort')), https: Number(fields('HTTPSPort')) };
   const port = (scheme: string): number =>
     Number(
       apiPortsOf(fields)
         .find((each) => each.startsWith(`${scheme}:`))
         ?.split(':')[1] ?? -1,
     );
-  const hasTls = fields('TLS.InternalRPC.VerifyOutgoing', 'VerifyOutgoing') === true;
-  return { http: port('http'), https: hasTls && port('https') < 0 ? 8501 : port('https') };
+  const needsTls = fields('TLS.InternalRPC.VerifyOutgoing', 'VerifyOutgoing') === true;
+  return { http: port('http'), https: needsTls && port('https') < 0 ? 8501 : port('https') };
 }
+
+/** A fleet whose hosts use the listener may offer its API to no other machine. */
+export const hasLocalApi = ({ fields, hostListener }: GatewayBasis): boolean =>
+  hostListener !== undefined && apiPortsOf(fields).length === 0;
+
+const hasTls = (basis: GatewayBasis): boolean =>
+  portsOf(basis).https > 0 || basis.hostListener?.hasTls === true;
 
 export function urlOf(basis: GatewayBasis, address: string): string {
   const { http, https } = portsOf(basis);
@@ -51,7 +63,7 @@ export function gatewayFile(
   hasAcls: boolean,
   more: object,
 ): readonly string[] {
-  const { fields, departures } = basis;
+  const { fields, departures, hostListener } = basis;
   const ports = portsOf(basis);
   const settings: Record<string, unknown> = {
     server: true,
@@ -59,14 +71,19 @@ export function gatewayFile(
     primary_datacenter: fields('PrimaryDatacenter') || undefined,
     data_dir: '/var/lib/grapevine',
     bind_addr: address,
-    client_addr: address,
+    client_addr: hasLocalApi(basis) ? '127.0.0.1' : address,
     retry_interval: '2s',
     encrypt: basis.gossipKey,
     'grapevine.region': region.name,
     ...more,
     'ports.http': ports.http,
     'ports.https': ports.https,
-    ...(ports.https > 0 && { 'tls.defaults.ca_file': 'tls/ca.pem', ...certificateKeys('tls.defaults') }),
+    ...(hostListener && {
+      'grapevine.listen_for_hosts': true,
+      'tls.internal_rpc.verify_incoming': hostListener.requires !== 'nothing' || undefined,
+      'auto_encrypt.allow_tls': hostListener.requires === 'token' || undefined,
+    }),
+    ...(hasTls(basis) && { 'tls.defaults.ca_file': 'tls/ca.pem', ...certificateKeys('tls.defaults') }),
     ...(hasAcls && {
       'acl.enabled': true,
       'acl.default_policy': fields('ACLDefaultPolicy'),
@@ -90,13 +107,15 @@ export function startSteps(
   basis: GatewayBasis,
   addresses: readonly string[],
   otherPorts: readonly number[] = [],
+  grapevine = (words: string): string => `grapevine ${words}`,
 ): readonly Step[] {
   const { http, https } = portsOf(basis);
   const ports = [...new Set([8301, 8302, ...otherPorts])].toSorted((a, b) => a - b).join(', ');
+  const hostPort = basis.hostListener ? 8300 + hostPortOffset : https > 0 ? https : http;
   return [
-    ...(https > 0 ? [certificateStep(basis, addresses)] : []),
+    ...(hasTls(basis) ? [certificateStep(basis, addresses)] : []),
     {
-      text: `Start the gateways. All gateways must reach each other on the ports ${ports}, by TCP and UDP. Hosts must reach them on port ${https > 0 ? https : http}.`,
+      text: `Start the gateways. All gateways must reach each other on the ports ${ports}, by TCP and UDP. Hosts must reach them on port ${hostPort}.`,
       commands: addresses.flatMap((address) => [
         installCommand(address, 'grapevine', pathOf(basis, `${address}.hcl`), '/etc/grapevine.d/gateway.hcl'),
         asRoot(address, 'systemctl enable --now grapevine'),
@@ -104,9 +123,10 @@ export function startSteps(
     },
     {
       text: 'Wait until each gateway has joined, and serves. Until then the command prints why it does not.',
-      commands: addresses.map(
-        (address) =>
-          `until grapevine catalog services -http-addr=${urlOf(basis, address)} >/dev/null; do sleep 2; done`,
+      commands: addresses.map((address) =>
+        hasLocalApi(basis)
+          ? `until ${grapevine('members')} | grep -F ${shellWord(` ${joinHostPort(address, 8301)} `)} | grep alive; do sleep 2; done`
+          : `until grapevine catalog services -http-addr=${urlOf(basis, address)} >/dev/null; do sleep 2; done`,
       ),
     },
   ];

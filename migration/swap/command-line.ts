@@ -1,6 +1,9 @@
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { loadAgentConfig } from '../../compat/config/load-config.ts';
+import { renderProblems } from '../../compat/config/problems.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
 import { findConsulProcess } from './consul-process.ts';
 import { loses, type Finding } from './findings.ts';
 import { argumentsOf } from './processes.ts';
@@ -46,18 +49,32 @@ export function pathFindings(config: AgentConfig): readonly Finding[] {
     );
 }
 
-/** The identity of the node is compared by itself, and a light agent has no use for the rest. */
-const comparedElsewhere = /^(node|node-id|datacenter|data-dir|bind|advertise|join|rejoin|retry-.*|ui|disable-host-node-id)$/;
+/** The configuration with the flags `-hcl` of Consul's agent. */
+export async function withConsulHcl(config: AgentConfig): Promise<AgentConfig> {
+  const hcl = consulFlags(config)?.flatMap(([name, value]) => (name === 'hcl' ? value : [])) ?? [];
+  const loaded = await loadAgentConfig({ ...config.loadOptions, hcl });
+  if (!loaded.ok) throw new StartupError(renderProblems(loaded.error.problems));
+  return loaded.value;
+}
+
+function consulFlags(config: AgentConfig): readonly Flag[] | undefined {
+  const found = process.platform === 'linux' ? findConsulProcess(config) : undefined;
+  return found?.ok === true ? flagsOf(argumentsOf(found.value.pid)) : undefined;
+}
+
+/** The identity of the node and `-hcl` are compared by themselves, and a light agent has no use for the rest. */
+const comparedElsewhere =
+  /^(hcl|node|node-id|datacenter|data-dir|bind|advertise|join|rejoin|retry-.*|ui|disable-host-node-id)$/;
 
 /** For an agent that does not show its settings. */
 export function flagFindings(config: AgentConfig): readonly Finding[] {
-  const found = process.platform === 'linux' ? findConsulProcess(config) : undefined;
+  const flags = consulFlags(config);
   const remedy = 'or give it a token with agent:read on this node';
-  if (found?.ok !== true)
+  if (flags === undefined)
     return [loses(`the flags of Consul's agent cannot be read: run this command on its machine, ${remedy}`)];
   const given = new Set(flagsOf(process.argv).map((flag) => flag.join('=')));
   // Values are not shown, because they may be secrets.
-  const missing = flagsOf(argumentsOf(found.value.pid))
+  const missing = flags
     .filter((flag) => !isPath(flag) && !comparedElsewhere.test(flag[0]) && !given.has(flag.join('=')))
     .map(([name]) => `-${name}`);
   return missing.length === 0

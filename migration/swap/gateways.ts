@@ -1,5 +1,6 @@
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import type { Holder } from './findings.ts';
+import { agentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
@@ -20,7 +21,9 @@ export class Gateways {
 
   constructor(config: AgentConfig) {
     this.#config = config;
-    this.#client = new GatewayClient(config.gatewayTls);
+    const tokens = agentTokens(config);
+    const proof = { node: config.nodeName, token: tokens.get('agent') || tokens.get('default'), secret: '' };
+    this.#client = new GatewayClient(config.gatewayTls, [], () => proof);
   }
 
   /** Chooses one that takes light agents. Returns what is wrong with the others, and whether one is left. */

@@ -2,12 +2,13 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import { checkValueOf } from '../../compat/agent/local-entries.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { hostState } from '../../compat/light/host-state.ts';
 import type { HostFacts } from '../operators/host-facts.ts';
-import { flagFindings, pathFindings } from './command-line.ts';
+import { flagFindings, pathFindings, withConsulHcl } from './command-line.ts';
 import { readConsulFiles, type Registrations } from './consul-files.ts';
 import type { ConsulProcess } from './consul-process.ts';
 import {
@@ -38,8 +39,8 @@ export interface Sides {
   readonly tokens: AgentTokens;
   readonly agent: RunningAgent;
   readonly gateways: Gateways;
-  /** The `DebugConfig` that the light agent would show. */
-  readonly settings: () => object;
+  /** The `DebugConfig` that a light agent would show. */
+  readonly settings: (config: AgentConfig) => object;
   /** Why a light agent with this configuration would not start on this host. */
   readonly startProblems: () => Promise<readonly (string | undefined)[]>;
 }
@@ -82,7 +83,11 @@ export async function inspect(
       : [
           ...pathFindings(config),
           ...(self.isFromFiles === true ? flagFindings(config) : []),
-          ...settingsFindings(config, { ...(self.isFromFiles && sides.settings()), ...self.DebugConfig }, sides.settings()),
+          ...settingsFindings(
+            config,
+            { ...(self.isFromFiles && sides.settings(await withConsulHcl(config))), ...self.DebugConfig },
+            sides.settings(config),
+          ),
           ...(await tokenFindings(sides)),
         ];
   // Nothing else can be trusted, and the checks may be those of another host.
@@ -141,6 +146,8 @@ export async function inspect(
   return { findings, host, results, facts, consul: keeping?.consul };
 }
 
+const serviceIn = ({ services }: Registrations, id: string) => services.find(({ value }) => value.id === id);
+
 const looksMax = 10;
 const lookMs = 50;
 
@@ -156,8 +163,16 @@ export async function lastingDifferences(
   let lasting = found;
   for (let looks = 1; lasting.length > 0 && looks < looksMax; looks += 1) {
     await delay(lookMs);
+    const before = readConsulFiles(config);
+    const [self, running] = await ask();
     const files = readConsulFiles(config);
-    const now = runningFindings(...(await ask()), hostRegistrations(config, files), files);
+    // A service that keeps changing differs in every reading.
+    const services = Object.fromEntries(
+      Object.entries(running.services).filter(([id]) =>
+        isDeepStrictEqual(serviceIn(before, id), serviceIn(files, id)),
+      ),
+    );
+    const now = runningFindings(self, { ...running, services }, hostRegistrations(config, files), files);
     lasting = lasting.filter(({ text }) => now.some((each) => each.text === text));
   }
   return lasting;

@@ -16,11 +16,13 @@ const plainJson = (value: unknown): Reply => ({
   contentType: jsonType,
 });
 
-function withAgents(handler: (request: ApiRequest, agents: LightAgentsPort) => RouteResult): Handler {
-  return (request, { lightAgents }) =>
+function withAgents(
+  handler: (request: ApiRequest, agents: LightAgentsPort, isHostListener?: boolean) => RouteResult,
+): Handler {
+  return (request, { lightAgents, isHostListener }) =>
     lightAgents === undefined
       ? failure(503, 'this gateway takes no light agents')
-      : handler(request, lightAgents);
+      : handler(request, lightAgents, isHostListener);
 }
 
 function answered(answer: Answer | boolean | Promise<Answer | boolean>, sink?: ResponseSink): RouteResult {
@@ -35,9 +37,11 @@ const ready = withAgents((_, { problem, readiness }) =>
   problem === undefined ? plainJson(readiness) : failure(503, problem),
 );
 
-const attach = withAgents(({ body }, { attachments, responses }) => {
+const attach = withAgents(({ body }, { attachments, responses }, isHostListener) => {
   const request = decodeAttach(body);
-  return request.ok ? answered(attachments.attach(request.value), responses) : invalid(request.error);
+  return request.ok
+    ? answered(attachments.attach(request.value, isHostListener), responses)
+    : invalid(request.error);
 });
 
 const heartbeat = withAgents(({ body }, { attachments, responses }) => {

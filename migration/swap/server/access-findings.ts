@@ -104,23 +104,30 @@ export function connectionFindings({ consul, behind }: ServerFiles, filesMax: nu
   ];
 }
 
-/** Consul's agents use its RPC port. Light agents use the API. */
+/** Consul's agents use its RPC port. Light agents use the listener for hosts, or else the API. */
 export function attachFindings(files: ServerFiles): readonly Finding[] {
-  const { given, httpListeners, httpsListeners, httpsTls, advertiseAddr } = files.gateway;
+  const { given, httpListeners, httpsListeners, httpsTls, advertiseAddr, hostListener } = files.gateway;
+  if (hostListener !== undefined)
+    return hostListener.requires === 'certificate' && given.auto_config?.['authorization'] !== undefined
+      ? [
+          note(
+            'a light agent gets no certificate by auto_config: give each host one before its swap ("grapevine tls cert create -client")',
+          ),
+        ]
+      : [];
   const rpc = { ...given, ...given.tls?.defaults, ...given.tls?.internal_rpc };
   const needsTls = rpc.verify_outgoing === true || rpc.verify_server_hostname === true;
   if (!needsTls && isReached(files.gateway, httpListeners)) return [];
   if (!isReached(files.gateway, httpsListeners))
     return [
       blocks(
-        `hosts could not attach to this server, because light agents use its API, which has no ${needsTls ? 'HTTPS ' : ''}listener at ${advertiseAddr}. ` +
-          `${safeAccessText(files)}. See "Let hosts reach a server" in docs/security.md`,
+        `hosts could not attach to this server, because its API has no ${needsTls ? 'HTTPS ' : ''}listener at ${advertiseAddr}. ${safeAccessText(files)}`,
       ),
     ];
   if (!httpsTls.verifyIncoming || given.auto_encrypt?.allow_tls !== true) return [];
   return [
     loses(
-      'hosts could not attach to this server, because a light agent gets no certificate by auto_encrypt: give each host a certificate ("grapevine tls cert create -client")',
+      `hosts could not attach to this server's API, because a light agent gets no certificate by auto_encrypt. ${safeAccessText(files)}`,
     ),
   ];
 }
@@ -146,6 +153,7 @@ export function writeFindings(
         `Consul would refuse the gateway's writes: add ${own.join(' and ')} to ${key}, and restart Consul`,
       ),
     host !== undefined &&
+      gateway.hostListener === undefined &&
       blocks(
         `hosts such as ${host} could not attach, because ${key} in the gateway's file lacks their networks. ${safeAccessText(files)}`,
       ),

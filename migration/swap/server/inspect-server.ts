@@ -19,7 +19,14 @@ import { hostRegistrations, probeOnce, type Results } from '../host.ts';
 import { lastingDifferences, nodeIdOf, nodeToken } from '../inspect.ts';
 import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
 import { textOf } from '../processes.ts';
-import { checksForm, isListening, resultsOf, selfForm, servicesForm, type Running } from '../running-agent.ts';
+import {
+  checksForm,
+  isListening,
+  resultsOf,
+  selfForm,
+  servicesForm,
+  type Running,
+} from '../running-agent.ts';
 import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
 import { Api } from './api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
@@ -115,6 +122,11 @@ export async function joinFindings(
       taken.push(
         blocks(`the gateway's gossip port ${port} is in use: set ports.${key} and retry_join in its file`),
       );
+  const forHosts = gateway.hostListener?.port;
+  if (forHosts !== undefined && (await isListening({ host: gateway.advertiseAddr, port: forHosts })))
+    taken.push(
+      blocks(`port ${forHosts} is in use, and the gateway needs it for hosts: end what listens there`),
+    );
   const { checks } = hostRegistrations(consul, readConsulFiles(consul));
   const hasScripts = checks.some(({ definition }) => definition.args.length > 0);
   return [

@@ -1,5 +1,6 @@
 import type { AgentConfig, Listener } from '../../../compat/config/agent-config.ts';
 import { inNetworks, joinHostPort } from '../../../compat/config/ip-address.ts';
+import { hostPortOffset, rpcRequirement } from '../../../compat/config/resolve-host-listener.ts';
 import type { ServerFiles } from './server-files.ts';
 
 // Other machines reach the data of a Consul server by its API and by its RPC port. The gateway's own file *opens* the server if it
@@ -19,7 +20,7 @@ export function openings({ consul, gateway }: ServerFiles): readonly string[] {
   const hasMoreWriters =
     before.length > 0 && (after.length === 0 || after.some((net) => !before.includes(net)));
   const ofConsul = [rpcOf(consul), ...(hasMoreWriters ? [] : apiOf(consul))];
-  return apiOf(gateway).flatMap(({ host, port, authority }) => {
+  return [...apiOf(gateway), ...hostListenerOf(gateway, consul)].flatMap(({ host, port, authority }) => {
     const there = ofConsul.filter((each) => wildcards.has(each.host) || each.host === host);
     if (there.some((each) => each.authority === undefined || each.authority === authority)) return [];
     const why =
@@ -31,12 +32,19 @@ export function openings({ consul, gateway }: ServerFiles): readonly string[] {
 }
 
 /** How hosts can reach the gateway while no other client gains access. */
-export function safeAccessText({ consul }: ServerFiles): string {
-  const { host, authority } = rpcOf(consul);
-  const address = wildcards.has(host) ? consul.advertiseAddr : host;
-  return authority === undefined
-    ? `It is safe to serve the API where Consul's RPC port is, at ${address}, if your firewall guards both ports alike`
-    : `It is safe to serve the API where Consul's RPC port is, at ${address}, only by HTTPS that requires the same client certificates (tls.https.verify_incoming)`;
+export function safeAccessText({ consul: { ports } }: ServerFiles): string {
+  return (
+    `Hosts need no open API if your firewall treats port ${ports.server + hostPortOffset} like ${ports.server}. ` +
+    "Add this to the gateway's file on all servers: grapevine { listen_for_hosts = true }"
+  );
+}
+
+/** It is guarded like Consul's RPC port, unless the gateway's file changes the settings of that port. */
+function hostListenerOf(gateway: AgentConfig, consul: AgentConfig): ReturnType<typeof apiOf> {
+  const { hostListener } = gateway;
+  if (hostListener === undefined) return [];
+  const takesMore = hostListener.requires === 'token' && rpcRequirement(consul.given) !== 'token';
+  return [{ ...rpcOf(gateway), ...(takesMore && { authority: undefined }), port: hostListener.port }];
 }
 
 /** Whether other machines reach one of the listeners at the server's address. */
@@ -61,11 +69,9 @@ function apiOf(config: AgentConfig): readonly (Entrance & { readonly port: numbe
 }
 
 function rpcOf({ given, bindAddr }: AgentConfig): Entrance {
-  const { ca_file, ca_path, verify_incoming } = {
-    ...given,
-    ...given.tls?.defaults,
-    ...(given.verify_incoming_rpc === true && { verify_incoming: true }),
-    ...given.tls?.internal_rpc,
+  const { ca_file, ca_path } = { ...given, ...given.tls?.defaults, ...given.tls?.internal_rpc };
+  return {
+    host: bindAddr,
+    authority: rpcRequirement(given) === 'nothing' ? undefined : ca_file || ca_path || '',
   };
-  return { host: bindAddr, authority: verify_incoming === true ? ca_file || ca_path || '' : undefined };
 }

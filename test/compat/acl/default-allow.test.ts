@@ -103,12 +103,17 @@ test('a rule for the keyring opens as much as it says', async () => {
 
 test('builtin/global-read-only gets no gossip key, although its verdict for the keyring is that of Consul', async () => {
   const SecretID = randomUUID();
-  await ask(gateway, root, 'PUT', '/v1/acl/token', { SecretID, Policies: [{ Name: 'builtin/global-read-only' }] });
+  await ask(gateway, root, 'PUT', '/v1/acl/token', {
+    SecretID,
+    Policies: [{ Name: 'builtin/global-read-only' }],
+  });
   for (const agent of [gateway, host])
     expect(await ask(agent, SecretID, 'GET', '/v1/operator/keyring')).toMatchObject({
       status: 403,
       text: expect.stringContaining('opens the secrets of all tokens'),
     });
   const question = [{ Resource: 'keyring', Access: 'read' }];
-  expect((await ask(gateway, SecretID, 'POST', '/v1/internal/acl/authorize', question)).text).toContain('"Allow":true');
+  expect((await ask(gateway, SecretID, 'POST', '/v1/internal/acl/authorize', question)).text).toContain(
+    '"Allow":true',
+  );
 });

@@ -161,6 +161,7 @@ const rpcGuards = [
   { tls: { internal_rpc: { verify_incoming: true } } },
   { tls: { defaults: { verify_incoming: true }, https: { verify_incoming: false } } },
 ].map((guard) => ({ ...local, ...certificates, ...guard }));
+const listening = { grapevine: { listen_for_hosts: true } };
 const onlyLocalWrites = { http_config: { allow_write_http_from: ['127.0.0.0/8'] } };
 
 test.each<readonly [object, object]>([
@@ -178,6 +179,9 @@ test.each<readonly [object, object]>([
       https('0.0.0.0', { verify_incoming: true }),
       https('192.0.2.1', { verify_incoming: true, ca_file: 'another' }),
       { addresses: { http: '192.0.2.1' } },
+      { ...listening, tls: { internal_rpc: { verify_incoming: false } } },
+      { ...listening, tls: { internal_rpc: { ca_file: 'another' } } },
+      { ...listening, auto_encrypt: { allow_tls: true } },
     ].map((own) => [consul, own] as const),
   ),
 ])(
@@ -188,7 +192,7 @@ test.each<readonly [object, object]>([
     expect(await levels({})).toEqual(['blocks']);
     expect(await levels(denying)).toEqual(['loses']);
     expect(openStoreProblem(await filesOf(consul, own), false)).toMatch(
-      /opens all keys .*It is safe .*192\.0\.2\.1/,
+      /opens all keys .*listen_for_hosts = true/,
     );
   },
 );
@@ -196,15 +200,30 @@ test.each<readonly [object, object]>([
 test.each<readonly [object, object]>([
   [local, { addresses: { http: '127.0.0.1 192.0.2.1' } }],
   ...rpcGuards.map((consul) => [consul, https('192.0.2.1', { verify_incoming: true })] as const),
-])('the way that the refusal calls safe is accepted: %j with %j', async (consul, own) => {
-  const [refusal] = attachFindings(await filesOf(consul));
-  expect(refusal?.text).toMatch(/It is safe .*192\.0\.2\.1/);
-  expect(refusal?.text).not.toContain('0.0.0.0');
-  const files = await filesOf(consul, own);
-  const findings = [...attachFindings(files), ...openingFindings(files, false)];
-  expect(findings.map(({ level }) => level)).toEqual(['note']);
-  expect(openStoreProblem(files, true)).toBeUndefined();
-});
+])(
+  "an API with the address and the guard of Consul's RPC port is accepted: %j with %j",
+  async (consul, own) => {
+    const files = await filesOf(consul, own);
+    const findings = [...attachFindings(files), ...openingFindings(files, false)];
+    expect(findings.map(({ level }) => level)).toEqual(['note']);
+    expect(openStoreProblem(files, true)).toBeUndefined();
+  },
+);
+
+test.each([local, onlyLocalWrites, { ...mutual, auto_encrypt: { allow_tls: true } }, ...rpcGuards])(
+  'the listener that a refusal advises leaves no finding: %j',
+  async (consul) => {
+    const findingsOf = (files: ServerFiles) => [
+      ...attachFindings(files),
+      ...writeFindings(files, [{ address: '10.0.0.9' }]),
+      ...openingFindings(files, true),
+    ];
+    expect(findingsOf(await filesOf(consul))[0]?.text).toMatch(
+      /8310 .*grapevine \{ listen_for_hosts = true \}$/,
+    );
+    expect(findingsOf(await filesOf(consul, listening))).toEqual([]);
+  },
+);
 
 test.each([
   [{ https: 8501 }, { GRPCPort: 8502 }, ['blocks']],
