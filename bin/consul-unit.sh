@@ -8,6 +8,9 @@
 # An alias would not do. Consul's drop-ins would apply to the light agent, and Consul's package would stop and disable the
 # light agent when it is removed.
 #
+# The package ships this file as a generator too. From then on the agent's unit gets the user, the flags and the other settings
+# of Consul's unit, so that no installer's choice is guessed. A swap keeps a copy of them, for when Consul's unit is removed.
+#
 # On a server, `swap -take-ports` writes grapevine-consul.service, in which Consul runs from then on. That one file also takes the
 # place of the link. So after a crash at any point a boot starts exactly one Consul, and only an undo brings its own unit back.
 set -eu
@@ -28,7 +31,13 @@ behind_link=/etc/systemd/system/multi-user.target.wants/$behind
 own_file=/etc/grapevine-agent.hcl
 stand_in=/run/systemd/system.control/consul.service
 directories=/etc/systemd/system/$agent.d/consul-runtime-directory.conf
+kept_settings=/etc/systemd/system/$agent.d/consul-settings
+derived=$agent.d/00-consul.conf
+prepare=grapevine-agent-prepare.service
+prepared=/run/grapevine-agent-prepared
+unit_path='/etc/systemd/system /run/systemd/system /usr/local/lib/systemd/system /lib/systemd/system /usr/lib/systemd/system'
 
+own() { systemctl show --value --property="$1" $agent; }
 consul() { systemctl show --value --property="$1" consul.service; }
 is_swapped() { [ -L $swapped ] || [ -e $behind_file ]; }
 stand_in_runs() { grep -qsx sleep "/proc/$(consul MainPID)/comm"; }
@@ -39,13 +48,84 @@ replace() {
   mkdir -p "${1%/*}" && cat >"$1~" && chmod "$2" "$1~" && sync "$1~" && mv "$1~" "$1"
 }
 
+# The file of this name that systemd reads. A generator cannot ask systemd.
+unit_file() {
+  for directory in $unit_path; do
+    if [ -e "$directory/$1" ]; then echo "$directory/$1" && return; fi
+  done
+  return 1
+}
+
+# Prints files of units with one line for each setting, and with the name that the specifiers have in consul.service.
+flatten() {
+  for file; do [ "$file" = $no_restart ] || { cat "$file" && echo; }; done |
+    sed '/^[[:space:]]*[#;]/d' | sed -e :a -e '/\\$/{N;s/\\\n/ /;ba' -e '}' |
+    sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/; s/%%/\n/g; s/%[pPN]/consul/g; s/%n/consul.service/g; s/\n/%%/g'
+}
+
+# The section [Service] of Consul's unit, if that runs "PROGRAM agent" as a fixed user. Without a unit, the copy of the swap.
+service_settings() {
+  # A machine that an earlier release has swapped keeps the unit's own settings.
+  ! is_swapped || [ -e $kept_settings ] || return 1
+  if ! fragment=$(unit_file consul.service) || [ ! -s "$fragment" ]; then
+    is_swapped && cat $kept_settings
+    return
+  fi
+  names=$(for directory in $unit_path; do ls "$directory/consul.service.d" 2>/dev/null || true; done | grep '\.conf$' | LC_ALL=C sort -u)
+  lines=$(flatten "$fragment" $(for name in $names; do unit_file "consul.service.d/$name" || true; done) |
+    sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p')
+  if printf '%s\n' "$lines" | grep ^ExecStart= | tail -n 1 | grep -qE '^ExecStart=[^-+!@: ][^ ]* +agent( |$)' &&
+    ! printf '%s\n' "$lines" | grep -qiE '^DynamicUser=(1|y|t|on)'; then
+    printf '%s\n' "$lines"
+  else
+    is_swapped && cat $kept_settings
+  fi
+}
+
+# Filters settings. How the process is started, watched and ended stays ours. So does a higher limit of open files.
+inherited() {
+  sed -E '/^(Exec|Restart|Kill|Timeout|Watchdog|Standard|Syslog)[A-Za-z]*=/d; /^LimitNOFILE=[0-9]{1,5}(:[0-9]{1,5})?$/d
+    /^(Type|PIDFile|NotifyAccess|RemainAfterExit|SuccessExitStatus|SendSIG[A-Z]*|UnsetEnvironment)=/d; s|^EnvironmentFile=/|EnvironmentFile=-/|'
+  echo RuntimeDirectoryPreserve=yes
+}
+
+# Writes into the current directory. The files may have secrets of Consul's unit.
+derive() (
+  settings=$(service_settings) && program=$(sed -n 's/^ExecStart=\([^ ]*\) swap .*/\1/p' "$(unit_file $agent)") && [ -n "$program" ] || exit 0
+  of_consul() { printf '%s\n' "$settings"; }
+  mkdir -p $agent.d
+  umask 077
+  {
+    printf '%s\n' '# From consul.service.' '[Service]' User= Group= EnvironmentFile=
+    of_consul | inherited
+    # Node compiles to memory.
+    printf '%s\n' MemoryDenyWriteExecute=no StateDirectoryMode=0700 EnvironmentFile=-/etc/default/grapevine-agent ExecStart= \
+      "ExecStart=$program swap \$SWAP_FLAGS $(of_consul | sed -n 's/^ExecStart=[^ ]* *agent *//p' | tail -n 1) -config-file=$own_file"
+  } >$derived
+  # Consul's ExecStartPre runs once in each boot. Beside a running Consul it could do harm, and in a restart it could cost a lock.
+  is_swapped && of_consul | grep -q '^ExecStartPre=.' || exit 0
+  {
+    printf '%s\n' '[Unit]' "Description=ExecStartPre of Consul's unit" "ConditionPathExists=!$prepared" Wants=network-online.target \
+      After=network-online.target "Before=$agent $behind" '[Service]' Type=oneshot ExecStart=/bin/true
+    of_consul | inherited
+    of_consul | grep '^ExecStartPre='
+  } >$prepare
+  printf '%s\n' '[Unit]' "Wants=$prepare" >>$derived
+)
+
+is_derived() { own DropInPaths | grep -qF $derived; }
+keep_settings() {
+  if is_derived && settings=$(service_settings); then (umask 077 && printf '%s\n' "$settings" | replace $kept_settings 600); fi
+}
+
 # Units in the directory $1 win over those in /etc.
 generate() {
+  cd "$1"
+  derive || echo "cannot give $agent the settings of consul.service" >&2
   if ! is_swapped; then
     rm -f $stand_in
     return
   fi
-  cd "$1"
   mkdir -p consul.service.d $agent.d
   # No here-document: at boot the shell may have no place for its temporary file.
   echo "[Unit]
@@ -94,7 +174,7 @@ note_bound_units() { bound_units >$bound; }
 # It fails for a directory of another owner, which systemd would change.
 share_directories() {
   [ -n "$(consul RuntimeDirectory)" ] || return 1
-  case $(consul User):$(consul Group) in consul: | consul:consul) ;; *) return 1 ;; esac
+  is_derived || case $(consul User):$(consul Group) in consul: | consul:consul) ;; *) return 1 ;; esac
   printf '[Service]\nRuntimeDirectory=%s\nRuntimeDirectoryMode=%s\nRuntimeDirectoryPreserve=yes\n' \
     "$(consul RuntimeDirectory)" "$(consul RuntimeDirectoryMode)" | replace $directories 644
 }
@@ -103,7 +183,8 @@ share_directories() {
 # this, and reads the file $facts where it may not ask systemd.
 prevent_restart() {
   {
-    printf '[Service]\nRestartPreventExitStatus=SIGKILL\n'
+    # systemd would delete the pid file, which the light agent may have written by then.
+    printf '[Service]\nRestartPreventExitStatus=SIGKILL\nPIDFile=\n'
     if share_directories; then echo RuntimeDirectoryPreserve=yes; fi
   } | replace $no_restart 644
   systemctl daemon-reload
@@ -131,6 +212,8 @@ as_consul() { runuser -u consul -- "$@"; }
 copy() { as_consul sh -c 'cp -Pp --remove-destination "$1" "$2~" && { [ -L "$2~" ] || sync "$2~"; } && mv -T $3 "$2~" "$2"' sh "$@"; }
 
 save_files() {
+  keep_settings
+  getent passwd consul >/dev/null || return 0
   # A directory that was root's must not return as Consul's: systemd reads consul.env as root.
   if [ -d /etc/consul.d ]; then
     mkdir -p $kept
@@ -178,9 +261,17 @@ reloading() {
   save_files
 }
 
+# A file that only root may read becomes readable for the agent's group, which only Consul's unit knows.
+share_own_file() {
+  case $(stat -c %u:%g:%a $own_file) in 0:0:6[04]0) ;; *) return 0 ;; esac
+  user=$(own User) group=$(own Group)
+  chgrp "${group:-$(id -g "${user:-0}")}" $own_file && chmod 640 $own_file
+}
+
 starting() {
   # A host of swapped servers needs no such file.
-  exists $own_file || install -m 640 -g consul /dev/null $own_file
+  exists $own_file || install -m 600 /dev/null $own_file
+  share_own_file || true
   if is_swapped; then
     restore_files
     return
@@ -196,6 +287,7 @@ has_stand_in() { is_swapped && cmp -s "$0" $generator && [ "$(consul SourcePath)
 install_generator() { replace $generator 755 <"$0" && sync "${generator%/*}"; }
 
 install_stand_in() {
+  keep_settings
   install_generator
   if [ ! -e $behind_file ]; then
     mkdir -p "${swapped%/*}"
@@ -224,6 +316,7 @@ start_dependents() {
 
 # Every step can be repeated, so the next start completes what a crash has interrupted.
 started() {
+  touch $prepared
   save_user
   systemctl --quiet --no-reload enable $agent
   if ! has_stand_in; then
@@ -251,11 +344,7 @@ stopped() {
 }
 
 # Consul's unit and its drop-ins, with one line for each setting.
-consul_settings() {
-  for file in $(consul FragmentPath) $(consul DropInPaths); do
-    [ "$file" = $no_restart ] || { cat "$file" && echo; }
-  done | sed '/^[[:space:]]*[#;]/d' | sed -e :a -e '/\\$/{N;s/\\\n/ /;ba' -e '}' | sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/'
-}
+consul_settings() { flatten $(consul FragmentPath) $(consul DropInPaths); }
 consul_command() { consul_settings | sed -n 's/^ExecStart=//p' | tail -n 1; }
 refuse() { echo "$1" >&2 && exit 1; }
 
@@ -273,7 +362,12 @@ check_server() {
 # Without Consul's commands for a stop or a reload: "consul leave" would reach the gateway.
 behind_unit() {
   echo "# Written by \"grapevine swap -take-ports\" from consul.service."
-  consul_settings | sed -E '/^(ExecStart|ExecStartPost|ExecStop|ExecStopPost|ExecReload|Alias|Also|WantedBy|RequiredBy)=/d'
+  dropped='ExecStart|ExecStartPost|ExecStop|ExecStopPost|ExecReload|PIDFile|Alias|Also|WantedBy|RequiredBy'
+  if is_derived; then
+    dropped="$dropped|ExecStartPre"
+    printf '%s\n' '[Unit]' "Wants=$prepare"
+  fi
+  consul_settings | sed -E "/^($dropped)=/d"
   printf '%s\n' '[Unit]' "Description=Consul's server, behind the gateway" Before=consul.service \
     '[Service]' "ExecStart=$(consul_command) '-hcl=$1'" 'ExecReload=/bin/kill -HUP $MAINPID' KillSignal=SIGTERM \
     RuntimeDirectoryPreserve=yes '[Install]' WantedBy=multi-user.target
@@ -284,6 +378,7 @@ take_ports() {
   if ! is_swapped; then
     note_bound_units
     unit=$(behind_unit "$1")
+    keep_settings
     install_generator
     ln -sf $behind_file $behind_link
     sync "${behind_link%/*}"

@@ -41,11 +41,14 @@ without starting anything.`,
     });
 }
 
+/** For a command line that names no configuration. */
+type Defaults = Partial<LoadOptions>;
+
 /** Adds the flags of `consul agent`. Returns how to load the configuration that they give; undefined after errors, which it prints. */
 export function addAgentFlags(
   command: Command,
   imageVolumes?: string,
-): (defaultPaths?: readonly string[]) => Promise<AgentConfig | undefined> {
+): (defaults?: () => Defaults) => Promise<AgentConfig | undefined> {
   // One list for both flags: their order among each other decides which file wins.
   const paths: string[] = [];
   const collect = (path: string): readonly string[] => {
@@ -77,21 +80,20 @@ export function addAgentFlags(
       listFlag('hcl', 'text', 'Configuration in HCL; wins over files and flags.').helpGroup(configuration),
     );
   for (const option of agentOptions()) command.addOption(option);
-  return (defaultPaths = []) => {
-    const { devMode, hcl, flags } = loadOptions(command.opts(), paths);
+  return async (defaults) => {
+    const given = loadOptions(command.opts(), paths);
+    const { devMode, hcl, flags } = given;
     const isGiven = paths.length + hcl.length > 0 || devMode || flags.data_dir !== undefined;
-    return load(command.opts(), isGiven ? paths : defaultPaths, imageVolumes);
+    if (isGiven || defaults === undefined) return load(given, imageVolumes);
+    const { mergeFragments } = await import('../../compat/config/merge-fragments.ts');
+    const usual = defaults();
+    return load({ ...given, ...usual, flags: mergeFragments(usual.flags ?? {}, flags) }, imageVolumes);
   };
 }
 
-async function load(
-  options: Readonly<Record<string, unknown>>,
-  paths: readonly string[],
-  imageVolumes: string | undefined,
-): Promise<AgentConfig | undefined> {
+async function load(given: LoadOptions, imageVolumes: string | undefined): Promise<AgentConfig | undefined> {
   allowSlowAddresses();
   const { loadAgentConfig } = await import('../../compat/config/load-config.ts');
-  const given = loadOptions(options, paths);
   let loaded =
     imageVolumes === undefined
       ? await loadAgentConfig(given)

@@ -8,7 +8,7 @@ import { addAgentFlags } from './agent.ts';
 
 type SwapFlags = Omit<SwapOptions, 'timeoutMs'> & { readonly timeout?: string };
 
-/** Those of grapevine-agent.service. */
+/** Before grapevine-agent.service has run. */
 const usualPaths = ['/etc/consul.d', '/etc/grapevine-agent.hcl'];
 
 const shownAgentFlags = new Set(['config-dir', 'config-file', 'gateway']);
@@ -18,7 +18,7 @@ export function registerSwap(program: Command): void {
     .command('swap')
     .summary("Replace this machine's Consul agent or server")
     .description(
-      "Takes the flags and files of this machine's Consul, by default /etc/consul.d and /etc/grapevine-agent.hcl, and checks\n" +
+      "Takes the flags and files of this machine's Consul, by default those with which grapevine-agent.service has run, and checks\n" +
         'everything first. Run it as the user that runs Consul; grapevine-agent.service does that.\n\n' +
         "On a host it takes over the services, ends Consul's agent, takes its ports, and keeps running as the light agent\n" +
         '(docs/light-agents.md). On a server it runs a gateway beside Consul, which gets the ports by -take-ports (docs/runbook.md).',
@@ -74,10 +74,22 @@ Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 
       process.exitCode = await exitCodeOf(async () => {
         const timeout = parseGoDuration(flags.timeout ?? '2m');
         if (!timeout.ok || timeout.value <= 0) throw new Misuse('-timeout must be a duration such as 2m');
-        const config = await loadConfig(usualPaths.filter((path) => existsSync(path)));
-        if (config === undefined) return 1;
         const { runSwap } = await import('../../daemon/swap/swap.ts');
-        return runSwap(config, { ...flags, timeoutMs: timeout.value / 1e6 });
+        const { actAsConsul } = await import('../../migration/swap/server/consul-units.ts');
+        const { isInUnit, recordedArguments } = await import('../../migration/swap/unit-arguments.ts');
+        // These two may need root for the units. They run no script, and write as the agent's user.
+        if (flags.undo === true || flags.takePorts === true) actAsConsul();
+        const recorded = recordedArguments();
+        const config = await loadConfig(() => {
+          if (recorded === undefined) return { paths: usualPaths.filter((path) => existsSync(path)) };
+          const { directory, ...options } = recorded;
+          if (directory !== '/' && existsSync(directory)) process.chdir(directory);
+          return options;
+        });
+        const code =
+          config === undefined ? 1 : await runSwap(config, { ...flags, timeoutMs: timeout.value / 1e6 });
+        // The unit restarts a failed agent, but not a swap that has never begun.
+        return code === 1 && recorded === undefined && isInUnit() ? 3 : code;
       });
     });
 }

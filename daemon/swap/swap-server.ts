@@ -19,7 +19,7 @@ import { packageVersion } from '../package-version.ts';
 import { done, passes, refusedCode } from './findings-text.ts';
 import { movePorts, type MoveOptions } from './move-ports.ts';
 import { ServerGateway } from './server-gateway.ts';
-import { actAsConsul } from '../../migration/swap/server/consul-units.ts';
+import { recordArguments } from '../../migration/swap/unit-arguments.ts';
 
 // The swap of one of Consul's servers.
 //
@@ -35,8 +35,6 @@ export async function swapServer(
   options: MoveOptions & { readonly takePorts?: boolean },
 ): Promise<number> {
   const { dryRun = false, force = false, undo = false, takePorts = false } = options;
-  // These two need root for the units. They run no script, and write as the gateway's user.
-  if (undo || takePorts) actAsConsul();
   const files = await loadServerFiles(config.loadOptions);
   const { consul, gateway } = files;
   const settings = debugConfig(
@@ -54,6 +52,7 @@ export async function swapServer(
   const first = record.read() === undefined ? await inspectFirstStart(files, settings) : undefined;
   if (!passes(first?.findings ?? [], force)) return refusedCode;
   if (dryRun) return done(`A gateway can join on ${gateway.nodeName}.`);
+  recordArguments(config.loadOptions);
   const { startGateway } = await import('../gateway/gateway.ts');
   const sources = record.read() === 'consul-off' ? [] : gateway.migration.sources;
   const warnings = [...gateway.warnings, ...ofFile.map(({ text }) => text)];

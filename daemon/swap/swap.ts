@@ -23,6 +23,8 @@ import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { packageVersion } from '../package-version.ts';
 import { findGateways, rememberGateways } from '../../migration/swap/find-gateways.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
+import { stayConsul } from '../../migration/swap/server/consul-units.ts';
+import { recordArguments } from '../../migration/swap/unit-arguments.ts';
 import { userFindings } from '../../migration/swap/user.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
 import { ok } from '../../src/kernel/result.ts';
@@ -43,6 +45,7 @@ export async function runSwap(config: AgentConfig, options: SwapOptions): Promis
     if (config.server) return await (await import('./swap-server.ts')).swapServer(config, options);
     if (options.takePorts === true)
       throw new StartupError("-take-ports is for Consul's servers, and these files lack server = true");
+    stayConsul();
     return await swap(config, options);
   } catch (error) {
     if (!(error instanceof StartupError)) throw error;
@@ -99,9 +102,9 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   if (!isConsulRunning && !dryRun) placeholder.assertOwner();
 
   if (!isConsulRunning && isSwapped(config)) {
-    return dryRun
-      ? done('This host is swapped already. Its light agent does not run.')
-      : runAgent(config, (started) => startLightAgent(started, placeholder));
+    if (dryRun) return done('This host is swapped already. Its light agent does not run.');
+    recordArguments(given.loadOptions);
+    return runAgent(config, (started) => startLightAgent(started, placeholder));
   }
 
   // An interrupted swap has killed Consul's agent. Without the placeholder, Consul ends the host's sessions within seconds.
@@ -137,6 +140,7 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
     if (problem !== undefined && !passes([cannotKeep(problem)], isForced)) return refuse();
   }
   if (dryRun) return done(`${config.nodeName} can be swapped, with ${moving}.`);
+  recordArguments(given.loadOptions);
   if (config !== given) rememberGateways(config);
   if (consul === undefined && (!placeholder.isKept || isConsulRunning)) await placeholder.remove();
   if (!config.log.json) say(`==> Swapping ${config.nodeName}, with ${moving}`);

@@ -71,8 +71,7 @@
       ansible.builtin.copy:
         src: "{{ (server_file, consul_datacenter | mandatory, 'grapevine-agent.hcl') | path_join if server_file is directory else server_file }}"
         dest: /etc/grapevine-agent.hcl
-        group: consul
-        mode: '0640'
+        mode: '0600'
       diff: false
       when: own.stat.size | default(0) == 0
     - block:
@@ -115,8 +114,7 @@
             regexp: '^grapevine \{ gateways = \[[^=]*\] \}$'
             line: "grapevine { gateways = {{ gateways.split(',') | to_json }} }"
             create: true
-            group: consul
-            mode: '0640'
+            mode: o=
           when: gateways is defined
         - name: Set the flags of the swap
           ansible.builtin.lineinfile:
@@ -149,9 +147,7 @@
           ansible.builtin.command:
             chdir: /
             cmd: >-
-              runuser -u consul -- sh -ac '[ ! -r /etc/consul.d/consul.env ] || . /etc/consul.d/consul.env;
-              exec grapevine swap -config-dir=/etc/consul.d -config-file=/etc/grapevine-agent.hcl -undo
-              {{ '-force' if force | default(false) | bool else '' }}'
+              grapevine swap -undo {{ '-force' if force | default(false) | bool else '' }}
           register: undone
           failed_when: undone.rc != 0 and 'nothing to undo' not in undone.stderr
           when: enabled.stat.exists

@@ -9,7 +9,7 @@ import {
   cutoverStep,
   hclList,
   hostSteps,
-  installCommand,
+  ownFileCommand,
   type Basis,
   type Step,
   type Way,
@@ -65,7 +65,7 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
         (datacenters.some(needsListener) ? ` ${hostPortText(basis.fields)}` : ''),
       commands: datacenters.flatMap(({ name, site }) =>
         site.servers.flatMap(({ address }) => [
-          installCommand(address, 'consul', fileOf(name), '/etc/grapevine-agent.hcl'),
+          ownFileCommand(address, fileOf(name)),
           asRoot(address, 'systemctl start grapevine-agent'),
         ]),
       ),

@@ -10,7 +10,7 @@ import {
   type GatewayBasis,
   type Region,
 } from './new-gateways.ts';
-import { hclList, installCommand, cutoverStep, hostSteps, zonesStep, type Basis, type Way } from './way.ts';
+import { hclList, ownFileCommand, cutoverStep, hostSteps, zonesStep, type Basis, type Way } from './way.ts';
 
 export interface SeparateBasis extends Basis, GatewayBasis {
   /** The first one founds the datacenter. */
@@ -55,9 +55,7 @@ export function separate(basis: SeparateBasis): Way {
       text: 'Read the plan. Then point load balancers, name servers, monitors and backup jobs at the gateways.',
       commands: [grapevine('migrate plan')],
     },
-    ...hostSteps(site, grapevine, (address) => [
-      installCommand(address, 'consul', hostsFile, '/etc/grapevine-agent.hcl'),
-    ]),
+    ...hostSteps(site, grapevine, (address) => [ownFileCommand(address, hostsFile)]),
     cutoverStep(grapevine),
     { text: 'When you no longer need a rollback, finish.', commands: [grapevine(`migrate finish${from}`)] },
     // Nothing tells which place a named region is in. If one is left without gateways, `status` names its hosts.

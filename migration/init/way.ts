@@ -40,6 +40,11 @@ export const asRoot = (address: string, command: string): string =>
 export const hclList = (items: readonly string[]): string =>
   `[${items.map((each) => JSON.stringify(each)).join(', ')}]`;
 
+/** Only root may read the copy, until the agent's unit gives it to the group of Consul's unit. */
+export function ownFileCommand(address: string, from: string): string {
+  return asRoot(address, `install -D -m 600 /dev/stdin /etc/grapevine-agent.hcl < ${shellWord(from)}`);
+}
+
 /** Copies a file that only root and this group may read. */
 export function installCommand(address: string, group: string, from: string, to: string): string {
   return asRoot(address, `install -D -m 640 -g ${group} /dev/stdin ${to} < ${shellWord(from)}`);

@@ -21,12 +21,12 @@ export async function unitFindings(config: AgentConfig, isDryRun: boolean): Prom
     .map(
       ([key, path]) =>
         `systemd deletes ${path} (${key}) with the RuntimeDirectory of ${unit.name}. grapevine-agent.service takes that directory ` +
-        "over from a consul.service with the user and group consul. For any other swap, move the file and restart Consul's agent",
+        "over from consul.service. For any other swap, move the file and restart Consul's agent",
     );
   const kept = unit.preserved.map((path) =>
     note(
       `${path} is the RuntimeDirectory of ${unit.name}, so after a reboot the light agent's unit must create it. ` +
-        'grapevine-agent.service does that for a consul.service with the user and group consul',
+        'grapevine-agent.service does that for consul.service',
     ),
   );
   return [...lost.map(isDryRun && isUsual ? note : blocks), ...kept, ...(isUsual ? [refusedRestart] : [])];

@@ -15,5 +15,6 @@ if [ -e /etc/systemd/system/grapevine-consul.service ]; then
   exit 0
 fi
 rm -f /run/systemd/system.control/consul.service /etc/systemd/system/grapevine-agent.service.d/consul-runtime-directory.conf
+rm -f /etc/systemd/system/grapevine-agent.service.d/consul-settings
 rm -f /etc/systemd/system-generators/grapevine-consul /etc/sysusers.d/grapevine-consul.conf /var/lib/grapevine-consul/user.conf
 echo "Grapevine's configuration, its data and the user grapevine are kept."

@@ -29,6 +29,11 @@ export function packNative(tree: string, arch: Arch, file: string, settings: obj
         { type: 'tree', src: tree, dst: '/opt/grapevine' },
         { type: 'symlink', src: '/opt/grapevine/bin/grapevine', dst: '/usr/bin/grapevine' },
         ...units,
+        {
+          type: 'symlink',
+          src: '/opt/grapevine/bin/consul-unit.sh',
+          dst: `${unitDirectory}-generators/grapevine-consul`,
+        },
       ],
       scripts: {
         postinstall: 'scripts/package/after-install.sh',

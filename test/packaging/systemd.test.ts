@@ -167,10 +167,10 @@ function steps(): void {
     await host.run('cp -r /srv/tree/dist/koffi /srv/tree/dist/prebuilds /opt/grapevine/dist');
   });
 
-  test("a flag of Consul's unit that the files lack is refused, with the key to add", async () => {
+  test("behind a wrapper, a flag of Consul's unit that the files lack is refused, with the key to add", async () => {
     host.write(
       `${units}/consul.service.d/flags.conf`,
-      '[Service]\nExecStart=\nExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d -node-meta=rack:7\n',
+      '[Service]\nExecStart=\nExecStart=/usr/bin/env consul agent -config-dir=/etc/consul.d -node-meta=rack:7\n',
     );
     // From here on the agent has files in a directory that systemd deletes with Consul's unit.
     host.write(`${units}/consul.service.d/run.conf`, '[Service]\nRuntimeDirectory=consul\n');

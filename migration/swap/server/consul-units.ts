@@ -13,14 +13,31 @@ export function hasUnits(): boolean {
   return existsSync('/run/systemd/system') && units.some((unit) => existsSync(`/etc/systemd/system/${unit}`));
 }
 
-/** The user consul can write the files that the command reads, and they name further files. So root keeps its rights only for the units. */
+/**
+ * Consul's user can write the files that the command reads, and they name further files. So root keeps its rights only for the units,
+ * and takes that user from the agent's unit.
+ */
 export function actAsConsul(): void {
-  if (process.getuid?.() !== 0 || !hasUnits()) return;
-  process.setgroups?.(
-    execFileSync('id', ['-G', 'consul'], { encoding: 'utf8' }).trim().split(' ').map(Number),
-  );
-  process.setegid?.('consul');
-  process.seteuid?.('consul');
+  if (process.geteuid?.() !== 0 || !hasUnits()) return;
+  const output = (program: string, ...args: readonly string[]): string =>
+    execFileSync(program, args, { encoding: 'utf8' }).trim();
+  const setting = (name: string): string =>
+    output('systemctl', 'show', '--value', `--property=${name}`, 'grapevine-agent.service');
+  const [user, group] = [setting('User') || '0', setting('Group') || undefined];
+  const ids = (flag: string): number[] => output('id', flag, user).split(' ').map(Number);
+  const [[uid = 0], [gid = 0]] = [ids('-u'), ids('-g')];
+  process.setgroups?.(ids('-G'));
+  process.setegid?.(group === undefined ? gid : /^\d+$/.test(group) ? Number(group) : group);
+  process.seteuid?.(uid);
+}
+
+/** For a command that changes no unit: after `actAsConsul`, it gives up the rights of root. */
+export function stayConsul(): void {
+  const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
+  if (process.getuid?.() !== 0 || uid === 0) return;
+  process.seteuid?.(0);
+  process.setgid?.(gid);
+  process.setuid?.(uid);
 }
 
 function asRoot(program: string, ...args: readonly string[]): ReturnType<typeof outputOf> {

@@ -11,6 +11,7 @@ import { renderProblems } from '../../../compat/config/problems.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { nodeIdOf } from '../inspect.ts';
 import { textOf } from '../processes.ts';
+import { stateDirectory } from '../unit-arguments.ts';
 
 // A swapped server has two configurations. Consul's is that of its files. The gateway's is derived from it, and the gateway's own
 // file, which has a block `grapevine` or `migration`, overrides the result.
@@ -32,8 +33,6 @@ export interface ServerFiles {
 
 /** The gateways gossip on 8311 and 8312 if Consul does on 8301 and 8302. */
 export const gossipPortOffset = 10;
-/** `StateDirectory` of grapevine-agent.service. */
-const stateDirectory = '/var/lib/grapevine-agent';
 export const connectionsWanted = 4096;
 
 /** Keys about Consul's own cluster and process. */
@@ -50,8 +49,7 @@ export async function loadServerFiles(options: LoadOptions): Promise<ServerFiles
   const front = frontOf(consul);
   const behind = {
     scheme: front.scheme,
-    // Servers that are tried out on one machine each have a loopback address.
-    host: inNetworks(consul.advertiseAddr, ['127.0.0.0/8']) ? consul.advertiseAddr : '127.0.0.1',
+    host: behindHost(consul, front),
     port: front.port + (front.port > 55_535 ? -10_000 : 10_000),
   };
   const own = gatewayDefaults(consul, behind);
@@ -111,6 +109,16 @@ function frontOf({ httpListeners, httpsListeners }: AgentConfig): ApiAddress {
   throw new StartupError(
     "this server has its API on no TCP port, and a port on loopback would open it to every local user: add an address to addresses.http or addresses.https in Consul's files, and restart Consul",
   );
+}
+
+/** Servers that are tried out on one machine each have a loopback address. Consul takes it only if its API was there before. */
+function behindHost({ advertiseAddr, httpListeners, httpsListeners }: AgentConfig, front: ApiAddress): string {
+  const isLoopback = (address: string): boolean => inNetworks(address, ['127.0.0.0/8']);
+  if (!isLoopback(advertiseAddr)) return '127.0.0.1';
+  const wasThere = [...httpListeners, ...httpsListeners].some(
+    (each) => each.kind === 'tcp' && ['0.0.0.0', '::', advertiseAddr].includes(each.host),
+  );
+  return !wasThere && isLoopback(front.host) ? front.host : advertiseAddr;
 }
 
 function gatewayDefaults(consul: AgentConfig, behind: ApiAddress): Fragment {
