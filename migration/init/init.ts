@@ -13,6 +13,9 @@ import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/r
 import { Api } from '../swap/server/api.ts';
 import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
 import { meshFederationFindings, readSite, readWan, type Site } from '../swap/server/site.ts';
+import { blocks } from '../swap/findings.ts';
+import { withoutSystemd } from './by-hand.ts';
+import { dryRunLines, findThisServer } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
 import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
@@ -62,7 +65,9 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     throw new StartupError(
       `only a server knows the other datacenters' servers: point -http-addr at one, such as ${site.servers[0]?.address}`,
     );
-  const against = [...site.findings, ...meshFederationFindings(self.fields)]
+  const here = 'grapevine' in body.Stats ? undefined : await findThisServer(self);
+  const ofMachine = here?.isInContainer === true ? [blocks('Consul runs in a container')] : [];
+  const against = [...site.findings, ...meshFederationFindings(self.fields), ...ofMachine]
     .filter(({ level }) => level !== 'note')
     .map(({ text }) => text);
   for (const each of [{ name: datacenter, site }, ...others])
@@ -154,7 +159,14 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
-  return result;
+  if (reached) return result;
+  const file = result.files.find(
+    (path) => result.files.length === 1 || basename(dirname(path)) === datacenter,
+  );
+  const unchecked =
+    "No server's files were checked. For that, run this command on one of Consul's servers before its swap.";
+  for (const line of here && file !== undefined ? dryRunLines(here, file) : [unchecked]) say(line);
+  return here?.supervisor === undefined ? result : { ...result, steps: withoutSystemd(result.steps, here) };
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */

@@ -15,8 +15,12 @@ export interface ConsulProcess {
   readonly program: string;
 }
 
+type GossipPlace = Pick<AgentConfig, 'bindAddr' | 'advertiseAddr' | 'given'> & {
+  readonly ports: Pick<AgentConfig['ports'], 'serfLan'>;
+};
+
 /** The process that listens on the agent's gossip port. */
-export function findConsulProcess(config: AgentConfig): Result<ConsulProcess, string> {
+export function findConsulProcess(config: GossipPlace): Result<ConsulProcess, string> {
   const sockets = gossipSockets(config);
   const agents = processIds().filter(
     (pid) => argumentsOf(pid).includes('agent') && sockets.some(({ uid }) => uid === statusOf(pid, 'Uid')),
@@ -49,7 +53,7 @@ function gossipSockets({
   advertiseAddr,
   ports,
   given,
-}: AgentConfig): readonly { readonly name: string; readonly uid: number }[] {
+}: GossipPlace): readonly { readonly name: string; readonly uid: number }[] {
   const family = (address: string) => (isIPv6(address) ? 'ipv6' : 'ipv4');
   const own = new BlockList();
   for (const address of ['0.0.0.0', '::', given.serf_lan === undefined ? bindAddr : advertiseAddr])
@@ -81,7 +85,7 @@ export interface Supervision {
   };
 }
 
-const supervisors: ReadonlySet<string> = new Set([
+export const supervisors: ReadonlySet<string> = new Set([
   'runsv',
   's6-supervise',
   'supervise',
@@ -116,10 +120,17 @@ export async function supervisionOf(pid: number): Promise<Supervision> {
   const bound: string[] = [];
   for (const each of property('BoundBy').split(' ').filter(Boolean))
     if (!shown.ok || (await outputOf('systemctl', 'is-active', each)).ok) bound.push(each);
-  const directories = property('RuntimeDirectory')
-    .split(' ')
-    .filter(Boolean)
-    .map((name) => `/run/${name}`);
+  // Without D-Bus and without the unit of the swap, only the process tells them.
+  const ofProcess =
+    /^RUNTIME_DIRECTORY=(.+)/m.exec(textOf(`/proc/${pid}/environ`).replaceAll('\0', '\n'))?.[1]?.split(':') ??
+    [];
+  const directories =
+    text === ''
+      ? ofProcess
+      : property('RuntimeDirectory')
+          .split(' ')
+          .filter(Boolean)
+          .map((name) => `/run/${name}`);
   const [preserved, deleted] =
     property('RuntimeDirectoryPreserve') === 'yes' ? [directories, []] : [[], directories];
   return {

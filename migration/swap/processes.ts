@@ -24,7 +24,7 @@ export function argumentsOf(pid: number): readonly string[] {
 }
 
 /** `Uid`: the real user. */
-export function statusOf(pid: number, field: 'Uid' | 'PPid'): number {
+export function statusOf(pid: number, field: 'Uid' | 'Gid' | 'PPid'): number {
   return Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(textOf(`/proc/${pid}/status`))?.[1]);
 }
 

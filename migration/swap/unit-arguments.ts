@@ -24,7 +24,9 @@ export function recordArguments({ paths, format, hcl, flags }: LoadOptions): voi
   try {
     if (isInUnit() && textOf(file) !== text) replaceFile(file, text);
   } catch (error) {
-    process.stderr.write(`==> "grapevine swap -undo" will need the flags of this command: ${String(error)}\n`);
+    process.stderr.write(
+      `==> "grapevine swap -undo" will need the flags of this command: ${String(error)}\n`,
+    );
   }
 }
 

@@ -29,10 +29,11 @@ export function packNative(tree: string, arch: Arch, file: string, settings: obj
         { type: 'tree', src: tree, dst: '/opt/grapevine' },
         { type: 'symlink', src: '/opt/grapevine/bin/grapevine', dst: '/usr/bin/grapevine' },
         ...units,
+        // A copy, because /opt may not be mounted yet when generators run.
         {
-          type: 'symlink',
-          src: '/opt/grapevine/bin/consul-unit.sh',
+          src: join(tree, 'dist/bin/consul-unit.sh'),
           dst: `${unitDirectory}-generators/grapevine-consul`,
+          file_info: { mode: 0o755 },
         },
       ],
       scripts: {

@@ -149,6 +149,7 @@ async function migrate(installer: Installer): Promise<void> {
   await host.api.put(`/v1/kv/lock?acquire=${ID}`);
 
   let printed = await type('grapevine migrate init');
+  expect(printed).toContain('A dry run on this server has found nothing');
   for (const [at, command] of commandsIn(printed).entries()) {
     printed = await type(inHaste(command));
     if (!command.includes(' install ')) await expectReload(`after-${at}`);

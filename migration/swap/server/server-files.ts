@@ -112,7 +112,10 @@ function frontOf({ httpListeners, httpsListeners }: AgentConfig): ApiAddress {
 }
 
 /** Servers that are tried out on one machine each have a loopback address. Consul takes it only if its API was there before. */
-function behindHost({ advertiseAddr, httpListeners, httpsListeners }: AgentConfig, front: ApiAddress): string {
+function behindHost(
+  { advertiseAddr, httpListeners, httpsListeners }: AgentConfig,
+  front: ApiAddress,
+): string {
   const isLoopback = (address: string): boolean => inNetworks(address, ['127.0.0.0/8']);
   if (!isLoopback(advertiseAddr)) return '127.0.0.1';
   const wasThere = [...httpListeners, ...httpsListeners].some(

@@ -95,7 +95,9 @@ describeRealConsul('a site with auto_encrypt, node identities, and the habits of
   });
 
   test('the server is swapped with the file of `migrate init`, which names the port for hosts', async () => {
-    expect(await server.run('migrate', 'init')).toContain('Hosts attach on TCP port 8310');
+    expect(await server.run('migrate', 'init')).toMatch(
+      /dry run .* has found nothing.*Hosts attach on TCP port 8310/s,
+    );
     await server.swap();
     await server.run('migrate', 'run', '-to=mirror', '-yes');
   });

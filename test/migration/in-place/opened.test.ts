@@ -18,7 +18,7 @@ describeRealConsul('a swapped server whose own file lets more clients in than Co
     await eventually(async () => (await server.command('kv', 'put', 'a', 'b')).code === 0);
     expect(await server.command('status')).toMatchObject({
       code: 3,
-      stdout: expect.stringMatching(/opens all keys.*without the certificate.*It is safe/s),
+      stdout: expect.stringMatching(/opens all keys.*without the certificate.*listen_for_hosts/s),
     });
   }, 180_000);
 });
