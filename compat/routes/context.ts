@@ -1,4 +1,4 @@
-import type { Autopilot } from '../config/autopilot.ts';
+import type { Autopilot } from '../wire/autopilot.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { AgentPort } from '../agent/agent-port.ts';

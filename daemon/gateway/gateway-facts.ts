@@ -1,4 +1,4 @@
-import { autopilotOf } from '../../compat/config/autopilot.ts';
+import { autopilotOf } from '../../compat/wire/autopilot.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 

@@ -1,4 +1,4 @@
-import { autopilotOf } from '../../compat/config/autopilot.ts';
+import { autopilotOf } from '../../compat/wire/autopilot.ts';
 import { readFileSync, statSync } from 'node:fs';
 import { noAccessControl, type AccessControl } from '../../compat/acl/access-control.ts';
 import type { AgentConfig, MigrationConfig } from '../../compat/config/agent-config.ts';

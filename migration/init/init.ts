@@ -1,4 +1,4 @@
-import { autopilotDefaults, type Autopilot } from '../../compat/config/autopilot.ts';
+import { autopilotDefaults, type Autopilot } from '../../compat/wire/autopilot.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';

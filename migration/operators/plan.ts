@@ -1,4 +1,4 @@
-import { autopilotDefaults } from '../../compat/config/autopilot.ts';
+import { autopilotDefaults } from '../../compat/wire/autopilot.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';

@@ -1,4 +1,4 @@
-import type { Autopilot } from '../../compat/config/autopilot.ts';
+import type { Autopilot } from '../../compat/wire/autopilot.ts';
 import type { Caller } from '../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';

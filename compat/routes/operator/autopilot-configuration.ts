@@ -1,5 +1,5 @@
 import { Kind } from '../../../src/state/kinds.ts';
-import { autopilotDefaults, autopilotDifferences } from '../../config/autopilot.ts';
+import { autopilotDefaults, autopilotDifferences } from '../../wire/autopilot.ts';
 import { isJsonObject } from '../../wire/go-json.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { decodeJsonBody } from '../../wire/json-body.ts';

@@ -1,4 +1,4 @@
-import { autopilotDifferences, type Autopilot } from '../../../compat/config/autopilot.ts';
+import { autopilotDifferences, type Autopilot } from '../../../compat/wire/autopilot.ts';
 import { plural } from '../../../compat/text/format.ts';
 import type { Consul } from '../consul.ts';
 import { decodeObject, stringOf } from './decode.ts';

@@ -1,4 +1,4 @@
-import { formatGoDuration, parseGoDuration } from '../wire/go-duration.ts';
+import { formatGoDuration, parseGoDuration } from './go-duration.ts';
 
 /** Consul's defaults, under the names of its API. */
 export const autopilotDefaults = {
