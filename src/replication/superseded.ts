@@ -162,7 +162,8 @@ export class SupersededEntries {
   }
 
   /**
-   * Removes and answers the entries that are resolved. Those that waited too long are removed as well, and so missing.
+   * Removes and answers the entries that are resolved. Those that waited too long are removed as well, and so missing. Whole
+   * ones among them count as resolved, because no peer may be left to send them again.
    */
   takeResolved(now: Instant): ReadonlyMap<OriginId, Resolved> {
     const resolved = new Map<OriginId, Resolved>();
@@ -172,15 +173,16 @@ export class SupersededEntries {
     const newest = this.#takeNewest(ready, now);
     if (newest !== undefined) return newest;
     const candidates = this.#withContext(ready.filter((batch) => !this.#isDeferred(batch)));
-    for (const { origin, seqs, bodies } of candidates) {
+    const out = new Set(candidates);
+    const late = this.#waiting.filter((batch) => !out.has(batch) && now.monoMs - batch.sinceMs > waitMsMax);
+    for (const { origin, seqs, bodies } of [...candidates, ...late.flatMap(wholeOf)]) {
       const before = resolved.get(origin);
       resolved.set(origin, {
         seqs: unionRanges(before?.seqs ?? noSeqs, seqs),
         bodies: [...(before?.bodies ?? []), ...bodies.values()].toSorted((x, y) => x.seq - y.seq),
       });
     }
-    const out = new Set(candidates);
-    const kept = this.#waiting.filter((batch) => !out.has(batch) && now.monoMs - batch.sinceMs <= waitMsMax);
+    const kept = this.#waiting.filter((batch) => !out.has(batch) && !late.includes(batch));
     this.#waiting.splice(0, this.#waiting.length, ...kept);
     this.#keptBytes = bytesIn(kept);
     return resolved;
@@ -257,6 +259,16 @@ export class SupersededEntries {
     }
     return false;
   }
+}
+
+/** The whole entries of a batch, if it has any. */
+function wholeOf({
+  origin,
+  bodies,
+}: WaitingBatch): readonly Pick<WaitingBatch, 'origin' | 'seqs' | 'bodies'>[] {
+  const whole = [...bodies].filter(([, { size }]) => size === undefined);
+  const seqs = whole.reduce((all, [seq]) => addRange(all, { from: seq, to: seq }), noSeqs);
+  return whole.length === 0 ? [] : [{ origin, seqs, bodies: new Map(whole) }];
 }
 
 function bytesIn(batches: readonly WaitingBatch[]): number {

@@ -27,8 +27,8 @@ function receiver(valueBytes = 1) {
   );
   log.introduce(origin, 'writer');
   const applier = new EntryApplier(log, new OriginTable(log), newStats());
-  return (seq: number, nowMs = 0): readonly number[] => {
-    applier.apply(origin, [must(entries[seq - 1])], [], at(nowMs));
+  return (seq: number | undefined, nowMs = 0): readonly number[] => {
+    if (seq !== undefined) applier.apply(origin, [must(entries[seq - 1])], [], at(nowMs));
     applier.resolveSuperseded(at(nowMs));
     return [...merged];
   };
@@ -41,7 +41,14 @@ test('entries behind a gap wait for it, and are then merged oldest first', () =>
 
 test('they are merged without a gap that has lasted for five seconds', () => {
   const deliver = receiver();
-  expect([deliver(2), deliver(3, 5001), deliver(2, 5002)]).toEqual([[], [3], [3, 2]]);
+  expect([deliver(2), deliver(3, 5001), deliver(2, 5002)]).toEqual([[], [3, 2], [3, 2]]);
+});
+
+test('they are merged after five seconds although no peer is left to send them again', () => {
+  const deliver = receiver();
+  expect([deliver(4), deliver(2), deliver(undefined, 5000)]).toEqual([[], [], []]);
+  expect(deliver(undefined, 5001)).toEqual([2, 4]);
+  expect([deliver(3, 5002), deliver(1, 5003)].at(-1)).toEqual([2, 4, 3, 1]);
 });
 
 test('only 512 KiB of them wait', () => {
