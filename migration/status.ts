@@ -216,7 +216,7 @@ export interface PartsStatus {
     readonly looksAt: readonly string[];
     readonly waiting: number;
     readonly total: number;
-    /** Writes that bypassed the gateways in the last ten minutes, and the newest of them. */
+    /** Writes that bypassed the gateways within `migration.bypass_window`, and the newest of them. */
     readonly recent: number;
     readonly some: readonly { readonly key: string; readonly atMs: number; readonly deleted: boolean }[];
   };

@@ -175,6 +175,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   ],
   'migration.shadow.percent': ['Share of keys whose reads are compared.', '`10`'],
   'migration.shadow.requests_per_second': ['Most reads at Consul for comparing.', '`100`'],
+  'migration.bypass_window': ['For how long a write that bypassed the gateways stops a cutover.', '`10m`'],
   'migration.report_window': ['How long reads must have been compared before a cutover.', '`24h`'],
   'sharing.per_home.max_rows': [
     'Most rows of the copied keys and services of one [home datacenter](datacenters.md#budgets).',

@@ -236,6 +236,8 @@ export interface MigrationConfig {
   readonly shadowRequestsPerSecondMax: number;
   /** Length of the window of evidence that a cutover needs. */
   readonly reportWindowMs: number;
+  /** For how long a write that bypassed the gateways stops a cutover. */
+  readonly bypassWindowMs: number;
   /** Public names, with or without a port, under which browsers may open this gateway's pages. */
   readonly pageHosts: readonly string[];
 }

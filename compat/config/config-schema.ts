@@ -110,6 +110,7 @@ export const fragmentSchema = block({
     }),
     shadow: block({ percent: decimal(), requests_per_second: int() }),
     report_window: duration(),
+    bypass_window: duration(),
     page_hosts: texts(),
   }),
   sharing: block({ per_home: budget(), all_homes: budget(), acl: budget() }),

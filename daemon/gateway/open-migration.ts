@@ -131,7 +131,7 @@ export function migrationSettings(agent: AgentConfig): MigrationSettings {
     if (!parsed.ok) throw new StartupError(`migration.source: ${parsed.error}`);
   }
   const { sourceId, writePauseMsMax, lagMsMax, reverseKeysMax, reportWindowMs } = config;
-  const { shadowPercent, shadowRequestsPerSecondMax } = config;
+  const { shadowPercent, shadowRequestsPerSecondMax, bypassWindowMs } = config;
   return {
     acl,
     isSet: (key) => isGiven(given, key),
@@ -142,6 +142,7 @@ export function migrationSettings(agent: AgentConfig): MigrationSettings {
     lagMsMax,
     reverseKeysMax,
     reportWindowMs,
+    bypassWindowMs,
     shadowPercent,
     shadowRequestsPerSecondMax,
     source:

@@ -51,6 +51,8 @@ export interface MigrationSettings {
   readonly acl: AclSettings;
   /** How much time the evidence for a cutover must cover. */
   readonly reportWindowMs: number;
+  /** For how long a write that bypassed the gateways stops a cutover. */
+  readonly bypassWindowMs: number;
   /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
   readonly isSet: (key: string) => boolean;
   /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */

@@ -141,9 +141,9 @@ export const reportRows: readonly ReportRow[] = [
     name: 'bypass-writes',
     question: 'writers',
     judge: judges.bypassWritesGate,
-    requires: 'No client wrote directly at Consul in the last ten minutes.',
+    requires: 'No client wrote directly at Consul within `migration.bypass_window` (10 minutes).',
     remedy:
-      '`migrate status` names the keys. Point their writers at a gateway. `migrate run` waits until the last such write is ten minutes old.',
+      '`migrate status` names the keys. Point their writers at a gateway. `migrate run` waits until the last such write is that old.',
     limits: ['bypassWritesMax'],
     diff: {
       cause: 'clients write to Consul directly (`grapevine migrate status` names the keys)',

@@ -132,6 +132,7 @@ export class Migration {
         shadowPercent: 0,
         shadowRequestsPerSecondMax: 0,
         reportWindowMs: 0,
+        bypassWindowMs: 600_000,
         isSet: () => false,
       },
       copier: { isHere: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },

@@ -164,6 +164,7 @@ export function partContext(
     lagMsMax: 1000,
     reverseKeysMax: 100_000,
     reportWindowMs: 86_400_000,
+    bypassWindowMs: 600_000,
   };
   const shadow = { isSet: () => false, shadowPercent: 100, shadowRequestsPerSecondMax: 10_000 };
   return {

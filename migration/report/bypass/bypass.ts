@@ -3,7 +3,6 @@ import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { MigrationPart, PartContext } from '../../ports/parts.ts';
 import { gatewayKeys } from '../../consul/rules/gateway-keys.ts';
 import { type BypassWrite, FoundWrites, lastOfEachKey, nameOf, type OpenWrite } from './found-writes.ts';
-import { recentMs } from '../traffic.ts';
 import { WatchedRules } from './watched-rules.ts';
 import { bypassBatchMax, calls } from '../../calls/table.ts';
 import { ask as askOne, askAll, liveGateways, serve, type ReplyOf } from '../../calls/calls.ts';
@@ -11,7 +10,7 @@ import type { PartsStatus } from '../../status.ts';
 import { Task } from '../../../src/kernel/task.ts';
 
 export interface BypassControl {
-  /** Writes below a prefix that any gateway found in the last ten minutes, and not before `fromMs`, the newest first. */
+  /** Writes below a prefix that any gateway found within `migration.bypass_window`, and not before `fromMs`, the newest first. */
   bypass(prefix: string, fromMs?: number): { readonly count: number; readonly some: readonly BypassWrite[] };
 }
 
@@ -82,7 +81,10 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const unexplained = new Map<string, UnexplainedWrite>();
   /** The names of writes that this gateway has replicated. Their records are in its log, but it did not make them. */
   const copied = new Set<string>();
-  const stored = new FoundWrites(gateway, recentMs, Math.max(dayMs, context.settings.reportWindowMs));
+  const { bypassWindowMs, reportWindowMs } = context.settings;
+  // Another copier adopts open writes only while they are remembered, so a short window must not end that early.
+  const rememberedMs = Math.max(bypassWindowMs, 2 * patienceMs);
+  const stored = new FoundWrites(gateway, rememberedMs, Math.max(dayMs, rememberedMs, reportWindowMs));
   /** Found, and not stored yet. */
   let found: readonly BypassWrite[] = [];
   let total = 0;
@@ -117,7 +119,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
 
   const inWindow = (): readonly BypassWrite[] => [...stored.found(), ...found];
   const recent = (): readonly BypassWrite[] =>
-    inWindow().filter(({ atMs }) => atMs >= gateway.clock.fleetMs() - recentMs);
+    inWindow().filter(({ atMs }) => atMs >= gateway.clock.fleetMs() - bypassWindowMs);
   gateway.metrics.gauge('bypass.recent', () => recent().length);
 
   /** The replies of all live gateways. Undefined: a gateway did not respond. */

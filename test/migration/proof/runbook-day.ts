@@ -74,7 +74,11 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
           hostConfig: patientConsulConfig,
         }),
     });
-    fleet = await ReferenceFleet.start({ source: consul, prepare: filesOfInit(consul) });
+    fleet = await ReferenceFleet.start({
+      source: consul,
+      prepare: filesOfInit(consul),
+      serverConfig: { migration: { bypass_window: '10s' } },
+    });
     if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
     const from = `-from=${must(consul.servers[0]).url}`;
@@ -119,7 +123,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     };
     const saveReport = async (name: string): Promise<string> => {
       const file = join(leader.directory, `../${name}.json`);
-      writeFileSync(file, await fleet.run(['migrate', 'report', '-json']));
+      writeFileSync(file, await fleet.run(['migrate', 'report', '-json', '-reveal']));
       return file;
     };
     // A busy machine delays responses, and then the diff is right to say so.
@@ -127,7 +131,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       const { stdout } = await fleet.command(['report', 'diff', ...files]);
       expect(stdout).toContain('What clients got');
       expect(stdout).not.toMatch(
-        /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix)(?!.*(?:800 ms|was behind))/im,
+        /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix|failed hosts|critical instances)(?!.*(?:800 ms|was behind))/im,
       );
     };
     let beforeSwaps: string | undefined;
@@ -163,16 +167,8 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       await clients.during(leader, () => fleet.swap(leader));
     }
     await after('the swaps');
-    let beforeCutover = await saveReport('before-cutover');
+    const beforeCutover = await saveReport('before-cutover');
     if (beforeSwaps !== undefined) await expectNobodyHarmed(beforeSwaps, beforeCutover);
-    // Patroni's standby may have written at Consul just before its swap. The gate then waits ten minutes, or for a new window.
-    if (!isPatient) {
-      await fleet.run(['migrate', 'report', '-restart', '-reason=all hosts are swapped']);
-      await delay(15_000);
-      await readBelowUs();
-      await after('the new window');
-      beforeCutover = await saveReport('before-cutover');
-    }
 
     const backUp = async (): Promise<void> => {
       await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);

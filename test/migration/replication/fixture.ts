@@ -84,6 +84,7 @@ export class ReplicationFixture {
       shadowPercent: 0,
       shadowRequestsPerSecondMax: 1,
       reportWindowMs: 1,
+      bypassWindowMs: 600_000,
       isSet: () => false,
     };
     const gateway = this.#gateway();

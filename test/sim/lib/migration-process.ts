@@ -66,6 +66,7 @@ export class MigrationProcess {
             shadowPercent: options.shadowPercent,
             shadowRequestsPerSecondMax: 50,
             reportWindowMs: 0,
+            bypassWindowMs: 600_000,
             isSet: () => false,
             acl: defaultAclSettings,
           },
