@@ -143,14 +143,24 @@ function registerContested(migrate: Command): void {
       .summary('List contested keys: written at Consul after their cutover')
       .description(
         'Lists keys below PREFIX that were written directly at Consul after the cutover. Reverse replication leaves them\n' +
-          'alone until you overwrite them.',
+          'alone until you decide which value stays.',
       )
       .argument('[prefix]', 'prefix of the keys')
       .addOption(listFlag('keep-here', 'key', 'Overwrite this key at Consul with the value of the gateways.'))
+      .addOption(
+        listFlag(
+          'keep-consul',
+          'key',
+          "Overwrite this key at the gateways with Consul's value, or delete it if Consul has.",
+        ).conflicts('keepHere'),
+      )
       .addOption(jsonFlag()),
   ).action(
-    async (prefix: string | undefined, flags: MigrateFlags & { readonly keepHere?: readonly string[] }) => {
-      const { keepHere: keys } = flags;
+    async (
+      prefix: string | undefined,
+      flags: MigrateFlags & Partial<Record<'keepHere' | 'keepConsul', readonly string[]>>,
+    ) => {
+      const keys = flags.keepHere ?? flags.keepConsul;
       const question = `quarantine?prefix=${encodeURIComponent(prefix ?? '')}`;
       process.exitCode =
         keys === undefined
@@ -159,7 +169,7 @@ function registerContested(migrate: Command): void {
               flags,
               'Error',
               'quarantine/drop',
-              { keys },
+              { keys, ...(flags.keepConsul && { fromConsul: true }) },
               () => 'They are replicated to Consul again.',
             );
     },

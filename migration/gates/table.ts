@@ -221,7 +221,8 @@ export const gateTable: readonly Row[] = [
       facts.of === 'catalog' && facts.to === 'cutover' ? undefined : judges.bypassGate(facts),
     requires:
       'No key is contested, that is, written directly at Consul since the cutover. Before a cutover it only warns, of earlier direct writes.',
-    remedy: 'List the keys with `migrate contested`, and decide for each which value stays.',
+    remedy:
+      'List the keys with `migrate contested`, and decide for each which value stays: `-keep-here KEY` or `-keep-consul KEY`.',
   },
   {
     name: 'no-held-locks',

@@ -227,9 +227,9 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
     'report-probe': checked(probeOrder, (order) => report.probe(order)),
-    'quarantine-drop': checked(keepHereOrder, ({ keys }, asked) =>
+    'quarantine-drop': checked(keepHereOrder, ({ keys, fromConsul }, asked) =>
       atOwner(keys[0] ?? '', 'quarantine-drop', asked, async () => {
-        await reverse.keepHere(keys);
+        await reverse.keep(keys, fromConsul === true ? 'consul' : 'here');
         return done({ keys: keys.length });
       }),
     ),

@@ -26,7 +26,11 @@ export const rehearseOrder = z.strictObject({ reason: reasonSchema.default('') }
 const reportScope = { prefix: prefixSchema.optional(), kind: kindSchema.optional() };
 export const restartOrder = z.strictObject({ ...reportScope, reason: z.string().trim().pipe(statedReason) });
 export const probeOrder = z.strictObject({ ...reportScope, evidence: evidenceDuration });
-export const keepHereOrder = z.strictObject({ keys: z.array(prefixSchema).min(1).max(10_000) });
+export const keepHereOrder = z.strictObject({
+  keys: z.array(prefixSchema).min(1).max(10_000),
+  /** Consul's values stay, in place of those of the gateways. */
+  fromConsul: z.boolean().optional(),
+});
 
 /** What is wrong with a body, in one line. */
 export function schemaProblem(error: z.ZodError): string {

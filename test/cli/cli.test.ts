@@ -180,7 +180,7 @@ describe('a shell that completes', () => {
     ['grapevine kv put -ac', '-acquire'],
     ['grapevine kv put --ac', '--acquire'],
     ['grapevine help zone t', 'takeover'],
-    ['grapevine migrate quarantine -ke', '-keep-here'],
+    ['grapevine migrate quarantine -keep-h', '-keep-here'],
     ['grapevine nothing ', ''],
   ])('%j gets %j', async (line, candidates) => {
     process.env['COMP_LINE'] = line;

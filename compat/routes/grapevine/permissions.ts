@@ -131,7 +131,7 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'PUT migration/report/restart': write('the evidence of the report'),
   'PUT migration/report/probe': write('keys below `_gw/probe/`'),
   'PUT migration/quarantine/drop': write(
-    "overwrites keys in Consul with the gateways' values",
+    'overwrites contested keys on one side with the values of the other',
     'a count',
     'key:write',
   ),

@@ -60,8 +60,8 @@ export interface KeyReverseReplication extends MigrationPart {
   tombstonesNeededFrom(): number | undefined;
   /** The first contested keys that come after `after`, in bytewise order. */
   contested(prefix: string, after: string, limit: number): readonly ContestedKey[];
-  /** An operator decides that these contested keys are overwritten at Consul. */
-  keepHere(keys: readonly string[]): Promise<void>;
+  /** An operator decides which side's values of these contested keys stay. */
+  keep(keys: readonly string[], side: 'here' | 'consul'): Promise<void>;
 }
 
 /** The longest write pause. */
@@ -287,13 +287,13 @@ export function openKeyReverseReplication(
       }
       return found;
     },
-    keepHere: async (keys) => {
+    keep: async (keys, side) => {
       for (const key of keys) {
         const rule = phases.ofKey(key);
         const one = rule === undefined ? undefined : running.get(rule.prefix);
         if (one === undefined)
           throw new Error(`${JSON.stringify(key)} is not replicated to Consul by this gateway`);
-        await one.keepHere(key);
+        await (side === 'here' ? one.keepHere(key) : one.keepConsuls(key));
       }
     },
   };

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
+import { getKv, kvEntry } from '../../../src/state/kv/kv.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { decodeKv } from '../../../src/state/values.ts';
@@ -275,6 +276,33 @@ export class RuleReverseReplication {
     const { consul, store } = this.#options;
     const { index } = await consul.readText(key);
     await store.write(keepWritten(key, index), dropContested(key));
+    this.touched(key);
+  }
+
+  /** An operator decides that a contested key gets Consul's value, or is deleted as there. A lock here stays. */
+  async keepConsuls(key: string): Promise<void> {
+    const { consul, store, gateway } = this.#options;
+    const shown = JSON.stringify(key);
+    if (!store.isContested(key)) throw new Error(`${shown} is not contested`);
+    const read = await consul.reader.get(key);
+    if (read.kind === 'denied') throw new Error(`the migration token may not read ${shown}`);
+    const { entry } = read;
+    const row = getKv(gateway.view, key);
+    const isLocked = row !== undefined && Boolean(kvEntry(row)?.session);
+    if (entry === null && isLocked)
+      throw new Error(`${shown} is locked here, and deleting it would release that lock`);
+    if (entry?.session && !isLocked) throw new Error(`${shown} is locked at Consul: end that session first`);
+    const index = BigInt(row?.modifyIndex ?? 0);
+    const outcome = await gateway.propose(
+      entry === null
+        ? { kind: 'kv-delete', key, cas: index }
+        : { kind: 'kv-put', key, flags: entry.flags, value: entry.value, mode: { kind: 'cas', index } },
+    );
+    if (outcome.kind !== 'kv' || !outcome.applied)
+      throw new Error(
+        `${shown} was not written: ${outcome.kind === 'refused' ? outcome.message : 'it has just changed, or has another owner'}`,
+      );
+    await store.write(keepWritten(key, entry?.modifyIndex ?? 0), dropContested(key));
     this.touched(key);
   }
 

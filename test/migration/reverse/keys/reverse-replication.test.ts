@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
+import { kvEntry } from '../../../../src/state/kv/kv.ts';
 import { encodeKv } from '../../../../src/state/values.ts';
 import {
   openKeyReverseReplication,
@@ -212,7 +213,7 @@ describeRealConsul('after a cutover', () => {
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect(await there('missed')).toBe('before');
     expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}missed`, why: 'created' }]);
-    await part.keepHere([`${prefix}missed`]);
+    await part.keep([`${prefix}missed`], 'here');
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect(await there('missed')).toBeUndefined();
   });
@@ -244,9 +245,35 @@ describeRealConsul('after a cutover', () => {
     // The report has the write without the key's name.
     expect(bypassed).toEqual([`a key below "${prefix}" was changed at Consul, bypassing the gateways`]);
 
-    await part.keepHere([`${prefix}a`]);
+    await part.keep([`${prefix}a`], 'here');
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect(await there('a')).toBe('ours again');
+    expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
+  test("an operator can keep Consul's value of a contested key, or its deletion, and of no other key", async () => {
+    const here = (key: string): string | undefined => {
+      const row = gateway.view.get(Kind.kv, prefix + key);
+      const entry = row && kvEntry(row);
+      return entry && Buffer.from(entry.value).toString();
+    };
+    part.start();
+    for (const key of ['a', 'b']) await put(key, 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('a', 'theirs');
+    await fetch(`${consul.url}/v1/kv/${prefix}b`, { method: 'DELETE' });
+    for (const key of ['a', 'b']) await put(key, 'ours again');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await expect(part.keep([`${prefix}old`], 'consul')).rejects.toThrow('is not contested');
+
+    await part.keep([`${prefix}a`, `${prefix}b`], 'consul');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    expect([here('a'), await there('a'), here('b'), await there('b')]).toEqual([
+      'theirs',
+      'theirs',
+      undefined,
+      undefined,
+    ]);
     expect(part.contested(prefix, '', 10)).toEqual([]);
   });
 
@@ -420,7 +447,7 @@ describeRealConsul('after a cutover', () => {
     expect(await part.drained(prefix, 10_000)).toBe(true);
     expect([await there('old'), part.state(prefix)?.quarantined]).toEqual(['direct', 1]);
 
-    await part.keepHere([`${prefix}old`]);
+    await part.keep([`${prefix}old`], 'here');
     expect(await part.drained(prefix, 10_000)).toBe(true);
     await part.stop();
     gateway = first;
