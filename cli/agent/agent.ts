@@ -4,6 +4,7 @@ import type { ConfigFormat } from '../../compat/config/config-sources.ts';
 import type { LoadOptions } from '../../compat/config/load-options.ts';
 import { agentOptions, flagsToFragment } from './agent-flags.ts';
 import { boolFlag, listFlag } from '../../compat/client/flags.ts';
+import { calledAsConsul } from '../../compat/client/program-name.ts';
 import { allowSlowAddresses } from '../../compat/client/slow-addresses.ts';
 import { configFormatFlag } from './validate.ts';
 
@@ -36,8 +37,13 @@ without starting anything.`,
     )
     .action(async () => {
       const config = await loadConfig();
+      const problem =
+        config && calledAsConsul() ? (await import('./as-consul.ts')).linkProblem(config) : undefined;
+      if (problem !== undefined) console.error(`==> ${problem}`);
       process.exitCode =
-        config === undefined ? 1 : await (await import('../../daemon/gateway/run-agent.ts')).runAgent(config);
+        config === undefined || problem !== undefined
+          ? 1
+          : await (await import('../../daemon/gateway/run-agent.ts')).runAgent(config);
     });
 }
 

@@ -1,9 +1,8 @@
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { loadAgentConfig, type ConfigFailure } from '../../compat/config/load-config.ts';
 import type { LoadOptions } from '../../compat/config/load-options.ts';
-import { agentDatabaseFile, databaseFile } from '../../src/io/host/data-dir.ts';
+import { hasOwnBlock, hasRaftData, hasState } from './as-consul.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 // An agent in the container image may have been given the command and the volumes of hashicorp/consul.
@@ -44,15 +43,13 @@ function chooseDataDir(
   }
   const dataDir = named ?? [own, consul].find(hasState) ?? (isMounted(consul) ? consul : own);
   if (hasState(dataDir)) return ok(dataDir);
-  if (existsSync(join(dataDir, 'raft'))) {
+  if (hasRaftData(dataDir)) {
     return err(
       `${dataDir} holds the Raft data of a Consul server, which Grapevine cannot read: it would start without your keys and ACLs. ` +
         'Start Consul on this volume again, give Grapevine a new volume, and migrate (docs/getting-started.md)',
     );
   }
-  const { grapevine, migration } = config.given;
-  const isForGrapevine =
-    grapevine !== undefined || migration !== undefined || named?.startsWith(own) === true;
+  const isForGrapevine = hasOwnBlock(config) || named?.startsWith(own) === true;
   if (!config.server && !isForGrapevine) {
     return err(
       'this client agent names no gateway. Add -gateway=SERVER:8500 for each server, which makes it a light agent ' +
@@ -64,10 +61,6 @@ function chooseDataDir(
     return err(`user ${user} cannot write to ${dataDir}. Run \`chown -R ${user}\` on what is mounted there`);
   }
   return ok(dataDir);
-}
-
-function hasState(directory: string): boolean {
-  return [databaseFile, agentDatabaseFile].some((file) => existsSync(join(directory, file)));
 }
 
 /** Also as a part of a mount, such as /consul. */

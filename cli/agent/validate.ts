@@ -54,8 +54,10 @@ async function validate(paths: readonly string[], flags: ValidateFlags): Promise
     for (const warning of loaded.error.warnings) console.error(warning);
     throw new CommandFailure(`Config validation failed: ${renderProblems(loaded.error.problems)}`);
   }
-  const { missingFile, startProblem } = await import('../../daemon/gateway/start-problem.ts');
-  const problem = startProblem(loaded.value);
+  const { definitionsProblem, missingFile, startProblem } =
+    await import('../../daemon/gateway/start-problem.ts');
+  // Consul's files start a light agent, which does not gossip, or a gateway, whose key is in a file of its own.
+  const problem = (calledAsConsul() ? definitionsProblem : startProblem)(loaded.value);
   if (problem !== undefined) throw new CommandFailure(`Config validation failed: ${problem}`);
   const missing = await missingFile(loaded.value);
   const { ignoredKeys } = loaded.value;

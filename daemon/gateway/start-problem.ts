@@ -12,15 +12,23 @@ import { migrationSettings } from './open-migration.ts';
 
 /** Why an agent would refuse a configuration whose every key is valid; undefined where it would not. */
 export function startProblem(config: AgentConfig): string | undefined {
+  return definitionsProblem(config) ?? gossipProblem(config);
+}
+
+/** Consul refuses these too. */
+export function definitionsProblem(config: AgentConfig): string | undefined {
   const definitions = readDefinitions(config);
   if (!definitions.ok) return definitions.error;
-  const { dataDir, gossip } = config;
+  const { dataDir } = config;
   // A database may have the service, registered over HTTP. Only the gateway can open it.
   const hasDatabase =
     dataDir !== undefined &&
     [databaseFile, agentDatabaseFile].some((file) => existsSync(join(dataDir, file)));
-  const orphan = checkWithoutService(definitions.value, () => hasDatabase);
-  if (orphan !== undefined) return orphan;
+  return checkWithoutService(definitions.value, () => hasDatabase);
+}
+
+function gossipProblem(config: AgentConfig): string | undefined {
+  const { dataDir, gossip } = config;
   // A light agent does not gossip.
   if (config.gateways.length > 0) return undefined;
   const keyring =
