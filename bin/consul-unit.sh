@@ -13,6 +13,9 @@
 #
 # On a server, `swap -take-ports` writes grapevine-consul.service, in which Consul runs from then on. That one file also takes the
 # place of the link. So after a crash at any point a boot starts exactly one Consul, and only an undo brings its own unit back.
+#
+# `swap -finish` writes the file `finished`. From then on there is no stand-in: the generator writes a drop-in by which the site's own
+# consul.service runs Grapevine, with the user, the flags and the environment that Consul had.
 set -eu
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
@@ -28,6 +31,7 @@ facts=/run/grapevine-consul-unit
 behind=grapevine-consul.service
 behind_file=/etc/systemd/system/$behind
 behind_link=/etc/systemd/system/multi-user.target.wants/$behind
+finished=/etc/grapevine-finished
 own_file=/etc/grapevine-agent.hcl
 stand_in=/run/systemd/system.control/consul.service
 directories=/etc/systemd/system/$agent.d/consul-runtime-directory.conf
@@ -63,6 +67,13 @@ flatten() {
     sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/; s/%%/\n/g; s/%[pPN]/consul/g; s/%n/consul.service/g; s/\n/%%/g'
 }
 
+# The section [Service] of the site's consul.service and its drop-ins.
+site_settings() {
+  names=$(for directory in $unit_path; do ls "$directory/consul.service.d" 2>/dev/null || true; done | grep '\.conf$' | LC_ALL=C sort -u)
+  flatten $(unit_file consul.service) $(for name in $names; do unit_file "consul.service.d/$name" || true; done) |
+    sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p'
+}
+
 # The section [Service] of Consul's unit, if that runs "PROGRAM agent" as a fixed user. Without a unit, the copy of the swap.
 service_settings() {
   # A machine that an earlier release has swapped keeps the unit's own settings.
@@ -71,9 +82,7 @@ service_settings() {
     is_swapped && cat $kept_settings
     return
   fi
-  names=$(for directory in $unit_path; do ls "$directory/consul.service.d" 2>/dev/null || true; done | grep '\.conf$' | LC_ALL=C sort -u)
-  lines=$(flatten "$fragment" $(for name in $names; do unit_file "consul.service.d/$name" || true; done) |
-    sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p')
+  lines=$(site_settings)
   if printf '%s\n' "$lines" | grep ^ExecStart= | tail -n 1 | grep -qE '^ExecStart=[^-+!@: ][^ ]* +agent( |$)' &&
     ! printf '%s\n' "$lines" | grep -qiE '^DynamicUser=(1|y|t|on)'; then
     printf '%s\n' "$lines"
@@ -118,10 +127,54 @@ keep_settings() {
   if is_derived && settings=$(service_settings); then (umask 077 && printf '%s\n' "$settings" | replace $kept_settings 600); fi
 }
 
+site_setting() { site_settings | sed -n "s/^$1=//p" | tail -n 1; }
+
+# What follows "consul agent" in that unit, unexpanded. It fails for a shell, a script or a container.
+site_flags() { site_setting ExecStart | sed -n 's/^[^ ]*consul[^ /]*  *agent\( \|$\)/ /p' | grep .; }
+
+# For a machine whose package of Consul was removed, and for the package that replaces it. $1: a file with the settings.
+default_unit() {
+  printf '%s\n' '[Unit]' 'Description=Consul agent, run by Grapevine' Wants=network-online.target After=network-online.target '' '[Service]'
+  if [ $# = 1 ] && [ -e "$1" ]; then
+    cat "$1"
+  else
+    printf '%s\n' User=consul Group=consul EnvironmentFile=-/etc/consul.d/consul.env 'ExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d' \
+      'ExecReload=/bin/kill -HUP $MAINPID' Restart=on-failure RestartSec=2 LimitNOFILE=65536
+  fi
+  printf '%s\n' '' '[Install]' WantedBy=multi-user.target
+}
+
+# grapevine-agent.service says what these settings are for.
+generate_finished() {
+  rm -f $stand_in
+  mkdir -p consul.service.d $agent.d grapevine-snapshot.service.d
+  # The flags may be secrets.
+  umask 077
+  program=/usr/bin/grapevine
+  [ -e $program ] || program=/usr/local/bin/grapevine
+  if flags=$(site_flags); then
+    start="$program swap \$SWAP_FLAGS$flags -config-file=$own_file"
+  else
+    start="/bin/sh -c 'echo ExecStart of consul.service must be consul agent with its flags. After a change, run systemctl daemon-reload; exit 3'"
+  fi
+  printf '%s\n' '[Service]' ExecStart= "ExecStart=$start" ExecStop= PIDFile= Type=notify WatchdogSec=30 TimeoutStartSec=300 \
+    EnvironmentFile=-/etc/default/grapevine-agent 'Environment=NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576' \
+    StateDirectory=grapevine-agent StateDirectoryMode=0700 CacheDirectory=grapevine-agent MemoryDenyWriteExecute=no \
+    RestartPreventExitStatus=3 RestartKillSignal=SIGALRM KillMode=process >consul.service.d/zzz-grapevine.conf
+  printf '%s\n' '[Unit]' Wants=consul.service After=consul.service "ConditionPathExists=!$finished" >$agent.d/zzz-grapevine.conf
+  # Only the gateway's user may open that socket.
+  printf '%s\n' '[Service]' "User=$(site_setting User)" "Group=$(site_setting Group)" \
+    'Environment=CONSUL_HTTP_ADDR=unix:///var/lib/grapevine-agent/api.sock CONSUL_CACERT=' >grapevine-snapshot.service.d/00-grapevine.conf
+}
+
 # Units in the directory $1 win over those in /etc.
 generate() {
   cd "$1"
   derive || echo "cannot give $agent the settings of consul.service" >&2
+  if [ -e $finished ]; then
+    generate_finished
+    return
+  fi
   if ! is_swapped; then
     rm -f $stand_in
     return
@@ -337,6 +390,7 @@ started() {
 
 # By a signal: `systemctl stop` would also stop the units that require consul.service.
 stopped() {
+  [ ! -e $finished ] || return 0
   allow_restart || true
   stand_in_runs || return 0
   note_bound_units || true
@@ -409,9 +463,64 @@ return_ports() {
   start_dependents
 }
 
+has_systemd() { [ -d /run/systemd/system ]; }
+
+check_finish() {
+  if [ -n "$(unit_file consul.service)" ] && ! site_flags >/dev/null; then
+    refuse 'ExecStart of consul.service must be "consul agent" itself, and no shell, script or container, because Grapevine takes its flags'
+  fi
+  has_systemd && [ ! -e $finished ] || return 0
+  if is_swapped; then
+    ! systemctl is-active --quiet $behind || refuse "Consul still runs: run \"systemctl disable --now $behind\""
+  elif [ "$(consul MainPID)" != 0 ] || systemctl is-active --quiet $agent; then
+    refuse 'an agent runs on this machine, and is not swapped: follow the steps of "grapevine migrate init"'
+  fi
+}
+
+# The agent ends without leaving, and starts again as consul.service. The job mode keeps units that require that one running. A slow
+# ExecStartPre would cost the machine its locks, so this start has none.
+hand_over() {
+  note_bound_units
+  printf '[Service]\nExecStartPre=\n' | replace $no_restart 644
+  systemctl daemon-reload
+  # Without the drop-in, the real Consul would start with its old data.
+  consul ExecStart | grep -q 'grapevine swap' || return
+  systemctl kill --kill-who=main --signal=ALRM $agent 2>/dev/null || true
+  while [ "$(systemctl show --value --property=MainPID $agent)" != 0 ]; do sleep 0.02; done
+  systemctl restart --job-mode=ignore-requirements consul.service
+}
+
+# The marker decides. After a crash before it the machine is swapped as it was, and after it a boot starts consul.service.
+finish() {
+  install_generator
+  # Only a new machine lacks it, and has no user for Consul yet.
+  exists $own_file || install -m 644 /dev/null $own_file
+  if ! has_systemd || ! is_swapped; then
+    echo 'consul.service runs Grapevine while this file exists.' | replace $finished 644
+    ! has_systemd || systemctl daemon-reload
+    return
+  fi
+  restore_files
+  [ -n "$(unit_file consul.service)" ] || default_unit $kept_settings | replace /etc/systemd/system/consul.service 600
+  rm -f $behind_link
+  echo 'consul.service runs Grapevine while this file exists.' | replace $finished 644
+  sync "${finished%/*}"
+  if ! hand_over; then
+    systemctl stop --job-mode=ignore-requirements consul.service || true
+    rm -f $finished $no_restart
+    systemctl daemon-reload
+    systemctl start $agent
+    refuse "Grapevine did not start in consul.service, so $agent runs it again"
+  fi
+  rm -f $swapped $behind_file $no_restart
+  systemctl --quiet enable consul.service
+  systemctl daemon-reload
+  start_dependents
+}
+
 case "${1:-}" in
-  starting | started | reloading | stopped | check_server | return_ports) "$1" ;;
+  starting | started | reloading | stopped | check_server | return_ports | check_finish | finish | default_unit) "$1" ;;
   take_ports) take_ports "$2" ;;
   /*) generate "${2:-$1}" ;;
-  *) echo "usage: $0 starting|started|reloading|stopped|check_server|take_ports HCL|return_ports" >&2 && exit 2 ;;
+  *) echo "usage: $0 starting|started|reloading|stopped|check_server|take_ports HCL|return_ports|check_finish|finish|default_unit" >&2 && exit 2 ;;
 esac

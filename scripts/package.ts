@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { errorText } from '../src/kernel/error-text.ts';
-import { packNative } from './package/native.ts';
+import { packConsul, packNative } from './package/native.ts';
 import { compileSqlite, glibcMinor } from './package/sqlite.ts';
 import { run } from './package/tools.ts';
 import { type Arch, glibcNeeded, layOut, manifest, nodeRelease } from './package/tree.ts';
@@ -10,6 +10,12 @@ import { type Arch, glibcNeeded, layOut, manifest, nodeRelease } from './package
 // `npm run package`: makes the packages for hosts without Node from `dist` (docs/install.md#build-the-packages).
 
 const out = 'release';
+
+function list(file: string): void {
+  const sum = createHash('sha256').update(readFileSync(file)).digest('hex');
+  appendFileSync(join(out, 'SHA256SUMS'), `${sum}  ${basename(file)}\n`);
+  console.log(file);
+}
 
 function pack(arch: Arch): void {
   const tree = join(out, 'grapevine');
@@ -25,9 +31,7 @@ function pack(arch: Arch): void {
     const file = join(out, `${stem}.${format}`);
     if (format === 'tar.gz') run('tar', ['--owner=0', '--group=0', '-czf', file, '-C', out, 'grapevine']);
     else packNative(tree, arch, file);
-    const sum = createHash('sha256').update(readFileSync(file)).digest('hex');
-    appendFileSync(join(out, 'SHA256SUMS'), `${sum}  ${stem}.${format}\n`);
-    console.log(file);
+    list(file);
   }
   rmSync(tree, { recursive: true });
 }
@@ -37,6 +41,11 @@ try {
   rmSync(out, { recursive: true, force: true });
   pack('x64');
   pack('arm64');
+  for (const format of ['deb', 'rpm']) {
+    const file = join(out, `consul-by-grapevine-${manifest.version}.${format}`);
+    packConsul(file);
+    list(file);
+  }
 } catch (error) {
   console.error(`cannot build the packages: ${errorText(error)}`);
   process.exitCode = 1;

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import type { Command } from 'commander';
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import type { SwapOptions } from '../../daemon/swap/swap.ts';
@@ -9,7 +9,11 @@ import { addAgentFlags } from './agent.ts';
 type SwapFlags = Omit<SwapOptions, 'timeoutMs'> & { readonly timeout?: string };
 
 /** Before grapevine-agent.service has run. */
-const usualPaths = ['/etc/consul.d', '/etc/grapevine-agent.hcl'];
+const consulDirectory = '/etc/consul.d';
+const usualPaths = [consulDirectory, '/etc/grapevine-agent.hcl'];
+
+const hasConsulFiles = (): boolean =>
+  existsSync(consulDirectory) && readdirSync(consulDirectory).some((name) => /\.(hcl|json)$/.test(name));
 
 const shownAgentFlags = new Set(['config-dir', 'config-file', 'gateway']);
 
@@ -32,6 +36,11 @@ export function registerSwap(program: Command): void {
       'take-ports',
       'On a server whose gateway runs, as root: restart Consul on loopback, and give its ports to the gateway.',
     ),
+    boolFlag(
+      'finish',
+      'As root, after "migrate finish" or on a new machine: let consul.service run Grapevine from now on.',
+    ),
+    boolFlag('found', 'On one server, after all servers have lost their data: found the datacenter again.'),
     boolFlag('dry-run', 'Check everything, and change nothing. It runs each health check once.'),
     boolFlag('force', 'Go on although something is lost, such as a sidecar or a lock. Also for -undo.'),
     boolFlag(
@@ -63,6 +72,7 @@ It also takes every other flag of \`grapevine help agent\`.
 
 Examples:
   $ grapevine swap -take-ports
+  $ grapevine swap -finish
   $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501 -dry-run
   $ grapevine swap -keep-node -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -gateway=https://10.0.0.2:8501
   $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -undo
@@ -74,20 +84,28 @@ Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 
       process.exitCode = await exitCodeOf(async () => {
         const timeout = parseGoDuration(flags.timeout ?? '2m');
         if (!timeout.ok || timeout.value <= 0) throw new Misuse('-timeout must be a duration such as 2m');
+        const steps = [flags.finish, flags.found, flags.takePorts, flags.undo].filter(Boolean).length;
+        if (steps > 1) throw new Misuse('give only one of -take-ports, -undo, -finish and -found');
         const { runSwap } = await import('../../daemon/swap/swap.ts');
-        const { actAsConsul } = await import('../../migration/swap/server/consul-units.ts');
+        const { actAsConsul, isUnitFinished } = await import('../../migration/swap/server/consul-units.ts');
         const { isInUnit, recordedArguments } = await import('../../migration/swap/unit-arguments.ts');
-        // These two may need root for the units. They run no script, and write as the agent's user.
-        if (flags.undo === true || flags.takePorts === true) actAsConsul();
+        const options = { ...flags, timeoutMs: timeout.value / 1e6 };
+        if (flags.finish === true && isUnitFinished()) return runSwap(undefined, options);
+        // These may need root for the units. They run no script, and write as the agent's user.
+        if (steps > 0) actAsConsul();
         const recorded = recordedArguments();
+        const isNamed = ['configDir', 'configFile'].some(
+          (name) => command.getOptionValueSource(name) === 'cli',
+        );
+        const isNewMachine = recorded === undefined && !isNamed && flags.finish === true && !hasConsulFiles();
+        if (isNewMachine) return runSwap(undefined, options);
         const config = await loadConfig(() => {
           if (recorded === undefined) return { paths: usualPaths.filter((path) => existsSync(path)) };
-          const { directory, ...options } = recorded;
+          const { directory, ...given } = recorded;
           if (directory !== '/' && existsSync(directory)) process.chdir(directory);
-          return options;
+          return given;
         });
-        const code =
-          config === undefined ? 1 : await runSwap(config, { ...flags, timeoutMs: timeout.value / 1e6 });
+        const code = config === undefined ? 1 : await runSwap(config, options);
         // The unit restarts a failed agent, but not a swap that has never begun.
         return code === 1 && recorded === undefined && isInUnit() ? 3 : code;
       });

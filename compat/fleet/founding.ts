@@ -10,10 +10,21 @@ import type { Refusal } from '../../src/state/refusal.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
 
+/** The id of a datacenter that an operator has founded after the loss of all servers. It has no migration, and never will. */
+const againPrefix = '00000000';
+const againTag = 'founds_again';
+
+interface FoundingConfig {
+  readonly bootstrapExpect: number;
+  readonly autoGroup: boolean;
+  readonly isAgain?: boolean;
+}
+
 /** Founds the datacenter under a new cluster id, unless this gateway belongs to one. With a `group`, that owns the root zone. */
-export function found({ machine }: RunningFleet, store: Store, group?: GroupValue): void {
+export function found({ machine }: RunningFleet, store: Store, group?: GroupValue, isAgain = false): void {
+  const id = isAgain ? againPrefix + randomBytes(4).toString('hex') : randomBytes(8).toString('hex');
   store.transact(() => {
-    machine.found(randomBytes(8).toString('hex'), instant(), group);
+    machine.found(id, instant(), group);
     machine.endBatch(instant());
   });
 }
@@ -36,7 +47,7 @@ export function groupOfRegion(machine: GatewayMachine, region: string, wanted = 
 export function foundWithOthers(
   fleet: RunningFleet,
   store: Store,
-  { bootstrapExpect: expect, autoGroup }: { readonly bootstrapExpect: number; readonly autoGroup: boolean },
+  { bootstrapExpect: expect, autoGroup, isAgain = false }: FoundingConfig,
   log: Log,
 ): () => void {
   const { machine, loop, port } = fleet;
@@ -50,7 +61,10 @@ export function foundWithOthers(
         .members()
         .map(({ facts, state }) => ({ id: facts.id, name: facts.name, state, tags: facts.tags })),
     hasCluster: () => machine.cluster !== '',
-    setTags: (tags) => loop.input({ kind: 'update-self', tags: { ...ownTags, ...tags } }),
+    setTags: (tags) => {
+      const asks = isAgain && Object.keys(tags).length > 0;
+      loop.input({ kind: 'update-self', tags: { ...ownTags, ...tags, ...(asks && { [againTag]: '1' }) } });
+    },
     join: (ids) => {
       const endpoints = ids.flatMap((id) => machine.swim.memberById(id)?.facts.endpoint ?? []);
       if (endpoints.length > 0) void port.join(endpoints, 'lan');
@@ -60,7 +74,7 @@ export function foundWithOthers(
       const plan = autoGroup && expect >= 3 ? groupOfRegion(machine, region, expect) : undefined;
       if (plan?.kind === 'refused')
         log.warn({ reason: plan.message }, 'the servers form no group: the root zone has no standby');
-      found(fleet, store, plan?.kind === 'group-create' ? plan.group : undefined);
+      found(fleet, store, plan?.kind === 'group-create' ? plan.group : undefined, isAgain);
       // What the founding has changed reaches listeners with the next commit.
       loop.input({ kind: 'tick' });
     },
@@ -73,4 +87,21 @@ export function foundWithOthers(
     stop();
     founding.stop();
   };
+}
+
+/** Does what `bootstrap` or `bootstrap_expect` would have done at the start. Returns a function that stops waiting for the others. */
+export function foundAgain(fleet: RunningFleet, store: Store, config: FoundingConfig, log: Log): () => void {
+  if (config.bootstrapExpect >= 2) return foundWithOthers(fleet, store, { ...config, isAgain: true }, log);
+  found(fleet, store, undefined, true);
+  fleet.loop.input({ kind: 'tick' });
+  return () => undefined;
+}
+
+export function isFoundedAgain({ machine }: RunningFleet): boolean {
+  return machine.cluster.startsWith(againPrefix);
+}
+
+/** Whether another gateway waits for this one in `foundAgain`. */
+export function isAskedToFoundAgain({ machine }: RunningFleet): boolean {
+  return machine.swim.members().some(({ state, facts }) => state === 'alive' && againTag in facts.tags);
 }

@@ -119,9 +119,9 @@ async function run(
       config,
       logging,
       version: packageVersion(),
-      onFatal: (reason) => {
+      onFatal: (reason, exitCode = 1) => {
         log.error(reason);
-        finish(1);
+        finish(exitCode);
       },
       onDamaged: (reason) => {
         log.error(reason);

@@ -1,6 +1,8 @@
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
+import type { Store } from '../../src/state/store.ts';
 import type { MigrationSettings } from '../../migration/ports/parts.ts';
 import { followsConsul, type SwappedServer } from '../../migration/ports/swapped-server.ts';
 
@@ -8,6 +10,8 @@ import { followsConsul, type SwappedServer } from '../../migration/ports/swapped
 export interface ServerParts {
   readonly config: () => AgentConfig;
   readonly local: LocalAgent;
+  readonly fleet: RunningFleet;
+  readonly store: Store;
   readonly tokens: AgentTokens;
   readonly openPorts: () => Promise<void>;
   /** Closes all listeners, with their connections. */

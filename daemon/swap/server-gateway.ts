@@ -16,11 +16,22 @@ import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import type { Logger } from '../../src/kernel/logger.ts';
+import type { Log } from '../../src/io/host/logging.ts';
+import { EmptyServer, type Admission } from './empty-server.ts';
 import { Task } from '../../src/kernel/task.ts';
 import type { ServerHooks, ServerParts } from '../gateway/server-hooks.ts';
 
 const followMs = 1000;
+
+export interface ServerGatewayOptions {
+  /** Those of Consul's checks, at the first start. */
+  readonly results: Results;
+  /** Consul is off on this machine, or was silent at the gateway's first start. */
+  readonly isWithoutConsul: boolean;
+  readonly log: Log;
+  /** Such a gateway must stop. */
+  readonly onEnd: (end: Extract<Admission, { why: string }>) => void;
+}
 
 /** What a gateway does on the machine of a Consul server: it shares the ports with Consul, and follows Consul's agent. */
 export class ServerGateway implements ServerHooks {
@@ -30,17 +41,20 @@ export class ServerGateway implements ServerHooks {
   readonly #ports: ClientPorts;
   readonly #tasks: readonly Task[];
   readonly #results: Results;
-  readonly #log: Logger;
+  readonly #log: Log;
   #started: (ServerParts & { readonly follower: AgentFileFollower }) | undefined;
   #isConsulOff = false;
+  readonly #empty: EmptyServer | undefined;
+  readonly #onEnd: (end: Extract<Admission, { why: string }>) => void;
 
-  /** `results`: those of Consul's checks, at the first start. */
-  constructor(files: ServerFiles, results: Results, log: Logger) {
+  constructor(files: ServerFiles, { results, isWithoutConsul, log, onEnd }: ServerGatewayOptions) {
     this.#files = files;
     this.#results = results;
+    this.#onEnd = onEnd;
     this.#log = log;
     this.machine = { hostname: hostname(), address: files.gateway.advertiseAddr };
     this.#record = new SwapRecord(files.gateway);
+    this.#empty = isWithoutConsul ? new EmptyServer(files, this.#record, log) : undefined;
     this.#ports = new ClientPorts({
       record: this.#record,
       isListening: (place) => isListening(files[place]),
@@ -54,6 +68,7 @@ export class ServerGateway implements ServerHooks {
       log,
     });
     this.#tasks = [
+      this.#task(() => this.#awaitAdmission(), 'the gateway cannot tell whether it may serve clients'),
       this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
       this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
       this.#task(
@@ -83,14 +98,15 @@ export class ServerGateway implements ServerHooks {
     const { dataDir } = this.#files.consul;
     const follower = new AgentFileFollower(() => ({ ...parts.config(), dataDir }), parts.local);
     this.#started = { ...parts, follower };
-    if (this.#record.read() === undefined) {
+    if (this.#empty === undefined) this.#record.isWaiting = false;
+    if (this.#record.read() === undefined && this.#empty === undefined) {
       await follower.begin(this.#results);
       this.#record.write('joined');
     }
     await this.#openSocket();
     await this.#ports.look();
     for (const task of this.#tasks) task.start();
-    if (this.state === 'joined')
+    if (this.#record.read() === 'joined')
       this.#log.info(
         {},
         'Consul has the client ports. When all servers have joined, run "grapevine swap -take-ports" on one at a time',
@@ -99,13 +115,14 @@ export class ServerGateway implements ServerHooks {
 
   async stop(): Promise<void> {
     await Promise.all(this.#tasks.map((task) => task.stop()));
+    this.#empty?.stop();
     const { pidFile } = this.#files.consul;
     if (pidFile !== undefined && textOf(pidFile) === String(process.pid)) rmSync(pidFile, { force: true });
   }
 
   /** Behind the gateway, Consul still runs this machine's services and checks from the same files. */
   reloadConsul(): void {
-    if (this.#ports.consulIs === 'front' || this.#isConsulOff) return;
+    if (this.#ports.consulIs === 'front' || this.state === 'consul-off') return;
     const found = findConsulProcess(this.#files.consul);
     if (found.ok) signal(found.value.pid, 'SIGHUP');
   }
@@ -143,8 +160,16 @@ export class ServerGateway implements ServerHooks {
     await must(this.#started).listenAt(socketOf(this.#files));
   }
 
+  async #awaitAdmission(): Promise<number> {
+    const next = await this.#empty?.look(must(this.#started));
+    if (next?.kind === 'wait') return idleMs;
+    if (next !== undefined && 'why' in next) this.#onEnd(next);
+    else if (next !== undefined && this.#record.read() === undefined) this.advance('consul-off');
+    return Infinity;
+  }
+
   async #follow(): Promise<number> {
-    if (!followsConsul(this.state)) return Infinity;
+    if (!followsConsul(this.state) || this.#empty !== undefined) return Infinity;
     const { follower, tokens } = must(this.#started);
     const raft = join(this.#files.consul.dataDir ?? '', 'raft');
     if (!existsSync(raft)) throw new Error(`${raft} is missing, so the gateway keeps what it has`);

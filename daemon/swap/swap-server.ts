@@ -6,7 +6,12 @@ import { nodeIdOf, startFindings } from '../../migration/swap/inspect.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { ownFileFindings } from '../../migration/swap/server/access-findings.ts';
 import { inspectServer, joinFindings } from '../../migration/swap/server/inspect-server.ts';
-import { loadServerFiles, socketOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
+import {
+  gossipPortOffset,
+  loadServerFiles,
+  socketOf,
+  type ServerFiles,
+} from '../../migration/swap/server/server-files.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { userFindings } from '../../migration/swap/user.ts';
 import { notifyProblem } from '../../src/io/host/service-manager.ts';
@@ -16,7 +21,10 @@ import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { runAgent } from '../gateway/run-agent.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
 import { packageVersion } from '../package-version.ts';
-import { done, passes, refusedCode } from './findings-text.ts';
+import { isDiscovery } from '../../compat/cloud-join/arguments.ts';
+import { findConsulProcess } from '../../migration/swap/consul-process.ts';
+import { done, passes, refusal, refusedCode } from './findings-text.ts';
+import { askToFound } from './found.ts';
 import { movePorts, type MoveOptions } from './move-ports.ts';
 import { ServerGateway } from './server-gateway.ts';
 import { recordArguments } from '../../migration/swap/unit-arguments.ts';
@@ -32,10 +40,11 @@ import { recordArguments } from '../../migration/swap/unit-arguments.ts';
 /** Returns the exit code, unless this process becomes the gateway. @throws StartupError */
 export async function swapServer(
   config: AgentConfig,
-  options: MoveOptions & { readonly takePorts?: boolean },
+  options: MoveOptions & { readonly takePorts?: boolean; readonly found?: boolean },
 ): Promise<number> {
   const { dryRun = false, force = false, undo = false, takePorts = false } = options;
   const files = await loadServerFiles(config.loadOptions);
+  if (options.found === true) return askToFound(files, options);
   const { consul, gateway } = files;
   const settings = debugConfig(
     consul,
@@ -49,17 +58,34 @@ export async function swapServer(
   if (await isListening({ path: socketOf(files) })) return done('The gateway of this server runs already.');
   if (!passes(userFindings(consul, record.file), force)) return refusedCode;
 
-  const first = record.read() === undefined ? await inspectFirstStart(files, settings) : undefined;
+  const isFirst = record.read() === undefined;
+  const isWithoutConsul = isFirst ? await isConsulSilent(files) : record.read() === 'consul-off';
+  const first = isFirst ? await inspectFirstStart(files, isWithoutConsul ? undefined : settings) : undefined;
   if (!passes(first?.findings ?? [], force)) return refusedCode;
-  if (dryRun) return done(`A gateway can join on ${gateway.nodeName}.`);
+  if (dryRun) {
+    return isFirst && isWithoutConsul
+      ? refusal(
+          'Consul does not run on this server. A gateway would start, and serve only if it finds a finished migration',
+        )
+      : done(`A gateway can join on ${gateway.nodeName}.`);
+  }
   recordArguments(config.loadOptions);
   const { startGateway } = await import('../gateway/gateway.ts');
-  const sources = record.read() === 'consul-off' ? [] : gateway.migration.sources;
   const warnings = [...gateway.warnings, ...ofFile.map(({ text }) => text)];
-  return runAgent({ ...gateway, warnings, migration: { ...gateway.migration, sources } }, async (started) => {
+  return runAgent({ ...(isWithoutConsul ? joiningOnly(files) : gateway), warnings }, async (started) => {
     const log = started.logging.log.child({ name: 'agent.swap' });
-    const server = new ServerGateway(files, first?.results ?? new Map(), log);
-    const running = await startGateway({ ...started, server });
+    const server = new ServerGateway(files, {
+      results: first?.results ?? new Map(),
+      isWithoutConsul,
+      log,
+      // It leaves, so that no gate of the migration waits for it.
+      onEnd: ({ kind, why }) =>
+        void starting
+          .then((running) => running.stop(true))
+          .finally(() => started.onFatal(why, kind === 'refuse' ? refusedCode : 1)),
+    });
+    const starting = startGateway({ ...started, server });
+    const running = await starting;
     const reload: typeof running.reload = () => {
       server.reloadConsul();
       return running.reload();
@@ -68,9 +94,33 @@ export async function swapServer(
   });
 }
 
+async function isConsulSilent({ consul, front, behind }: ServerFiles): Promise<boolean> {
+  return !(await isListening(front)) && !(await isListening(behind)) && !findConsulProcess(consul).ok;
+}
+
+/** The gateway's own file names the servers of the day of the migration, and Consul's files name those of today. */
+function joiningOnly({ consul, gateway }: ServerFiles): AgentConfig {
+  const ofConsul = consul.join.retryJoin.map((entry) =>
+    isDiscovery(entry)
+      ? entry
+      : entry.replace(
+          /^(\[.*\]|[^:]*):(\d+)$/,
+          (_, host, port) => `${host}:${Number(port) + gossipPortOffset}`,
+        ),
+  );
+  return {
+    ...gateway,
+    bootstrap: false,
+    bootstrapExpect: 0,
+    join: { ...gateway.join, retryJoin: [...new Set([...gateway.join.retryJoin, ...ofConsul])] },
+    migration: { ...gateway.migration, sources: [] },
+  };
+}
+
+/** `settings`: undefined if Consul does not run. */
 async function inspectFirstStart(
   files: ServerFiles,
-  settings: object,
+  settings: object | undefined,
 ): Promise<{ readonly findings: readonly Finding[]; readonly results?: Results }> {
   const config = files.gateway;
   const ofStart = await startFindings({
@@ -82,6 +132,7 @@ async function inspectFirstStart(
       await missingFile(config),
     ],
   });
+  if (settings === undefined) return { findings: ofStart };
   try {
     const { findings, results } = await inspectServer(files, settings);
     return { findings: [...ofStart, ...findings, ...(await joinFindings(files, results))], results };

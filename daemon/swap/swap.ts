@@ -23,10 +23,11 @@ import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { packageVersion } from '../package-version.ts';
 import { findGateways, rememberGateways } from '../../migration/swap/find-gateways.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
-import { stayConsul } from '../../migration/swap/server/consul-units.ts';
 import { recordArguments } from '../../migration/swap/unit-arguments.ts';
 import { userFindings } from '../../migration/swap/user.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
+import { finishedMarker, isUnitFinished, stayConsul } from '../../migration/swap/server/consul-units.ts';
+import { setTimeout as delay } from 'node:timers/promises';
 import { ok } from '../../src/kernel/result.ts';
 
 export interface SwapOptions extends TokenFlags {
@@ -35,16 +36,21 @@ export interface SwapOptions extends TokenFlags {
   readonly undo?: boolean;
   readonly keepNode?: boolean;
   readonly takePorts?: boolean;
+  readonly found?: boolean;
+  readonly finish?: boolean;
   readonly timeoutMs: number;
 }
 
-/** Returns the exit code, unless this process becomes the light agent. */
-export async function runSwap(config: AgentConfig, options: SwapOptions): Promise<number> {
+/** Returns the exit code, unless this process becomes the light agent. Only `-finish` works without a configuration. */
+export async function runSwap(config: AgentConfig | undefined, options: SwapOptions): Promise<number> {
   try {
+    if (config === undefined || options.finish === true)
+      return await (await import('./finish.ts')).finishMachine(config, options.dryRun === true);
     // A light agent loads none of a gateway's code.
     if (config.server) return await (await import('./swap-server.ts')).swapServer(config, options);
-    if (options.takePorts === true)
-      throw new StartupError("-take-ports is for Consul's servers, and these files lack server = true");
+    const ofServers = options.found === true ? '-found' : options.takePorts === true && '-take-ports';
+    if (ofServers)
+      throw new StartupError(`${ofServers} is for Consul's servers, and these files lack server = true`);
     stayConsul();
     return await swap(config, options);
   } catch (error) {
@@ -67,8 +73,14 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
     return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   if (!passes(userFindings(given, join(given.dataDir ?? '', agentDatabaseFile)), isForced))
     return isConsulRunning ? refusedCode : 1;
-  const found =
-    given.gateways.length > 0 ? ok(given) : await findGateways(given, isConsulRunning ? agent : undefined);
+  if (options.undo === true && isUnitFinished())
+    return refusal(
+      `consul.service runs Grapevine on this host. To return to Consul, first delete ${finishedMarker}, and run "systemctl daemon-reload"`,
+    );
+  const waits = !isConsulRunning && !dryRun && options.undo !== true;
+  const find = (): ReturnType<typeof findGateways> =>
+    findGateways(given, isConsulRunning ? agent : undefined);
+  const found = given.gateways.length > 0 ? ok(given) : await (waits ? untilFound(find) : find());
   if (!found.ok) return refusal(found.error);
   const config = found.value;
   const sides: Sides = {
@@ -165,4 +177,16 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
       ),
     isConsulRunning ? starting : undefined,
   );
+}
+
+const findAgainMs = 2000;
+
+/** As Consul's `retry_join`: a new host may start before its servers. */
+async function untilFound(find: () => ReturnType<typeof findGateways>): ReturnType<typeof findGateways> {
+  for (let said = ''; ; await delay(findAgainMs)) {
+    const found = await find();
+    if (found.ok) return found;
+    if (said !== found.error)
+      console.error(terminalText(`Warning: ${(said = found.error)}. This host keeps trying`));
+  }
 }

@@ -5,6 +5,7 @@
 #   ansible-playbook … -e server_file=$PWD/grapevine-files    # a federation: the inventory gives each server its consul_datacenter
 #   ansible-playbook -i INVENTORY swap.yml -e packages=$PWD/release -e gateways=https://10.0.0.1:8501,https://10.0.0.2:8501
 #   ansible-playbook … -e swap_flags=    # in place of -keep-node: the hosts get other names at Consul, and lose their sessions
+#   ansible-playbook … -e finish=true    # after "grapevine migrate finish": turn Consul off, and let consul.service run Grapevine
 #   ansible-playbook -i INVENTORY swap.yml -e undo=true    # hosts, then servers. -e force=true: also where that releases a lock
 - name: Install on Consul's servers. An upgrade restarts the gateway
   hosts: &swapped "{{ 'consul_servers' if server_file is defined and not undo | default(false) | bool else '!all' }}"
@@ -20,8 +21,8 @@
     - &whole
       name: Wait until the gateways' group can lose a server
       ansible.builtin.shell: |
-        systemctl is-enabled --quiet grapevine-agent || exit 0
-        pid=$(systemctl show --value --property=MainPID grapevine-agent)
+        if [ -e /etc/grapevine-finished ]; then unit=consul; else unit=grapevine-agent; systemctl is-enabled --quiet $unit || exit 0; fi
+        pid=$(systemctl show --value --property=MainPID $unit)
         database=$(readlink /proc/"$pid"/fd/* | grep -m 1 '/grapevine\.db$') || { echo 'the gateway does not run'; exit 1; }
         cd "${database%/*}" && exec /opt/grapevine/node/bin/node -e '
           http.get({ socketPath: "api.sock", path: "/v1/grapevine/ready", signal: AbortSignal.timeout(5000) }, async (response) => {
@@ -89,9 +90,11 @@
   any_errors_fatal: true
   tasks:
     - name: Restart Consul behind the gateway, and wait until it is a healthy voter
-      ansible.builtin.command: grapevine swap -take-ports {{ '-force' if force | default(false) | bool else '' }}
+      ansible.builtin.command:
+        cmd: grapevine swap -take-ports {{ '-force' if force | default(false) | bool else '' }}
+        creates: /etc/grapevine-finished
       register: moved
-      changed_when: moved.stderr != ''
+      changed_when: moved.stderr | default('') != ''
     - &warnings
       name: Show its warnings
       ansible.builtin.debug: { var: moved.stderr_lines }
@@ -128,12 +131,12 @@
             - name: Swap. The unit enables itself once it has the ports
               ansible.builtin.systemd: { name: grapevine-agent, state: started }
             - name: Check that consul.service is the stand-in
-              ansible.builtin.shell: systemctl show --property=SourcePath consul | grep grapevine
+              ansible.builtin.shell: test -e /etc/grapevine-finished || systemctl show --property=SourcePath consul | grep grapevine
               changed_when: false
           rescue:
             - name: Stop trying while Consul's agent runs, and show why the swap failed
               ansible.builtin.shell: |
-                if systemctl is-active --quiet consul && [ ! -L /etc/systemd/system/consul.service.wants/grapevine-agent.service ]; then
+                if systemctl is-active --quiet consul && [ ! -e /etc/grapevine-finished ] && [ ! -L /etc/systemd/system/consul.service.wants/grapevine-agent.service ]; then
                   systemctl disable --now grapevine-agent; systemctl start consul
                 fi
                 journalctl --sync; journalctl --unit=grapevine-agent --output=cat --lines=30; exit 1
@@ -159,6 +162,43 @@
           when: enabled.stat.exists
         - name: Start Consul's agent
           ansible.builtin.systemd: { name: consul, enabled: true, state: started }
+
+- name: Turn Consul off
+  hosts: &finished "{{ 'consul_servers' if finish | default(false) | bool else '!all' }}"
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    # Until the migration is finished, a rollback needs Consul.
+    - name: Check that the gateway no longer follows Consul
+      ansible.builtin.command: grep -qxE 'final|consul-off' /var/lib/grapevine-agent/swap-state
+      changed_when: false
+    - name: Stop Consul
+      ansible.builtin.command:
+        cmd: systemctl disable --now grapevine-consul
+        removes: /etc/systemd/system/grapevine-consul.service
+
+- name: Let consul.service run the gateways
+  hosts: *finished
+  become: true
+  gather_facts: false
+  serial: 1
+  any_errors_fatal: true
+  tasks:
+    - *whole
+    - &finish
+      name: Restart the agent as consul.service
+      ansible.builtin.command: { cmd: grapevine swap -finish, creates: /etc/grapevine-finished }
+    - *whole
+
+- name: Let consul.service run the light agents
+  hosts: "{{ 'consul_clients' if finish | default(false) | bool else '!all' }}"
+  become: true
+  gather_facts: false
+  serial: "{{ batch | default([1, '10%']) }}"
+  any_errors_fatal: true
+  tasks:
+    - *finish
 
 - name: Give the client ports back to Consul's servers
   hosts: "{{ 'consul_servers' if undo | default(false) | bool else '!all' }}"

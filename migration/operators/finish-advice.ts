@@ -39,6 +39,10 @@ function turnOffAdvice(addresses: readonly string[]): readonly string[] {
       (address) => `  ssh ${shellWord(address)} sudo systemctl disable --now grapevine-consul`,
     ),
     'Without systemd, end its process by a signal: "consul leave" would reach the gateway. Keep its configuration files, which the gateway reads.',
+    'Then let consul.service run Grapevine, so that your automation works as before. Do it on one server at a time, and on each host:',
+    ...addresses.map((address) => `  ssh ${shellWord(address)} sudo grapevine swap -finish`),
+    'For new machines, let your automation install Grapevine and run "grapevine swap -finish" before it starts consul.service. A new server',
+    'also needs /etc/grapevine-agent.hcl. If you have set raft_multiplier = 2 for the swap, remove it (docs/runbook.md).',
   ];
 }
 

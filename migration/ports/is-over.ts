@@ -9,7 +9,13 @@ export function isOver({ rules }: Pick<Phases, 'rules'>): boolean {
 }
 
 /** Whether the migration is over and needs Consul's ACLs no more, so that Consul may be gone. */
-export function isFinished({ phases, gateway }: Pick<PartContext, 'phases' | 'gateway'>): boolean {
+export function isFinished({
+  phases,
+  gateway,
+}: {
+  readonly phases: Pick<Phases, 'rules' | 'source'>;
+  readonly gateway: Pick<PartContext['gateway'], 'view'>;
+}): boolean {
   return (
     isOver(phases) && (phases.source?.acl === 'off' || getAcl(gateway.view, 'bootstrap', '') !== undefined)
   );

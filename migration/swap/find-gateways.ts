@@ -1,6 +1,8 @@
 import { join } from 'node:path';
 import * as z from 'zod/mini';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { isDiscovery } from '../../compat/cloud-join/arguments.ts';
+import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { loadAgentConfig } from '../../compat/config/load-config.ts';
 import { mergeFragments } from '../../compat/config/merge-fragments.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
@@ -13,7 +15,7 @@ import { textOf } from './processes.ts';
 import type { RunningAgent } from './running-agent.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
-// A host whose files name no gateways finds them on the machines of Consul's servers.
+// A host whose files name no gateways finds them on the machines of Consul's servers, or else on those of `retry_join`.
 
 const foundForm = z.object({
   gateways: z.array(z.string()),
@@ -29,10 +31,13 @@ export async function findGateways(
   config: AgentConfig,
   consul: RunningAgent | undefined,
 ): Promise<Result<AgentConfig, string>> {
-  if (consul === undefined) return ok(await withGateways(config, remembered(config)));
+  const known = consul === undefined ? remembered(config) : undefined;
+  if (known !== undefined) return ok(await withGateways(config, known));
   const problems = new Set<string>();
-  const servers = await consul.servers();
-  for (const candidate of [...hostListeners(config, servers), ...apis(config, servers)]) {
+  const servers = await (consul?.servers() ?? joinedServers(config, problems));
+  const candidates =
+    servers.length === 0 ? [] : [...hostListeners(config, servers), ...apis(config, servers)];
+  for (const candidate of candidates) {
     const found = await withGateways(config, candidate);
     if (found.plaintextProblem !== undefined) continue;
     // This sends a token only to a server whose certificate was verified.
@@ -40,6 +45,10 @@ export async function findGateways(
     if (chosen.isFound) return ok(found);
     for (const problem of chosen.problems.slice(0, 1)) problems.add(problem);
   }
+  if (consul === undefined)
+    return err(
+      `no gateway responds at the machines of retry_join (${[...problems].join('; ')}): check that list and their ports, or ${unnamed}`,
+    );
   return err(
     `no gateway responds at Consul's servers (${[...problems].join('; ')}): swap the servers first and open their ports to this host, as "grapevine migrate init" says, or ${unnamed}`,
   );
@@ -54,12 +63,40 @@ export function rememberGateways(config: AgentConfig): void {
   replaceFile(fileOf(config), JSON.stringify(found));
 }
 
-function remembered(config: AgentConfig): Found {
+/** With the machines of `retry_join`, at the same port: all servers may have been replaced since. */
+function remembered(config: AgentConfig): Found | undefined {
+  let found: Found;
   try {
-    return foundForm.parse(JSON.parse(textOf(fileOf(config))));
+    found = foundForm.parse(JSON.parse(textOf(fileOf(config))));
   } catch {
-    throw new StartupError(`no Consul agent runs here that could name its servers: ${unnamed}`);
+    return undefined;
   }
+  const [, scheme, port] = /^(https?):.*:(\d+)$/.exec(found.gateways[0] ?? '') ?? [];
+  const named = port === undefined ? [] : joinEntries(config).filter((entry) => !isDiscovery(entry));
+  const more = named.map((entry) => `${scheme}://${joinHostPort(hostOf(entry), Number(port))}`);
+  return { ...found, gateways: [...new Set([...found.gateways, ...more])] };
+}
+
+const joinEntries = ({ join: peers }: AgentConfig): readonly string[] => [
+  ...peers.retryJoin,
+  ...peers.startJoin,
+];
+
+/** `10.0.0.1` for `10.0.0.1:8301`, and `fd00::1` for `[fd00::1]:8301`. */
+const hostOf = (entry: string): string =>
+  /^\[(.*)\]/.exec(entry)?.[1] ?? entry.replace(/^([^:]*):\d+$/, '$1');
+
+/** The RPC addresses that Consul's servers would have on the machines of `retry_join`. @throws StartupError */
+async function joinedServers(config: AgentConfig, problems: Set<string>): Promise<readonly string[]> {
+  const entries = joinEntries(config);
+  if (entries.length === 0)
+    throw new StartupError(
+      `no Consul agent runs here that could name its servers, and these files lack retry_join: ${unnamed}`,
+    );
+  // A light agent loads the code for clouds only here.
+  const found = await (await import('../../compat/cloud-join/discover-all.ts')).discoverAll(entries);
+  for (const { problem } of found.problems) problems.add(problem);
+  return [...new Set(found.addresses.map((entry) => joinHostPort(hostOf(entry), config.ports.server)))];
 }
 
 /** With the TLS that Consul's agent uses for RPC. `servers`: their RPC addresses. */

@@ -15,7 +15,7 @@ export interface UnitArguments extends Pick<LoadOptions, 'paths' | 'format' | 'h
 }
 
 export function isInUnit(): boolean {
-  return /\/grapevine-agent\.service$/m.test(textOf('/proc/self/cgroup'));
+  return /\/(grapevine-agent|consul)\.service$/m.test(textOf('/proc/self/cgroup'));
 }
 
 /** It does nothing outside the unit. A full disk does not keep the agent from starting. */

@@ -31,10 +31,12 @@ restart() (
   trap 'exit 1' HUP INT TERM
   signal=$(restart_signal "$1")
   # A swapped host's placeholder must keep running.
-  if [ "$1" = grapevine-agent.service ]; then mode=process; else mode=mixed; fi
+  if [ "$1" = grapevine.service ]; then mode=mixed; else mode=process; fi
+  # A slow ExecStartPre of the site would cost the machine its locks.
+  if [ "$1" = consul.service ]; then pre=ExecStartPre=; else pre=; fi
   mkdir -p "${drop_in%/*}" &&
     printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" "KillMode=$mode" SuccessExitStatus=SIGALRM \
-      ExecStopPost= >"$drop_in" &&
+      ExecStopPost= $pre >"$drop_in" &&
     systemctl daemon-reload &&
     systemctl try-restart --job-mode=ignore-requirements "$1"
 )
@@ -45,6 +47,10 @@ failed() { echo "Grapevine was not restarted after the upgrade: see \"journalctl
 case "$1:${2:-}" in
   configure:?* | [2-9]:)
     restart grapevine.service || failed grapevine
+    if [ -e /etc/grapevine-finished ]; then
+      /opt/grapevine/bin/consul-unit.sh finish && restart consul.service || failed consul
+      exit 0
+    fi
     # The restart's job mode would skip this unit, which exists only on a swapped host.
     systemctl start grapevine-agent-user.service 2>/dev/null || true
     if ! restart grapevine-agent.service; then

@@ -9,6 +9,12 @@ for unit in /opt/grapevine/deploy/systemd/*; do
   [ ! -d /run/systemd/system ] || systemctl stop "${unit##*/}"
   ! command -v systemctl >/dev/null || systemctl --quiet disable "${unit##*/}"
 done
+# The generator stays, so that consul.service never starts Consul with data from before the migration.
+if [ -e /etc/grapevine-finished ]; then
+  [ ! -d /run/systemd/system ] || systemctl stop consul.service
+  echo 'This machine now has no agent. Install Grapevine again, and start consul.service. Its data is kept.' >&2
+  exit 0
+fi
 # Without the stand-in, a boot would start Consul twice, or with data from before the migration.
 if [ -e /etc/systemd/system/grapevine-consul.service ]; then
   echo 'This server was swapped, and now serves no client. Install Grapevine again, and start grapevine-agent. Its data is kept.' >&2

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -47,9 +48,50 @@ export function packNative(tree: string, arch: Arch, file: string, settings: obj
       },
       ...settings,
     };
-    writeFileSync(join(work, 'nfpm.json'), JSON.stringify(config));
-    run(nfpm(), ['package', '--config', join(work, 'nfpm.json'), '--target', file]);
+    pack(config, work, file);
   } finally {
     rmSync(work, { recursive: true });
   }
+}
+
+/**
+ * Packs the package `consul`, which has a link to Grapevine. It has that name and an epoch, so that it replaces HashiCorp's as an upgrade.
+ * A removal would stop the agent, and delete its user and its files.
+ */
+export function packConsul(file: string): void {
+  const work = mkdtempSync(join(tmpdir(), 'grapevine-nfpm-'));
+  try {
+    const unit = join(work, 'consul.service');
+    writeFileSync(unit, execFileSync('sh', ['bin/consul-unit.sh', 'default_unit']));
+    const config = {
+      name: 'consul',
+      arch: 'all',
+      epoch: '100',
+      version: manifest.version,
+      description: 'The command consul and its unit, run by Grapevine',
+      license: manifest.license,
+      maintainer: 'The Grapevine authors',
+      section: 'net',
+      depends: ['grapevine'],
+      contents: [
+        { type: 'symlink', src: '/opt/grapevine/bin/grapevine', dst: '/usr/bin/consul' },
+        { src: unit, dst: '/usr/lib/systemd/system/consul.service', file_info: { mode: 0o644 } },
+        // rpm would delete or rename the files of the replaced package. dpkg keeps them.
+        ...['consul.hcl', 'consul.env'].map((name) => ({ type: 'ghost', dst: `/etc/consul.d/${name}` })),
+      ],
+      scripts: {
+        preinstall: 'scripts/package/consul/before-install.sh',
+        postinstall: 'scripts/package/consul/after-install.sh',
+        preremove: 'scripts/package/consul/before-removal.sh',
+      },
+    };
+    pack(config, work, file);
+  } finally {
+    rmSync(work, { recursive: true });
+  }
+}
+
+function pack(config: object, work: string, file: string): void {
+  writeFileSync(join(work, 'nfpm.json'), JSON.stringify(config));
+  run(nfpm(), ['package', '--config', join(work, 'nfpm.json'), '--target', file]);
 }

@@ -5,12 +5,22 @@ import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { blocks, type Finding } from '../findings.ts';
 import { outputOf } from '../processes.ts';
 
-// The systemd units of a swapped server. bin/consul-unit.sh changes them.
+// The systemd units of a swapped machine. bin/consul-unit.sh changes them.
 
-/** Whether grapevine-agent.service runs the gateway. It has then enabled itself. */
+/** While this file exists, consul.service runs Grapevine. It is root's, and outlives the loss of the data. */
+export const finishedMarker = '/etc/grapevine-finished';
+
+export function isUnitFinished(): boolean {
+  return existsSync(finishedMarker);
+}
+
+/** Whether grapevine-agent.service runs the gateway. It has then enabled itself. After `swap -finish`, consul.service does. */
 export function hasUnits(): boolean {
   const units = ['multi-user.target.wants/grapevine-agent.service', 'grapevine-consul.service'];
-  return existsSync('/run/systemd/system') && units.some((unit) => existsSync(`/etc/systemd/system/${unit}`));
+  return (
+    existsSync('/run/systemd/system') &&
+    (isUnitFinished() || units.some((unit) => existsSync(`/etc/systemd/system/${unit}`)))
+  );
 }
 
 /**
@@ -65,10 +75,34 @@ export async function inspectUnits(): Promise<{
     : { findings: [blocks(checked.error)], bound: [] };
 }
 
-/** Restarts Consul with the flag `-hcl`, or else by its own unit. A unit does the work, so that a lost terminal interrupts nothing. */
+/** Restarts Consul with the flag `-hcl`, or else by its own unit. */
 export async function restartConsul(hcl: string | undefined): Promise<void> {
   const step = hcl === undefined ? ['return_ports'] : ['take_ports', hcl];
-  const ran = await asRoot(
+  const ran = await inUnit(...step);
+  if (!ran.ok)
+    throw new StartupError(
+      `Consul was not restarted: ${ran.error}. "journalctl -u grapevine-swap" says why. You can repeat this command`,
+    );
+}
+
+export async function checkUnitForFinish(): Promise<readonly Finding[]> {
+  const checked = await asRoot(script(), 'check_finish');
+  return checked.ok ? [] : [blocks(checked.error)];
+}
+
+/** Lets consul.service run Grapevine. An image is built without systemd. @throws StartupError */
+export async function finishUnits(): Promise<void> {
+  const hasSystemd = existsSync('/run/systemd/system');
+  const ran = await (hasSystemd ? inUnit('finish') : asRoot(script(), 'finish'));
+  if (!ran.ok)
+    throw new StartupError(
+      `consul.service does not run Grapevine: ${ran.error}. "journalctl -u grapevine-swap -u consul" says why. You can repeat this command`,
+    );
+}
+
+/** A unit does the work, so that a lost terminal interrupts nothing. */
+function inUnit(...step: readonly string[]): ReturnType<typeof outputOf> {
+  return asRoot(
     'systemd-run',
     '--unit=grapevine-swap',
     '--collect',
@@ -76,10 +110,6 @@ export async function restartConsul(hcl: string | undefined): Promise<void> {
     script(),
     ...step,
   );
-  if (!ran.ok)
-    throw new StartupError(
-      `Consul was not restarted: ${ran.error}. "journalctl -u grapevine-swap" says why. You can repeat this command`,
-    );
 }
 
 /** Whether the last start of the unit has ended with an error. */

@@ -1,4 +1,4 @@
-import { statSync } from 'node:fs';
+import { existsSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { replaceFile } from '../../../src/io/host/replace-file.ts';
@@ -38,6 +38,30 @@ export class SwapRecord {
 
   set sessions(lines: readonly string[]) {
     this.#replace(`${this.file}-sessions`, lines.join('\n'));
+  }
+
+  /** Whether the running gateway has no datacenter, and Consul is not there to give it one. */
+  get isWaiting(): boolean {
+    return existsSync(`${this.file}-waits`);
+  }
+
+  set isWaiting(isSo: boolean) {
+    this.#flag(`${this.file}-waits`, isSo);
+  }
+
+  /** Whether an operator has asked that gateway to found a datacenter. The request is lost with the disk, as it must be. */
+  get asksToFound(): boolean {
+    return existsSync(`${this.file}-founds`);
+  }
+
+  set asksToFound(isSo: boolean) {
+    this.#flag(`${this.file}-founds`, isSo);
+  }
+
+  #flag(file: string, isSet: boolean): void {
+    if (isSet === existsSync(file)) return;
+    if (isSet) this.#replace(file, '');
+    else rmSync(file, { force: true });
   }
 
   /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */

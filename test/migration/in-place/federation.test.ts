@@ -220,7 +220,7 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
       expect(said).toMatch(/Keep Consul running, since .*dc3 may still need it/);
       expect(said).not.toMatch(/systemctl|Consul can be turned off/);
     }
-    const last = (await follow(/finish/, 'dc3')).match(/(?<=^ {2})ssh .*/gm) ?? [];
+    const last = (await follow(/finish/, 'dc3')).match(/(?<=^ {2})ssh .*grapevine-consul/gm) ?? [];
     expect(last).toHaveLength(servers.length);
     for (const line of last) await type(line);
     await expectFederated();

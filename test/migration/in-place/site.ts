@@ -1,3 +1,4 @@
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
@@ -46,6 +47,12 @@ export class Server {
       120_000,
     );
     expect(gateway.output()).toContain('gateway is running');
+  }
+
+  /** Kills the gateway, and deletes its data directory. */
+  async loseData(): Promise<void> {
+    await this.gateway?.kill();
+    rmSync(`${this.machine.dataDir}-grapevine`, { recursive: true });
   }
 
   /** Kills Consul if it runs. */

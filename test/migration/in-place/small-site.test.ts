@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { describeRealConsul } from '../../support/real-consul.ts';
@@ -84,5 +84,33 @@ describeRealConsul('a migration in place of three servers that run the applicati
     await eventually(async () => !(await second.clients.holdsLock(first.api)));
     // Only an election of Consul may have failed a write.
     expect(takeErrors().filter((each) => !each.startsWith('500'))).toEqual([]);
+  });
+
+  test('servers that have lost their data wait until the operator founds again, and a backup brings it back', async () => {
+    const [first, second] = site.servers;
+    const archive = join(site.out, 'backup.tgz');
+    await Promise.all(site.servers.map(({ clients }) => clients.stop()));
+    await site.run(['snapshot', 'save', archive]);
+    expect((await first.swap('-found')).stdout).toContain('Nothing was founded');
+    for (const server of site.servers) await server.loseData();
+    await Promise.all(site.servers.map((server) => server.startGateway()));
+    await eventually(() => Promise.resolve(first.machine.output().includes('swap -found')));
+    await expect(first.api.get('/v1/status/leader')).rejects.toThrow('ECONNREFUSED');
+
+    expect((await second.swap('-found')).stderr).toContain('the data of a Consul server');
+    rmSync(join(second.machine.dataDir, 'raft'), { recursive: true });
+    expect(await second.swap('-found')).toMatchObject({ code: 0, stderr: '' });
+    let token = '';
+    await eventually(
+      async () =>
+        Boolean(
+          (token = (await first.machine.client('').json<{ SecretID: string }>('/v1/acl/bootstrap', {}))
+            .SecretID),
+        ),
+      60_000,
+    );
+    await eventually(async () => (await site.command(['status', `-token=${token}`])).code === 0, 60_000);
+    await site.run(['snapshot', 'restore', `-token=${token}`, archive]);
+    for (const { clients } of site.servers) expect(await clients.lostWrites(first.api)).toEqual([]);
   });
 });

@@ -13,7 +13,7 @@ const stepMsMax = 600_000;
 const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
 const preventStart = `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`;
 const report = (line: string): boolean => process.stderr.write(`${line}\n`);
-const commandsIn = (output: string): readonly string[] =>
+export const commandsIn = (output: string): readonly string[] =>
   output.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
 /** The runbook has other names for machines and local files. */
 const isInRunbook = (line: string): boolean =>
@@ -21,13 +21,53 @@ const isInRunbook = (line: string): boolean =>
 const isGateway = async ({ api }: SiteMachine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status !== 404;
 
+export function describeUnderSystemd(subject: string, claim: string, tests: () => void): void {
+  describeAsRoot(subject, () =>
+    describeWithTool('systemd-nspawn', 'under systemd', () => describeRealConsul(claim, tests)),
+  );
+}
+
+/** The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write. */
+export async function typeAsOperator(site: Machines, line: string): Promise<string> {
+  report(`$ ${line}`);
+  if (line.includes('-to cutover')) await site.type('grapevine migrate report -restart -reason swapped');
+  const flags = line.includes('migrate run')
+    ? ['-yes', ...patientFlags]
+    : line.includes('migrate finish')
+      ? ['-yes']
+      : [];
+  return site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+}
+
+/** Returns a `test` that fails at once after an earlier one has failed. */
+export function inSteps(
+  start: () => Promise<void>,
+  close: () => Promise<void>,
+): (title: string, work: () => Promise<void>) => void {
+  let hasFailed = false;
+  let count = 0;
+  beforeAll(start, stepMsMax);
+  afterAll(close, stepMsMax);
+  return (title, work) =>
+    test(
+      `${++count}. ${title}`,
+      async () => {
+        expect({ hasFailed }).toEqual({ hasFailed: false });
+        hasFailed = true;
+        await work().catch((error: unknown) => {
+          report(`failed: ${String(error)}`);
+          throw error;
+        });
+        report(`passed: ${title}`);
+        hasFailed = false;
+      },
+      stepMsMax,
+    );
+}
+
 /** An operator migrates a site in place, and types only what the commands print. Each test goes on from the one before. */
 export function describeDrill(kind: SiteKind): void {
-  describeAsRoot(`the ${kind} site`, () =>
-    describeWithTool('systemd-nspawn', 'under systemd', () =>
-      describeRealConsul('is migrated in place', () => steps(kind)),
-    ),
-  );
+  describeUnderSystemd(`the ${kind} site`, 'is migrated in place', () => steps(kind));
 }
 
 function steps(kind: SiteKind): void {
@@ -35,19 +75,7 @@ function steps(kind: SiteKind): void {
   let programs: Programs;
   let printed: readonly string[];
   let untouched: readonly string[];
-  let hasFailed = false;
-
-  /** The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write. */
-  async function type(line: string): Promise<string> {
-    report(`$ ${line}`);
-    if (line.includes('-to cutover')) await site.type('grapevine migrate report -restart -reason swapped');
-    const flags = line.includes('migrate run')
-      ? ['-yes', ...patientFlags]
-      : line.includes('migrate finish')
-        ? ['-yes']
-        : [];
-    return site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
-  }
+  const type = (line: string): Promise<string> => typeAsOperator(site, line);
 
   /** The operator's files, and the process of a unit that requires Consul. */
   const fingerprints = (): Promise<readonly string[]> =>
@@ -57,29 +85,19 @@ function steps(kind: SiteKind): void {
       ),
     );
   const pauses = (): string => programs.clients.map((each) => each.takePauseMs()).join(', ');
-  const step = (title: string, work: () => Promise<void>): void =>
-    test(
-      `${kind}: ${title}`,
-      async () => {
-        expect({ hasFailed }).toEqual({ hasFailed: false });
-        hasFailed = true;
-        await work();
-        hasFailed = false;
-      },
-      stepMsMax,
-    );
-
-  beforeAll(async () => {
-    site = new Machines(kind);
-    await site.start();
-    programs = new Programs(site);
-    await programs.start();
-    untouched = await fingerprints();
-  }, stepMsMax);
-  afterAll(async () => {
-    await programs?.close();
-    await site?.close();
-  }, stepMsMax);
+  const step = inSteps(
+    async () => {
+      site = new Machines(kind);
+      await site.start();
+      programs = new Programs(site);
+      await programs.start();
+      untouched = await fingerprints();
+    },
+    async () => {
+      await programs?.close();
+      await site?.close();
+    },
+  );
 
   step('the commands of `migrate init` lead to the cutover', async () => {
     const said = await type('grapevine migrate init');
@@ -227,14 +245,18 @@ function steps(kind: SiteKind): void {
     await last.system.run('! grep -qx consul /proc/[0-9]*/comm');
   });
 
-  step("without Consul's package, each machine serves again after a reboot", async () => {
-    for (const { system, api } of site.all) {
-      await system.run('dpkg --purge consul');
-      await system.boot();
-      await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
-      await system.run('systemctl is-active application');
-    }
-    const { api } = must(site.servers[0]);
-    for (const each of programs.clients) expect(await each.lostWrites(api)).toEqual([]);
-  });
+  if (kind === 'dedicated')
+    step(
+      "without Consul's package, a host that has not taken the last step serves again after a reboot",
+      async () => {
+        for (const { system, api } of site.hosts) {
+          await system.run('dpkg --purge consul');
+          await system.boot();
+          await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
+          await system.run('systemctl is-active application');
+        }
+        const { api } = must(site.servers[0]);
+        for (const each of programs.clients) expect(await each.lostWrites(api)).toEqual([]);
+      },
+    );
 }

@@ -3,7 +3,7 @@ import { createPrivateKey, randomBytes, randomUUID } from 'node:crypto';
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { machine as architecture, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { packNative } from '../../../scripts/package/native.ts';
+import { packConsul, packNative } from '../../../scripts/package/native.ts';
 import { asTrustAnchors } from '../../../compat/connections/authorities.ts';
 import { layOut, type Arch } from '../../../scripts/package/tree.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -45,6 +45,7 @@ Restart=on-failure
 [Install]
 WantedBy=multi-user.target
 `;
+const consulPackage = 'consul-by-grapevine-1.deb';
 const applicationUnit =
   '[Unit]\nRequires=consul.service\nAfter=consul.service\n[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n';
 
@@ -59,8 +60,11 @@ export class Machines {
   readonly #isSecure: boolean;
   readonly #gossipKey = randomBytes(32).toString('base64');
   #network: Site | undefined;
+  readonly #hostCount: number;
+  readonly #made: SiteMachine[] = [];
 
-  constructor(kind: SiteKind) {
+  constructor(kind: SiteKind, hostCount = kind === 'dedicated' ? 2 : 0) {
+    this.#hostCount = hostCount;
     this.#isSecure = kind === 'dedicated';
     this.tokens = this.#isSecure ? { root: randomUUID(), app: randomUUID() } : { root: '', app: '' };
   }
@@ -83,31 +87,11 @@ export class Machines {
     const [arch, tree] = [process.arch as Arch, join(this.place, 'tree')];
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
     packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
+    packConsul(join(this.place, consulPackage));
     this.#issueCertificates();
     this.#network = await loopbackSite();
-    for (const name of [
-      'server-1',
-      'server-2',
-      'server-3',
-      ...(this.#isSecure ? ['host-1', 'host-2'] : []),
-    ]) {
-      const { address } = await this.#network.add(name);
-      const isServer = name.startsWith('server');
-      const url = isServer && this.#isSecure ? `https://${address}:8501` : `http://${address}:8500`;
-      const credentials = {
-        token: this.tokens.root,
-        ca: asTrustAnchors(readFileSync(this.caFile, 'utf8')),
-        servername: 'localhost',
-      };
-      const machine = {
-        name,
-        address,
-        url,
-        system: new SystemdHost(),
-        api: new FleetClient(url, credentials),
-      };
-      (isServer ? this.servers : this.hosts).push(machine);
-    }
+    for (const number of [1, 2, 3]) await this.#make(`server-${number}`);
+    for (let number = 1; number <= this.#hostCount; number++) await this.#make(`host-${number}`);
     await Promise.all(this.servers.map((each) => this.#install(each)));
     const { api } = must(this.servers[0]);
     await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
@@ -120,6 +104,28 @@ export class Machines {
     await api.json('/v1/acl/policy', { Name: 'app', Rules });
     await api.json('/v1/acl/token', { SecretID: this.tokens.app, Policies: [{ Name: 'app' }] });
     await Promise.all(this.hosts.map((each) => this.#install(each)));
+  }
+
+  /** Boots a machine that has nothing installed. The packages are in /var/cache. */
+  async add(name: string): Promise<SiteMachine> {
+    const machine = await this.#make(name);
+    await machine.system.boot();
+    return machine;
+  }
+
+  /** What the site's automation writes. */
+  writeConsulFiles(machine: SiteMachine): void {
+    const { system } = machine;
+    system.write('etc/consul.d/site.json', JSON.stringify(this.#configuration(machine)));
+    system.write('etc/consul.d/ca.pem', readFileSync(this.caFile));
+    for (const end of this.servers.includes(machine) ? ['.pem', '-key.pem'] : [])
+      system.write(`etc/consul.d/server${end}`, readFileSync(join(this.place, `dc1-server-consul-0${end}`)));
+  }
+
+  renewCertificate(): void {
+    for (const end of ['.pem', '-key.pem'])
+      rmSync(join(this.place, `dc1-server-consul-0${end}`), { force: true });
+    execFileSync(consulBinary(), ['tls', 'cert', 'create', '-server'], { cwd: this.place });
   }
 
   /** Types a line as root on the first server. `ssh` enters another machine's container. */
@@ -171,8 +177,8 @@ export class Machines {
   }
 
   async close(): Promise<void> {
-    for (const { api } of this.all) api.close();
-    await Promise.all(this.all.map(({ system }) => system.crash().then(() => system.close())));
+    for (const { api } of this.#made) api.close();
+    await Promise.all(this.#made.map(({ system }) => system.crash().then(() => system.close())));
     await this.#network?.close();
     rmSync(this.place, { recursive: true, force: true });
   }
@@ -190,7 +196,7 @@ export class Machines {
     const key = createPrivateKey(readFileSync(join(issuer.directory, 'ca-key.pem')));
     writeFileSync(join(this.place, 'consul-agent-ca-key.pem'), key.export({ type: 'sec1', format: 'pem' }));
     for (const authority of [root, issuer]) authority.remove();
-    execFileSync(consulBinary(), ['tls', 'cert', 'create', '-server'], { cwd: this.place });
+    this.renewCertificate();
   }
 
   #program(name: string, script: string): void {
@@ -198,17 +204,27 @@ export class Machines {
     writeFileSync(join(this.place, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
 
+  async #make(name: string): Promise<SiteMachine> {
+    const { address } = await must(this.#network).add(name);
+    const isServer = name.startsWith('server');
+    const url = isServer && this.#isSecure ? `https://${address}:8501` : `http://${address}:8500`;
+    const ca = asTrustAnchors(readFileSync(this.caFile, 'utf8'));
+    const api = new FleetClient(url, { token: this.tokens.root, ca, servername: 'localhost' });
+    const machine = { name, address, url, system: new SystemdHost(), api };
+    machine.system.copy(this.#package, 'var/cache/grapevine-1.deb');
+    machine.system.copy(join(this.place, consulPackage), `var/cache/${consulPackage}`);
+    (isServer ? this.servers : this.hosts).push(machine);
+    this.#made.push(machine);
+    return machine;
+  }
+
   async #install(machine: SiteMachine): Promise<void> {
     const { system, url } = machine;
-    system.copy(this.#package, 'var/cache/grapevine.deb');
     system.copy('test/packaging/consul-package', 'srv/consul');
     system.copy(consulBinary(), 'srv/consul/usr/bin/consul');
     system.write('srv/consul/usr/lib/systemd/system/consul.service', consulUnit);
     system.write('srv/consul/etc/consul.d/consul.hcl', 'data_dir = "/opt/consul"\n');
-    system.write('etc/consul.d/site.json', JSON.stringify(this.#configuration(machine)));
-    system.copy(this.caFile, 'etc/consul.d/ca.pem');
-    for (const end of this.servers.includes(machine) ? ['.pem', '-key.pem'] : [])
-      system.copy(join(this.place, `dc1-server-consul-0${end}`), `etc/consul.d/server${end}`);
+    this.writeConsulFiles(machine);
     system.write('etc/systemd/system/application.service', applicationUnit);
     // Older guides have this line. If it ran during a swap, the gateway would leave.
     if (!this.#isSecure)
@@ -217,7 +233,7 @@ export class Machines {
         `[Service]\nExecStop=/usr/bin/consul leave -http-addr=${url}\n`,
       );
     await system.boot();
-    await system.run(`chmod -R go-w /srv/consul; dpkg-deb -Znone --build /srv/consul; dpkg -i /srv/consul.deb /var/cache/grapevine.deb
+    await system.run(`chmod -R go-w /srv/consul; dpkg-deb -Znone --build /srv/consul; dpkg -i /srv/consul.deb /var/cache/grapevine-1.deb
       rm -r /srv/consul /srv/consul.deb; systemctl enable --now consul application`);
   }
 
