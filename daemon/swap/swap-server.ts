@@ -51,15 +51,16 @@ export async function swapServer(
     gatewayFacts(() => consul, nodeIdOf(consul), packageVersion()),
   );
   const record = new SwapRecord(gateway);
-  const ofFile = ownFileFindings(files);
+  const isFirst = record.read() === undefined;
+  const isWithoutConsul = isFirst ? await isConsulSilent(files) : record.read() === 'consul-off';
+  // These are about a swap beside Consul. A file that opens the store is named at each start all the same.
+  const ofFile = isWithoutConsul && !dryRun ? [] : ownFileFindings(files);
   // Once clients depend on the gateway, it starts whatever has become of Consul.
   if (!undo && (record.read() ?? 'joined') === 'joined' && !passes(ofFile, force)) return refusedCode;
   if (undo || takePorts) return movePorts(files, settings, options);
   if (await isListening({ path: socketOf(files) })) return done('The gateway of this server runs already.');
   if (!passes(userFindings(consul, record.file), force)) return refusedCode;
 
-  const isFirst = record.read() === undefined;
-  const isWithoutConsul = isFirst ? await isConsulSilent(files) : record.read() === 'consul-off';
   const first = isFirst ? await inspectFirstStart(files, isWithoutConsul ? undefined : settings) : undefined;
   if (!passes(first?.findings ?? [], force)) return refusedCode;
   if (dryRun) {
