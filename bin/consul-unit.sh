@@ -67,12 +67,14 @@ flatten() {
     sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/; s/%%/\n/g; s/%[pPN]/consul/g; s/%n/consul.service/g; s/\n/%%/g'
 }
 
-# The section [Service] of the site's consul.service and its drop-ins.
-site_settings() {
+# The site's consul.service and its drop-ins, and their section [Service].
+site_lines() {
   names=$(for directory in $unit_path; do ls "$directory/consul.service.d" 2>/dev/null || true; done | grep '\.conf$' | LC_ALL=C sort -u)
-  flatten $(unit_file consul.service) $(for name in $names; do unit_file "consul.service.d/$name" || true; done) |
-    sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p'
+  flatten $(unit_file consul.service) $(for name in $names; do unit_file "consul.service.d/$name" || true; done)
 }
+site_settings() { site_lines | sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p'; }
+# Such as the mount of the data directory.
+site_order() { site_lines | grep -E '^(After|RequiresMountsFor)=.' || true; }
 
 # The section [Service] of Consul's unit, if that runs "PROGRAM agent" as a fixed user. Without a unit, the copy of the swap.
 service_settings() {
@@ -105,8 +107,10 @@ derive() (
   mkdir -p $agent.d
   umask 077
   {
-    printf '%s\n' '# From consul.service.' '[Service]' User= Group= EnvironmentFile=
+    printf '%s\n' '# From consul.service.' '[Unit]' "$(site_order)" '[Service]' User= Group= EnvironmentFile=
     of_consul | inherited
+    # An empty setting of Consul's unit has reset these.
+    grep -E '^(Environment|StateDirectory|CacheDirectory)=' "$(unit_file $agent)"
     # Node compiles to memory.
     printf '%s\n' MemoryDenyWriteExecute=no StateDirectoryMode=0700 EnvironmentFile=-/etc/default/grapevine-agent ExecStart= \
       "ExecStart=$program swap \$SWAP_FLAGS $(of_consul | sed -n 's/^ExecStart=[^ ]* *agent *//p' | tail -n 1) -config-file=$own_file"
@@ -115,11 +119,13 @@ derive() (
   is_swapped && of_consul | grep -q '^ExecStartPre=.' || exit 0
   {
     printf '%s\n' '[Unit]' "Description=ExecStartPre of Consul's unit" "ConditionPathExists=!$prepared" Wants=network-online.target \
-      After=network-online.target "Before=$agent $behind" '[Service]' Type=oneshot ExecStart=/bin/true
+      After=network-online.target "$(site_order)" "Before=$agent $behind" '[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
     of_consul | inherited
     of_consul | grep '^ExecStartPre='
   } >$prepare
-  printf '%s\n' '[Unit]' "Wants=$prepare" >>$derived
+  # As before the swap, nothing starts if it fails. It may mount or check the data directory.
+  mkdir -p $behind.d
+  printf '%s\n' '[Unit]' "Requires=$prepare" | tee -a $derived >$behind.d/00-prepare.conf
 )
 
 is_derived() { own DropInPaths | grep -qF $derived; }
@@ -318,7 +324,8 @@ reloading() {
 share_own_file() {
   case $(stat -c %u:%g:%a $own_file) in 0:0:6[04]0) ;; *) return 0 ;; esac
   user=$(own User) group=$(own Group)
-  chgrp "${group:-$(id -g "${user:-0}")}" $own_file && chmod 640 $own_file
+  chgrp "${group:-$(id -g "${user:-0}")}" $own_file && chmod 640 $own_file &&
+    echo "The group $(stat -c %G $own_file) can now read $own_file, because the agent needs it"
 }
 
 starting() {
