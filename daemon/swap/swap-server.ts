@@ -53,8 +53,7 @@ export async function swapServer(
   const record = new SwapRecord(gateway);
   const isFirst = record.read() === undefined;
   const isWithoutConsul = isFirst ? await isConsulSilent(files) : record.read() === 'consul-off';
-  // These are about a swap beside Consul. A file that opens the store is named at each start all the same.
-  const ofFile = isWithoutConsul && !dryRun ? [] : ownFileFindings(files);
+  const ofFile = ownFileFindings(files, !isWithoutConsul);
   // Once clients depend on the gateway, it starts whatever has become of Consul.
   if (!undo && (record.read() ?? 'joined') === 'joined' && !passes(ofFile, force)) return refusedCode;
   if (undo || takePorts) return movePorts(files, settings, options);

@@ -10,13 +10,13 @@ import { connectionsBehind, connectionsWanted, type ServerFiles } from './server
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
 
 /** What is wrong with the gateway's own file. */
-export function ownFileFindings({ consul, gateway }: ServerFiles): readonly Finding[] {
+export function ownFileFindings({ consul, gateway }: ServerFiles, hasConsul = true): readonly Finding[] {
   const key = gateway.gossip.encryptKey;
   const consulKeys = `${consul.gossip.encryptKey} ${textOf(join(consul.dataDir ?? '', 'serf/local.keyring'))}`;
   const isInside = !relative(consul.dataDir ?? '', gateway.dataDir ?? '').startsWith('..');
   const given = new Set(gateway.loadOptions.paths.map((path) => resolve(path)));
   const misplaced = gateway.sources.filter(
-    (file) => !consul.sources.includes(file) && !given.has(resolve(file)),
+    (file) => hasConsul && !consul.sources.includes(file) && !given.has(resolve(file)),
   );
   return [
     key === undefined &&

@@ -109,7 +109,10 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
       const last = commandsIn(await typeAsOperator(site, must(printed.at(-1))));
       for (const line of last.slice(0, -2)) await site.type(line);
       const { system } = must(site.servers[1]);
-      system.write('etc/systemd/system/consul.service.d/broken.conf', '[Service]\nWorkingDirectory=/none\n');
+      system.write(
+        'etc/systemd/system/consul.service.d/broken.conf',
+        '[Service]\nExecStartPost=/bin/false\n',
+      );
       expect((await system.command(manual('swap -finish'))).code).toBe(1);
       await system.run(
         'rm /etc/systemd/system/consul.service.d/broken.conf; systemctl is-active grapevine-agent',
