@@ -65,9 +65,7 @@ export const snapshotRoutes: readonly Route[] = [
   {
     path: '/v1/snapshot',
     ...archives,
-    note:
-      "Consul's archives cannot be restored. In a migration it reaches Consul while Consul owns everything, and is refused while " +
-      'Consul owns a part, even only the ACLs. A swapped server passes it to Consul until `finish`. A restore may return `Notes`.',
+    note: "Consul's archives cannot be restored. It reaches Consul while Consul owns everything, or at a swapped server. Otherwise it is refused while Consul owns a part. A restore may return `Notes`.",
   },
   {
     path: '/v1/grapevine/snapshot',
