@@ -141,7 +141,7 @@ export const reportRows: readonly ReportRow[] = [
     name: 'bypass-writes',
     question: 'writers',
     judge: judges.bypassWritesGate,
-    requires: 'No client wrote directly at Consul within `migration.bypass_window` (10 min).',
+    requires: 'No client wrote directly at Consul within `migration.bypass_window` (10m).',
     remedy:
       '`migrate status` names the keys. Point their writers at a gateway. `migrate run` waits until the last such write is that old.',
     limits: ['bypassWritesMax'],

@@ -184,7 +184,7 @@ export const keyringRoutes: readonly Route[] = [
     },
     common: 'none',
     state: 'differs',
-    note: 'Needs a `keyring` rule, also with `default_policy = "allow"`. A token that may only read ACLs, as with `builtin/global-read-only`, needs `keyring = "write"` to list the keys. `relay-factor` is validated and ignored: responses come straight from each gateway.',
+    note: 'Needs a `keyring` rule, also with `default_policy = "allow"`. A token that may only read ACLs needs `keyring = "write"` to list the keys. `relay-factor` is validated and ignored.',
   },
 ];
 
