@@ -15,12 +15,15 @@ const answerMsMax = 1000;
 
 /** Serves the copier's count to other gateways. Returns how to read the counts. */
 export function openHostCounts(context: PartContext): () => Promise<HostCounts> {
-  const { gateway, copier, consul, phases } = context;
+  const { gateway, copier, consul, phases, settings } = context;
 
   const readLeft = async (): Promise<ReplyOf<typeof calls.hostsLeft>> => {
     const agents = consul && (await readUnswapped({ consul }, gateway.view));
     if (agents?.ok !== true) return null;
-    return { count: agents.value.clients.length, names: agents.value.clients.slice(0, namesMax) };
+    // In place, all servers were swapped before the cutover. One without a gateway was rebuilt, and its clients write at Consul.
+    const hasLateServers = settings.server !== undefined && phases.catalog?.phase === 'cutover';
+    const names = [...agents.value.clients, ...(hasLateServers ? agents.value.servers : [])];
+    return { count: names.length, names: names.slice(0, namesMax) };
   };
   serve(gateway, calls.hostsLeft, readLeft);
   const askCopier = async (): Promise<HostCounts['left']> => {
