@@ -7,6 +7,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  realpathSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -52,6 +53,8 @@ export class SystemdHost {
     ])
       mkdirSync(this.path(path), { recursive: true });
     for (const name of ['bin', 'sbin', 'lib', 'lib64']) symlinkSync(`usr/${name}`, this.path(name));
+    mkdirSync(this.path('etc/alternatives'));
+    symlinkSync(realpathSync('/usr/bin/awk'), this.path('etc/alternatives/awk'));
     for (const unit of [...masked.map((name) => `${name}.service`), 'dbus.socket'])
       symlinkSync('/dev/null', this.path(`etc/systemd/system/${unit}`));
     for (const file of ['/etc/os-release', '/etc/debian_version', '/etc/ld.so.cache'])
