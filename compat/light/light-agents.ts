@@ -18,7 +18,7 @@ import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { Fitness, type FitnessOptions } from './fitness.ts';
 import type { Readiness } from './protocol.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
-import { recentRollbacks } from '../../src/state/migration/rollbacks.ts';
+import { recentIndexSteps } from '../../src/state/migration/rollbacks.ts';
 
 export interface LightAgentsOptions
   extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region'> {
@@ -76,7 +76,7 @@ export class LightAgents implements LightAgentsPort {
     return {
       multiplexes: true,
       keepsNodes: true,
-      rollbacks: recentRollbacks(this.#options.view, this.#options.fleetMs()),
+      rollbacks: recentIndexSteps(this.#options.view, this.#options.fleetMs()),
       hosts: this.attachments.size,
       region: this.attachments.region,
       isSound: this.#fitness.isSound,

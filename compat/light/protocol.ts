@@ -1,7 +1,7 @@
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { ResponseCount } from '../wire/response-counts.ts';
-import type { Rollback } from '../../src/state/migration/rollbacks.ts';
+import type { IndexStep } from '../../src/state/migration/rollbacks.ts';
 
 // What a light agent and its gateway exchange, as JSON below `agentsPath`:
 //
@@ -68,8 +68,8 @@ export interface Readiness {
   readonly isSound?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
   readonly keepsNodes?: true;
-  /** The recent ones, for the agent's watches. Gateways of release 0.6 do not tell. */
-  readonly rollbacks?: readonly Rollback[];
+  /** For the agent's watches. Agents of release 0.7 ignore all but rollbacks. Gateways of release 0.6 do not tell. */
+  readonly rollbacks?: readonly IndexStep[];
 }
 
 /** The APIs of a region's gateways. */

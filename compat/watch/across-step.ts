@@ -1,5 +1,5 @@
 import { isJsonObject, type JsonValue } from '../wire/go-json.ts';
-import type { Rollback } from '../../src/state/migration/rollbacks.ts';
+import type { IndexStep } from '../../src/state/migration/rollbacks.ts';
 
 // A step of a migration changes which side serves a watch. The same data then has other indexes, which is no reason to run a handler.
 
@@ -29,18 +29,20 @@ interface IndexChange {
 export async function isSameAcrossStep(
   before: Watched,
   now: Watched,
-  rollbacks: () => Promise<readonly Rollback[]> = () => Promise.resolve([]),
+  rollbacks: () => Promise<readonly IndexStep[]> = () => Promise.resolve([]),
 ): Promise<boolean> {
   const changes = indexChanges(before.data, now.data);
   if (changes === undefined) return false;
   if (changes.length === 0) return areOfTwoSides(Number(before.index), Number(now.index));
   const onOneSide = changes.filter(({ from, to }) => !areOfTwoSides(from, to));
   const recent = onOneSide.length === 0 ? [] : await rollbacks();
-  return onOneSide.every((change) => recent.some((rollback) => isCopiedAgain(change, rollback)));
+  return onOneSide.every((change) => recent.some((step) => explains(step, change)));
 }
 
 /** After a rollback the gateways copy from Consul what they had written there: the writes of the cutover, and all locks. */
-function isCopiedAgain({ from, to, isLocked }: IndexChange, { cutoverMs, rollbackMs }: Rollback): boolean {
+function explains(step: IndexStep, { from, to, isLocked }: IndexChange): boolean {
+  if ('floor' in step) return from < to && to === step.floor;
+  const { cutoverMs, rollbackMs } = step;
   return (isLocked || from >= cutoverMs * 1000) && from < rollbackMs * 1000 && to >= rollbackMs * 1000;
 }
 

@@ -7,7 +7,7 @@ import { servedByHeader } from '../../wire/http.ts';
 import { runHandler } from './watch-handler.ts';
 import { dataOf, pathOf } from './watch-request.ts';
 import { isSameAcrossStep, type Watched } from '../../watch/across-step.ts';
-import type { Rollback } from '../../../src/state/migration/rollbacks.ts';
+import type { IndexStep } from '../../../src/state/migration/rollbacks.ts';
 
 /** The answer of this gateway's own API. */
 export interface OwnAnswer {
@@ -29,12 +29,12 @@ const retryMsMax = 180_000;
 export class Watches {
   readonly #ask: AskOwnApi;
   readonly #log: Logger;
-  readonly #rollbacks: () => Promise<readonly Rollback[]>;
+  readonly #rollbacks: () => Promise<readonly IndexStep[]>;
   #ofData = new AbortController();
   /** Undefined: no watch of events runs. */
   #ofEvents: AbortController | undefined;
 
-  constructor(ask: AskOwnApi, log: Logger, rollbacks: () => Promise<readonly Rollback[]>) {
+  constructor(ask: AskOwnApi, log: Logger, rollbacks: () => Promise<readonly IndexStep[]>) {
     this.#rollbacks = rollbacks;
     this.#ask = ask;
     this.#log = log;

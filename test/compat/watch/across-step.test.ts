@@ -51,3 +51,11 @@ test.each([
     expect(await isSameAcrossStep({ index: String(data.ModifyIndex), data }, now, rollbacks)).toBe(isSame);
   },
 );
+
+test('the index that all keys get at `final` spares the handler, and a later write of the same value does not', async () => {
+  const floor = clock + 100;
+  const watched = (index: number) => ({ index: String(index), data: key(index) });
+  const isSame = (to: number): Promise<boolean> =>
+    isSameAcrossStep(watched(clock), watched(to), () => Promise.resolve([{ floor }]));
+  expect([await isSame(floor), await isSame(floor + 2)]).toEqual([true, false]);
+});
