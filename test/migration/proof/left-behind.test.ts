@@ -74,7 +74,7 @@ describeRealConsul('what a migration leaves at Consul', () => {
       ),
     );
     expect(await migrate('status')).toMatch(
-      /2 of 4 copied.*"app\/grown" \(its value is larger than 16 MiB\)/,
+      /TROUBLE: .*"app\/grown" \(its value is larger than 16 MiB\).*2 of 4 copied/s,
     );
     expect(await ask('app/', 'local-reads', override)).toMatchObject({
       result: 'blocked',
