@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { createGunzip } from 'node:zlib';
+import { createGunzip, createGzip } from 'node:zlib';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { headerOf, withoutHeaders } from '../../compat/proxy/replies.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
@@ -46,14 +46,18 @@ export async function withoutOwnKeys(
 ): Promise<ProxiedReply> {
   if (reply.status !== 200) return reply;
   const raw = Readable.from(reply.body instanceof Uint8Array ? [reply.body] : reply.body);
-  const plain = headerOf(reply.headers, 'content-encoding') === 'gzip' ? raw.compose(createGunzip()) : raw;
+  const isCompressed = headerOf(reply.headers, 'content-encoding') === 'gzip';
+  const plain = isCompressed ? raw.compose(createGunzip()) : raw;
   const filter = new ListFilter();
   const chunks: AsyncIterator<Buffer> = plain[Symbol.asyncIterator]();
   const headers = withoutHeaders(reply.headers, changedHeaders);
   const first: Buffer[] = [];
-  for (let bytes = 0; bytes <= wholeBytesMax;) {
-    const { done, value } = await chunks.next();
-    if (done === true) {
+  let next = chunks.next();
+  for (let bytes = 0; bytes <= wholeBytesMax; next = chunks.next()) {
+    // A response that breaks off at Consul does so for the client too, in the stream below.
+    const got = await next.catch(() => undefined);
+    if (got === undefined) break;
+    if (got.done === true) {
       // Consul has no 404 for the names at the top level.
       const isMissing = filter.kept === 0 && path !== '/v1/txn' && !(query.has('keys') && rest === '');
       const body = Buffer.concat(isMissing ? [] : first);
@@ -64,15 +68,19 @@ export async function withoutOwnKeys(
         body,
       };
     }
-    first.push(filter.push(value));
+    first.push(filter.push(got.value));
     bytes += first.at(-1)?.length ?? 0;
   }
+  // The stream may be read later, or never.
+  next.catch(() => undefined);
   async function* all(): AsyncIterable<Buffer> {
     yield* first;
-    for (let next = await chunks.next(); next.done !== true; next = await chunks.next())
-      yield filter.push(next.value);
+    for (let got = await next; got.done !== true; got = await chunks.next()) yield filter.push(got.value);
   }
-  return { ...reply, headers, body: Readable.from(all()).once('close', () => plain.destroy()) };
+  const body = Readable.from(all()).once('close', () => plain.destroy());
+  return isCompressed
+    ? { ...reply, headers: [...headers, 'Content-Encoding', 'gzip'], body: body.compose(createGzip()) }
+    : { ...reply, headers, body };
 }
 
 const [quote, backslash, comma, openList, closeList, openObject, closeObject] = Buffer.from('"\\,[]{}');

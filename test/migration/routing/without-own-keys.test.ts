@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { gzipSync } from 'node:zlib';
+import { gunzipSync, gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { Query } from '../../../compat/wire/query.ts';
@@ -14,7 +14,8 @@ async function filtered(bytes: Buffer, size: number, headers: readonly string[] 
     bytes.subarray(at * size, (at + 1) * size),
   );
   const { body } = await withoutOwnKeys({ status: 200, headers, body: Readable.from(chunks) }, request);
-  return JSON.parse(Buffer.from(body instanceof Uint8Array ? body : await buffer(body)).toString());
+  const whole = Buffer.from(body instanceof Uint8Array ? body : await buffer(body));
+  return JSON.parse((headers.includes('gzip') ? gunzipSync(whole) : whole).toString());
 }
 
 test.each([1, 2, 7, 1000])("only the gateways' keys go, in chunks of %d bytes", async (size) => {
@@ -24,7 +25,7 @@ test.each([1, 2, 7, 1000])("only the gateways' keys go, in chunks of %d bytes", 
     expect(await filtered(Buffer.from(JSON.stringify(all, null, indent)), size)).toEqual(kept);
 });
 
-test('a compressed list of several megabytes arrives whole', async () => {
+test('a compressed list of several megabytes arrives whole and compressed', async () => {
   const kept = Array.from({ length: 300 }, (_, at) => entry(`app/${at}`, 'x'.repeat(10_000)));
   const bytes = gzipSync(JSON.stringify([entry('_gw/term/a'), ...kept]));
   expect(await filtered(bytes, 512, ['Content-Encoding', 'gzip'])).toEqual(kept);

@@ -81,7 +81,7 @@ test('a large answer arrives whole, compressed or not', async () => {
     res.end(large);
     return 'handled';
   };
-  const answer = await get('/v1/kv/?recurse', { headers: { 'Accept-Encoding': 'gzip' } });
+  const answer = await get('/v1/kv/app/?recurse', { headers: { 'Accept-Encoding': 'gzip' } });
   expect(answer.headers['content-encoding']).toBe('gzip');
   expect(answer.bytes.equals(large)).toBe(true);
 });
