@@ -90,9 +90,9 @@ describeRealConsul('the report of a gateway with a light agent', () => {
       type: 'service',
       id: expect.any(String),
       counts: { 'catalog-read:unregistered': 1 },
-      details: { 'catalog-read:empty/absent': 1 },
+      details: { 'catalog-read:empty/never': 1 },
       seen: {
-        'catalog-read:absent': expect.objectContaining({ example: 'GET /v1/health/service, service …' }),
+        'catalog-read:never': expect.objectContaining({ example: 'GET /v1/health/service, service …' }),
       },
     });
     expect(JSON.stringify(revealed)).toContain('"typo"');
