@@ -261,7 +261,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     const printed = lines.map(
       (line) => /^(?:grapevine|consul) ([a-z]+(?: [a-z][a-z-]+)?)/.exec(line)?.[1] ?? line,
     );
-    const run = ['migrate init', 'swap', 'report diff', ...commands];
+    const run = ['migrate init', 'migrate zones', 'swap', 'report diff', ...commands];
     expect(printed.length).toBeGreaterThan(6);
     expect(printed.filter((command) => !run.some((each) => each.startsWith(command)))).toEqual([]);
 
