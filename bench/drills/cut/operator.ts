@@ -1,4 +1,5 @@
 import { must } from '../../../src/kernel/assert.ts';
+import { shortenBypassWindow } from '../../../test/support/short-waits.ts';
 import type { Machine, Site } from './site.ts';
 
 const commandsIn = (output: string): readonly string[] =>
@@ -35,15 +36,15 @@ export class Operator {
     const line = printed.replace(/-region NAME=\S+/, () => regionFlag('us', this.#spare));
     console.log(`$ ${line}`);
     this.typed += 1;
-    const address = /-http-addr=\S+/.exec(line)?.[0] ?? '';
-    if (line.includes('-to cutover'))
-      await this.#run(`grapevine migrate report -restart -reason swapped ${address}`);
     const flags = line.includes('migrate run')
       ? ['-yes', ...this.#flagsOfRun]
       : line.includes('migrate finish')
         ? ['-yes']
         : [];
     const said = await this.#run([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+    // A region that is added after `finish` has no migration.
+    if (line.includes('migrate init') && this.typed === 1)
+      shortenBypassWindow(must(this.#site.servers[0]).system.path('root'));
     if (line.includes('migrate zones')) console.log(said.trimEnd().replaceAll(/^/gm, '    '));
     if (line.includes('grapevine status'))
       console.log(

@@ -11,6 +11,7 @@ import { isPatient, patientFlags } from '../../support/patience.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
+import { shortenBypassWindow } from '../../support/short-waits.ts';
 import { Server } from './site.ts';
 
 jest.setTimeout(900_000);
@@ -57,8 +58,6 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
     else if (line.endsWith('--now grapevine-consul')) await server?.consul.kill();
     else if (server !== undefined) expect(line).toContain(`< ${join(out(), server.machine.datacenter)}/`);
     if (server !== undefined) return '';
-    if (line.includes('-to cutover'))
-      await command(datacenter, ['migrate', 'report', '-restart', '-reason=swapped']);
     const flags = line.includes('migrate run')
       ? ['-yes', ...patientFlags]
       : line.includes('migrate finish')
@@ -194,6 +193,7 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
   });
 
   test('a datacenter takes its ports and serves reads before the others have, and after an undo it works as before', async () => {
+    shortenBypassWindow(out());
     await follow(/install|start grapevine-agent/);
     await follow(/-take-ports/, 'dc3');
     await type('grapevine migrate run -to local-reads', 'dc3');

@@ -73,7 +73,7 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
   step(
     'before `finish` no machine takes the last step, a new host starts swapped, and a new server refuses',
     async () => {
-      const said = await site.type('grapevine migrate init');
+      const said = await typeAsOperator(site, 'grapevine migrate init');
       printed = commandsIn(said);
       const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
       if (setting !== undefined)

@@ -5,6 +5,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { patientFlags } from '../../support/patience.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
+import { shortenBypassWindow } from '../../support/short-waits.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
 import { Programs } from './programs.ts';
@@ -30,13 +31,14 @@ export function describeUnderSystemd(subject: string, claim: string, tests: () =
 /** The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write. */
 export async function typeAsOperator(site: Machines, line: string): Promise<string> {
   report(`$ ${line}`);
-  if (line.includes('-to cutover')) await site.type('grapevine migrate report -restart -reason swapped');
   const flags = line.includes('migrate run')
     ? ['-yes', ...patientFlags]
     : line.includes('migrate finish')
       ? ['-yes']
       : [];
-  return site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+  const said = await site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+  if (line.includes('migrate init')) shortenBypassWindow(must(site.servers[0]).system.path('root'));
+  return said;
 }
 
 /** Returns a `test` that fails at once after an earlier one has failed. */

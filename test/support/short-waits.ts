@@ -1,0 +1,16 @@
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const block = /^migration (= )?\{/m;
+const key = 'bypass_window = "10s"';
+
+/** In the gateways' files that `migrate init` has written below `directory`: a direct write stops a cutover for ten seconds. */
+export function shortenBypassWindow(directory: string): void {
+  for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.hcl')) continue;
+    const text = readFileSync(join(directory, name), 'utf8');
+    if (!/^server += true/m.test(text) || text.includes(key)) continue;
+    const changed = block.test(text) ? text.replace(block, `$& ${key},`) : `${text}migration { ${key} }\n`;
+    writeFileSync(join(directory, name), changed);
+  }
+}
