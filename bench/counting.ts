@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { callerWith } from '../compat/acl/access-control.ts';
 import { allowsAll } from '../compat/acl/authorizer.ts';
-import { countResponse } from '../compat/http/count-response.ts';
+import { countResponse } from '../compat/http/records/count-response.ts';
 import type { Exchange } from '../compat/http/exchange.ts';
 import { ResponseCounts, type ResponseSink } from '../compat/wire/response-counts.ts';
 import { Redactor } from '../migration/report/rules/redactor.ts';

@@ -1,4 +1,4 @@
-import type { RequestTimes } from '../http/request-log.ts';
+import type { RequestTimes } from '../http/records/request-log.ts';
 import type { Route } from '../routes/route.ts';
 import type { Counter } from './metric-series.ts';
 import type { Durations, Metrics } from './metrics.ts';

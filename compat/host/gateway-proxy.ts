@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
-import { acceptsGzip, gzipped } from '../http/reply-writer.ts';
+import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
 import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts';

@@ -2,7 +2,7 @@ import type { RouteContext } from '../routes/context.ts';
 import type { Route } from '../routes/route.ts';
 import type { ApiRequest, Read, Reply } from '../wire/http.ts';
 import type { Interceptor } from './interceptor.ts';
-import type { ResultSenderOptions } from './result-sender.ts';
+import type { ResultSenderOptions } from './response/result-sender.ts';
 import type { RoutedRequest } from '../routes/serve-locally.ts';
 import type { HttpRequest, HttpResponse } from './exchange.ts';
 

@@ -23,24 +23,24 @@ import {
   defaultReadOptions,
 } from '../wire/read-options.ts';
 import { bodyTooLarge } from '../wire/refusal-reply.ts';
-import { browserOriginProblem } from './browser-origin.ts';
-import { unansweredRead } from './consistency.ts';
+import { browserOriginProblem } from './request/browser-origin.ts';
+import { unansweredRead } from './response/consistency.ts';
 import type { DispatcherOptions, ForwardRequest } from './dispatcher-options.ts';
-import { limitWaitOnHalfClose, onHalfClose } from './half-close.ts';
-import { IncomingRequest, tokenOf } from './incoming-request.ts';
-import { frontPage, notFoundPage, redirect } from './pages.ts';
-import { ParsingLimits, tooManyBodies } from './parsing-limits.ts';
-import { PlainRequest } from './plain-request.ts';
-import { pushHeaders, writeReply, type FlatHeaders } from './reply-writer.ts';
-import { hasBody, readBody } from './request-body.ts';
-import { cleanPath } from './request-path.ts';
-import { ResultSender, type AfterWait } from './result-sender.ts';
+import { limitWaitOnHalfClose, onHalfClose } from './listeners/half-close.ts';
+import { IncomingRequest, tokenOf } from './request/incoming-request.ts';
+import { frontPage, notFoundPage, redirect } from './pages/pages.ts';
+import { ParsingLimits, tooManyBodies } from './request/parsing-limits.ts';
+import { PlainRequest } from './plain/plain-request.ts';
+import { pushHeaders, writeReply, type FlatHeaders } from './response/reply-writer.ts';
+import { hasBody, readBody } from './request/request-body.ts';
+import { cleanPath } from './request/request-path.ts';
+import { ResultSender, type AfterWait } from './response/result-sender.ts';
 import { ownApiPrefix, Router, type Match } from './router.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { Exchange, HttpRequest, HttpResponse } from './exchange.ts';
-import { countArrival, countEarlyRefusal } from './count-client.ts';
+import { countArrival, countEarlyRefusal } from './records/count-client.ts';
 import { countTxn } from '../incident/clients/count-request.ts';
-import { countResponse } from './count-response.ts';
+import { countResponse } from './records/count-response.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 
 /** For routes without a tighter limit. Consul has none; here one request must not take all memory. */

@@ -2,7 +2,7 @@ import { Frame, type ResponseHead } from './multiplex/frames.ts';
 import { MultiplexedResponse, RequestSocket } from './multiplex/response.ts';
 import type { Method } from '../wire/http.ts';
 import type { Serve } from './exchange.ts';
-import { PlainRequest } from './plain-request.ts';
+import { PlainRequest } from './plain/plain-request.ts';
 
 export interface InProcessRequest {
   readonly method: Method;

@@ -87,13 +87,13 @@ export interface Route<Context = RouteContext> {
   readonly bodySetting?: 'kv_max_value_size' | 'txn_max_req_len';
   /**
    * The answer is small enough to be sent in one piece, for every query or for those that the function accepts. Such requests
-   * may bypass Node's HTTP server, which is faster: see compat/http/plain-connection.ts.
+   * may bypass Node's HTTP server, which is faster: see compat/http/plain/plain-connection.ts.
    */
   readonly short?: true | ((query: Query) => boolean);
   /** The route reads the body as a stream of any length. */
   readonly streamsBody?: boolean;
   /**
-   * Browsers may use other methods than GET only from this gateway's own pages: see compat/http/browser-origin.ts.
+   * Browsers may use other methods than GET only from this gateway's own pages: see compat/http/request/browser-origin.ts.
    */
   readonly sameOriginOnly?: boolean;
   readonly state: RouteState;

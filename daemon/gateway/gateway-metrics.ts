@@ -2,7 +2,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { PerformanceObserver } from 'node:perf_hooks';
 import { intervalMs, type Metrics } from '../../compat/agent/metrics.ts';
-import type { HttpServer } from '../../compat/http/server.ts';
+import type { HttpServer } from '../../compat/http/listeners/server.ts';
 import type { KeyChanges } from '../../compat/watch/key-changes.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { databaseFile } from '../../src/io/host/data-dir.ts';

@@ -1,5 +1,5 @@
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
-import type { HttpServer } from '../../compat/http/server.ts';
+import type { HttpServer } from '../../compat/http/listeners/server.ts';
 import type { TlsOptions } from '../../compat/connections/listener-tls.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { must } from '../../src/kernel/assert.ts';

@@ -5,13 +5,13 @@ import type { AgentConfig, RequestLimitsConfig } from '../../compat/config/agent
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { forOwnClients, translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
-import { RequestLimits } from '../../compat/http/request-limits.ts';
-import { hostAdmission, notOfferedToHosts } from '../../compat/http/host-listener.ts';
-import { ParsingLimits } from '../../compat/http/parsing-limits.ts';
-import { HttpServer, type HttpServerOptions } from '../../compat/http/server.ts';
+import { RequestLimits } from '../../compat/http/request/request-limits.ts';
+import { hostAdmission, notOfferedToHosts } from '../../compat/http/listeners/host-listener.ts';
+import { ParsingLimits } from '../../compat/http/request/parsing-limits.ts';
+import { HttpServer, type HttpServerOptions } from '../../compat/http/listeners/server.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
-import { shownUrl } from '../../compat/http/shown-url.ts';
-import { writeAccess } from '../../compat/http/write-access.ts';
+import { shownUrl } from '../../compat/http/records/shown-url.ts';
+import { writeAccess } from '../../compat/http/request/write-access.ts';
 import type { Interceptor } from '../../compat/http/interceptor.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { routeTable } from '../../compat/routes/table.ts';
@@ -31,7 +31,7 @@ import {
   settingsHeader,
   type HostSettings,
 } from '../../compat/light/host-settings.ts';
-import { logIfDestructive } from '../../compat/http/destructive-requests.ts';
+import { logIfDestructive } from '../../compat/http/records/destructive-requests.ts';
 
 export interface HttpParts {
   readonly config: AgentConfig;
@@ -169,7 +169,7 @@ export function openHttp(parts: HttpParts): { readonly http: HttpServer; readonl
     ...common,
     dispatcher,
     pages: async () => {
-      const { createExpressApp } = await import('../../compat/http/express-app.ts');
+      const { createExpressApp } = await import('../../compat/http/pages/express-app.ts');
       const mounts = await openUi({ config, context, access, mayWrite, onDefect });
       return createExpressApp(dispatcher, mounts);
     },

@@ -7,9 +7,9 @@ import { countedRequests, timedRequests } from '../../compat/agent/request-metri
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { EventLog } from '../../compat/events/event-log.ts';
 import { Dispatcher } from '../../compat/http/dispatcher.ts';
-import { HttpServer } from '../../compat/http/server.ts';
-import { shownUrl } from '../../compat/http/shown-url.ts';
-import { writeAccess } from '../../compat/http/write-access.ts';
+import { HttpServer } from '../../compat/http/listeners/server.ts';
+import { shownUrl } from '../../compat/http/records/shown-url.ts';
+import { writeAccess } from '../../compat/http/request/write-access.ts';
 import type { GatewayLink } from '../../compat/light/gateway-link.ts';
 import type { AgentRouteContext, GatewayFacts, RouteContext } from '../../compat/routes/context.ts';
 import type { LiveQueries } from '../../compat/watch/live-queries.ts';

@@ -1,4 +1,4 @@
-import type { KeepBody } from '../../compat/http/body-store.ts';
+import type { KeepBody } from '../../compat/http/response/body-store.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';

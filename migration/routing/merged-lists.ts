@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import type { KeptBody } from '../../compat/http/body-store.ts';
+import type { KeptBody } from '../../compat/http/response/body-store.ts';
 import { refusalOf, renewed } from '../../compat/acl/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';

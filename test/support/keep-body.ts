@@ -1,4 +1,4 @@
 import { tmpdir } from 'node:os';
-import { BodyStore } from '../../compat/http/body-store.ts';
+import { BodyStore } from '../../compat/http/response/body-store.ts';
 
 export const keepBody = new BodyStore({ directory: tmpdir() }).keep;

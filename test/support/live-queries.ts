@@ -1,5 +1,5 @@
 import { tmpdir } from 'node:os';
-import { BodyStore } from '../../compat/http/body-store.ts';
+import { BodyStore } from '../../compat/http/response/body-store.ts';
 import {
   endsWait,
   LiveQueries,

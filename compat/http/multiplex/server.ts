@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import { PlainRequest } from '../plain-request.ts';
+import { PlainRequest } from '../plain/plain-request.ts';
 import { connectTarget, Frame, Frames, lanes, parseHead, pingsHeader, type RequestHead } from './frames.ts';
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';

@@ -2,7 +2,7 @@ import { expect, test } from '@jest/globals';
 import { tmpdir } from 'node:os';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { BodyStore } from '../../../compat/http/body-store.ts';
+import { BodyStore } from '../../../compat/http/response/body-store.ts';
 import { must } from '../../../src/kernel/assert.ts';
 
 test('forty readers of one body in a file all get all of it, though each has a smaller share of memory', async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { browserOriginProblem, pageHostProblem } from '../../../compat/http/browser-origin.ts';
+import { browserOriginProblem, pageHostProblem } from '../../../compat/http/request/browser-origin.ts';
 
 const json = { 'content-type': 'application/json' };
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { BodyStore } from '../../../compat/http/body-store.ts';
+import { BodyStore } from '../../../compat/http/response/body-store.ts';
 import { readTree } from '../../../compat/routes/kv/lists.ts';
 import { KeptPages } from '../../../compat/watch/kept-pages.ts';
 import type { AnswerSteps, StoredBody } from '../../../compat/wire/http.ts';

@@ -4,7 +4,7 @@ import { Readable, Writable } from 'node:stream';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
-import { writeProxied, writeShared } from '../../../compat/http/reply-writer.ts';
+import { writeProxied, writeShared } from '../../../compat/http/response/reply-writer.ts';
 import type { SharedAnswer } from '../../../compat/watch/live-queries.ts';
 import type { StoredBody } from '../../../compat/wire/http.ts';
 

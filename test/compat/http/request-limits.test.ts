@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { RequestLimitsConfig } from '../../../compat/config/agent-config.ts';
-import { RequestLimits } from '../../../compat/http/request-limits.ts';
+import { RequestLimits } from '../../../compat/http/request/request-limits.ts';
 import type { Method } from '../../../compat/wire/http.ts';
 
 function limiter(config: RequestLimitsConfig) {

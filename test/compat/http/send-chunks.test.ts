@@ -4,7 +4,7 @@ import { createServer, get, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sendChunks } from '../../../compat/http/send-chunks.ts';
+import { sendChunks } from '../../../compat/http/response/send-chunks.ts';
 
 let server: Server;
 let sent: Promise<void>;

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { shownUrl } from '../../../compat/http/shown-url.ts';
+import { shownUrl } from '../../../compat/http/records/shown-url.ts';
 
 test.each([
   ['/v1/kv/a?raw&token=secret&dc=dc1', '/v1/kv/a?raw&token=<hidden>&dc=dc1'],

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { tmpdir } from 'node:os';
 import { text as readText } from 'node:stream/consumers';
 import { setImmediate as nextRound } from 'node:timers/promises';
-import { BodyStore } from '../../../compat/http/body-store.ts';
+import { BodyStore } from '../../../compat/http/response/body-store.ts';
 import type { Waiter } from '../../../compat/watch/memo.ts';
 import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { type LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';

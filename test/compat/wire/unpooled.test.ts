@@ -1,8 +1,8 @@
 import { tmpdir } from 'node:os';
 import { Readable } from 'node:stream';
 import { expect, test } from '@jest/globals';
-import { BodyStore } from '../../../compat/http/body-store.ts';
-import { gzipped } from '../../../compat/http/reply-writer.ts';
+import { BodyStore } from '../../../compat/http/response/body-store.ts';
+import { gzipped } from '../../../compat/http/response/reply-writer.ts';
 import { ReceivedVersions, SentVersions } from '../../../compat/http/multiplex/versions.ts';
 import { must } from '../../../src/kernel/assert.ts';
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { BodyStore } from '../../../compat/http/body-store.ts';
+import { BodyStore } from '../../../compat/http/response/body-store.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { callerWith } from '../../../../compat/acl/access-control.ts';
 import { allowsAll, type Authorizer } from '../../../../compat/acl/authorizer.ts';
 import { askerOfQuestion } from '../../../../compat/dns/count-answer.ts';
-import { countResponse } from '../../../../compat/http/count-response.ts';
+import { countResponse } from '../../../../compat/http/records/count-response.ts';
 import type { Exchange } from '../../../../compat/http/exchange.ts';
 import { ResponseCounts, timeClassOf, type ResponseSink } from '../../../../compat/wire/response-counts.ts';
 import { healthOf } from '../../../../migration/operators/report/report-health.ts';

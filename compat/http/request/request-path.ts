@@ -1,0 +1,67 @@
+import { flat } from '../../../src/kernel/flat-text.ts';
+
+/**
+ * What Go's ServeMux and Consul's handlers make of a request path before any route sees it.
+ *
+ * - `redirect`: the decoded path contained `//`, `.` or `..`. Consul answers 301 to the cleaned path.
+ * - `unprintable`: Consul answers 400 with an empty body.
+ * - `malformed`: an escape does not decode to UTF-8. Answered with 400.
+ */
+export type CleanPath =
+  | { readonly kind: 'path'; readonly path: string }
+  | { readonly kind: 'redirect'; readonly path: string }
+  | { readonly kind: 'unprintable' }
+  | { readonly kind: 'malformed' };
+
+/** Without empty segments, and without such that begin with a dot. */
+const plainPath = /^(?:\/(?![/.])[\w\-~!$&'()*+,;=:@. ]*){1,64}$/;
+const unprintable = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
+
+export function cleanPath(rawPath: string): CleanPath {
+  // A shortcut for nearly all paths, which need neither decoding nor cleaning. Caches keep the key in a path, but must not keep the request.
+  if (plainPath.test(rawPath)) return { kind: 'path', path: flat(rawPath) };
+  let path: string;
+  try {
+    path = decodeURIComponent(rawPath);
+  } catch {
+    return { kind: 'malformed' };
+  }
+  if (unprintable.test(path)) return { kind: 'unprintable' };
+  const clean = goPathClean(path);
+  if (clean !== path) return { kind: 'redirect', path: clean };
+  return { kind: 'path', path };
+}
+
+/** Go's `path.Clean` with a trailing slash kept, as net/http's `cleanPath` does. */
+export function goPathClean(path: string): string {
+  const rooted = path.startsWith('/') ? path : `/${path}`;
+  const out: string[] = [];
+  for (const segment of rooted.split('/')) {
+    if (segment === '' || segment === '.') continue;
+    if (segment === '..') out.pop();
+    else out.push(segment);
+  }
+  const clean = `/${out.join('/')}`;
+  return rooted.endsWith('/') && clean !== '/' ? `${clean}/` : clean;
+}
+
+/** Go's `URL.EscapedPath` of a decoded path. */
+export function escapePath(path: string): string {
+  return encodeURI(path).replaceAll(
+    /[?#[\]!'()*]/g,
+    (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+}
+
+const htmlEscapes: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  '"': '&#34;',
+  "'": '&#39;',
+};
+
+/** Escapes text for HTML as Go's `http.Redirect` does. */
+export function escapeHtml(text: string): string {
+  return text.replaceAll(/[&<>"']/g, (char) => htmlEscapes[char] ?? char);
+}
