@@ -1,10 +1,13 @@
 import type { Instant } from '../../kernel/instant.ts';
 import { Kind } from '../../state/kinds.ts';
 import { sessionValue } from '../../state/sessions/health.ts';
-import { hasIntents } from '../../state/sessions/intents.ts';
+import { hasIntents, possibleLocks, putIntent } from '../../state/sessions/intents.ts';
 import { getSession } from '../../state/sessions/sessions.ts';
+import type { Row } from '../../state/store.ts';
 import { topic } from '../../state/topics.ts';
 import { encodeValue } from '../../state/values.ts';
+import type { WriteScope } from '../../state/write-scope.ts';
+import { zoneOfKey } from '../../state/zones/zones.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
 
@@ -18,6 +21,9 @@ const sessionTopic = topic.session('');
  *
  * The gateway names the group in the session, which is its last write of that session. So a session has one owner at any time
  * (rule T1). The leader starts the full TTL when it receives that write.
+ *
+ * The same log entry has an intent for each lock at another owner. The group may lack that owner's log, and would otherwise renew
+ * the session without asking it (rule T2).
  */
 export class SessionHandover {
   readonly #replica: Replica;
@@ -57,23 +63,30 @@ export class SessionHandover {
     this.#nextMs = Infinity;
     if (groupId === undefined) return this.#open.clear();
     let left = sessionsAtOnce;
-    return replica.write(now, (scope) => {
-      for (const id of this.#open) {
-        const row = getSession(scope.view, id);
-        // A session with an open intent stays. The group would renew it without asking the owner of a lock that only this gateway
-        // knows of.
-        const isOwn = row !== undefined && scope.isOwn(row);
-        if (isOwn && hasIntents(scope.view, id)) continue;
-        this.#open.delete(id);
-        if (!isOwn) continue;
-        const session = sessionValue(row);
-        // A twin ends with Consul's session. It is considered again once it has become a session of the gateways.
-        if (session.paired === true || session.ttlStoppedBy !== undefined) continue;
-        scope.put(Kind.session, id, encodeValue({ ...session, groupId }), row.ix);
-        if (--left === 0) break;
-      }
-      if (this.#open.size > 0) this.#nextMs = now.monoMs + (left === 0 ? 0 : retryMs);
-    });
+    for (const id of this.#open) {
+      const row = getSession(replica.view, id);
+      // A session with an open intent stays. The group would renew it without asking the owner of a lock that only this gateway
+      // knows of.
+      const isOwn = row !== undefined && replica.isOwnRow(row);
+      if (isOwn && hasIntents(replica.view, id)) continue;
+      this.#open.delete(id);
+      if (!isOwn) continue;
+      const { paired, ttlStoppedBy } = sessionValue(row);
+      // A twin ends with Consul's session. It is considered again once it has become a session of the gateways.
+      if (paired === true || ttlStoppedBy !== undefined) continue;
+      replica.write(now, (scope) => this.#handOver(scope, row, groupId));
+      if (--left === 0) break;
+    }
+    if (this.#open.size > 0) this.#nextMs = now.monoMs + (left === 0 ? 0 : retryMs);
+    return undefined;
+  }
+
+  #handOver(scope: WriteScope, row: Row, groupId: string): void {
+    const session = sessionValue(row);
+    for (const key of session.ttl === '' ? [] : possibleLocks(scope.view, row.key))
+      if (zoneOfKey(this.#replica.zones, key)?.ownerId !== groupId)
+        putIntent(scope, { session: row.key, key });
+    scope.put(Kind.session, row.key, encodeValue({ ...session, groupId }), row.ix);
   }
 
   #note(id: string, { monoMs }: Instant): void {

@@ -365,7 +365,7 @@ test('a moved session ends everywhere once a takeover of its zone has freed its 
 
 describe('a handover to the group of the same region', () => {
   /** g0 keeps a session itself, until the returned function is called. */
-  async function withOwnSession(): Promise<() => void> {
+  async function withOwnSession(fields: Partial<SessionValue> = {}): Promise<() => void> {
     await start();
     const { machine, loop } = quiet.at(0).process;
     const { forSessions } = machine.groups;
@@ -376,9 +376,46 @@ describe('a handover to the group of the same region', () => {
     };
     set(() => undefined);
     await quiet.pass(10);
-    await create();
+    await create([], fields);
     return () => set(forSessions);
   }
+
+  /** g0 hands over a session with a lock in ap, which the other servers of eu have not heard of. */
+  async function withUnheardLock(): Promise<() => void> {
+    const allow = await withOwnSession({ ttl: '30s' });
+    const deliver = withhold(world.of(eu).slice(1), '"key":"ap/lock"');
+    expect(await quiet.do(quiet.at(0), acquiring('ap/lock'))).toMatchObject(granted);
+    await quiet.pass(500);
+    allow();
+    for (let round = 0; world.ownerAt(quiet.at(ap), id) !== world.owners[eu]; round++) {
+      expect([round < 20, await renew(quiet.at(0))]).toEqual([true, true]);
+      await quiet.pass(4000);
+    }
+    return deliver;
+  }
+
+  test('leaves no second holder of a lock that only the gateway knew, after its crash and a cut', async () => {
+    await withUnheardLock();
+    quiet.at(0).crash('killed');
+    world.cutOff(eu);
+    let renewedMs = quiet.fleet.nowMs;
+    for (let round = 0; holder(world.actor(ap), 'ap/lock') === id; round++) {
+      expect(round).toBeLessThan(100);
+      const sentMs = quiet.fleet.nowMs;
+      void world.renewing(must(world.of(eu)[1]), id).then((is) => is === true && (renewedMs = sentMs));
+      await quiet.pass(2000);
+    }
+    expect(quiet.fleet.nowMs - renewedMs).toBeGreaterThan(60_000);
+  });
+
+  test('leaves no intent once the group has heard of the lock', async () => {
+    (await withUnheardLock())();
+    for (let round = 0; [...world.actor(eu).store.live(Kind.groupLockIntent)].length > 0; round++) {
+      expect([round < 20, await renew(quiet.at(0))]).toEqual([true, true]);
+      await quiet.pass(5000);
+    }
+    expect(possibleLocks(world.actor(eu).store, id)).toEqual(['ap/lock']);
+  });
 
   test('fails no renewal while it is flushed', async () => {
     (await withOwnSession())();
