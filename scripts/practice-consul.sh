@@ -28,6 +28,7 @@ client_addr = "$server"
 data_dir = "$PWD/consul/data"
 cert_file = "$PWD/consul/dc1-server-consul-0.pem"
 key_file = "$PWD/consul/dc1-server-consul-0-key.pem"
+performance { raft_multiplier = 2 }
 ports { http = -1  https = 8501 }
 acl {
   enabled = true

@@ -6,7 +6,7 @@ const msMax = 480_000;
 
 describeRealConsul('the commands of the manual, typed as they are written', () => {
   test(
-    'the tutorial leads from assess to a second region, and prints what the page shows',
+    'the tutorial leads from `migrate init` to a second region and a cut, and prints what the page shows',
     async () => {
       const steps = stepsOf('docs/tutorial.md');
       const printed = await typeSteps(steps, msMax - 10_000);
