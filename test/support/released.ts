@@ -32,7 +32,23 @@ export function releasedProgram(commit: string): readonly string[] {
   return [process.execPath, join(release, 'dist/bin/grapevine.js')];
 }
 
+/** Writes the .deb of an earlier commit, as that commit's own scripts pack it. */
+export function packReleased(commit: string, file: string): void {
+  const script = `import { packNative } from './scripts/package/native.ts';
+    import { layOut } from './scripts/package/tree.ts';
+    layOut('tree', process.arch, 'dist/prebuilds/linux-' + process.arch + '.node');
+    packNative('tree', process.arch, process.argv[1], { deb: { compression: 'none' } });`;
+  inBuilt(commit, (cwd) =>
+    execFileSync(process.execPath, ['--import=tsx', '--input-type=module', '-e', script, file], { cwd }),
+  );
+}
+
 function build(commit: string, into: string): void {
+  // Release 0.1 reads its pages from `ui`.
+  inBuilt(commit, (cwd) => execFileSync('cp', ['-R', 'dist', 'ui', 'package.json', into], { cwd }));
+}
+
+function inBuilt(commit: string, work: (sources: string) => unknown): void {
   const root = projectRoot();
   const sources = mkdtempSync(join(tmpdir(), 'grapevine-test-release-'));
   try {
@@ -40,8 +56,7 @@ function build(commit: string, into: string): void {
     execFileSync('tar', ['x', '-C', sources], { input: archive });
     symlinkSync(join(root, 'node_modules'), join(sources, 'node_modules'));
     execFileSync('npm', ['run', 'build'], { cwd: sources, stdio: 'pipe' });
-    // Release 0.1 reads its pages from `ui`.
-    execFileSync('cp', ['-R', 'dist', 'ui', 'package.json', into], { cwd: sources });
+    work(sources);
   } finally {
     rmSync(sources, { recursive: true });
   }

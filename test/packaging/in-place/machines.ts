@@ -83,7 +83,8 @@ export class Machines {
     return { CONSUL_HTTP_ADDR: must(this.servers[0]).url, ...(this.#isSecure && secure) };
   }
 
-  async start(): Promise<void> {
+  /** `released`: a package that the machines get in place of this commit's. */
+  async start(released?: string): Promise<void> {
     const [arch, tree] = [process.arch as Arch, join(this.place, 'tree')];
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
     packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
@@ -92,6 +93,8 @@ export class Machines {
     this.#network = await loopbackSite();
     for (const number of [1, 2, 3]) await this.#make(`server-${number}`);
     for (let number = 1; number <= this.#hostCount; number++) await this.#make(`host-${number}`);
+    if (released !== undefined)
+      for (const { system } of this.all) system.copy(released, 'var/cache/grapevine-1.deb');
     await Promise.all(this.servers.map((each) => this.#install(each)));
     const { api } = must(this.servers[0]);
     await eventually(async () => (await api.put('/v1/kv/up')).status === 200);

@@ -1,0 +1,84 @@
+import { join } from 'node:path';
+import { expect } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
+import { MachineClients } from '../../migration/in-place/machine-clients.ts';
+import { eventually } from '../../support/reference/fleet.ts';
+import { packReleased } from '../../support/released.ts';
+import { commandsIn, describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
+import { Machines } from './machines.ts';
+
+// Release 0.7 begins a migration in place under systemd. The playbook then upgrades one machine at a time.
+for (const isFinished of [false, true])
+  describeUnderSystemd(
+    `a site that 0.7 has ${isFinished ? 'finished' : 'swapped'}`,
+    'is upgraded while its clients run',
+    () => steps(isFinished),
+  );
+
+function steps(isFinished: boolean): void {
+  let site: Machines;
+  let clients: readonly MachineClients[] = [];
+  let printed: readonly string[];
+  const step = inSteps(
+    async () => {
+      site = new Machines('dedicated', 1);
+      const released = join(site.place, 'released.deb');
+      packReleased('93767d85', released);
+      await site.start(released);
+      clients = site.all.map(({ name, api }) => new MachineClients(name, api));
+      for (const { api } of site.all)
+        await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
+      await Promise.all(clients.map((each) => each.start()));
+    },
+    async () => {
+      await Promise.all(clients.map((each) => each.stop()));
+      await site?.close();
+    },
+  );
+
+  async function expectUnharmed(): Promise<void> {
+    for (const { api } of site.servers)
+      await eventually(async () => (await api.get('/v1/grapevine/ready')).status === 200);
+    const { api } = must(site.servers[0]);
+    for (const each of clients)
+      expect([await each.holdsLock(api), await each.lostWrites(api)]).toEqual([true, []]);
+  }
+
+  /** The file of 0.7 has no key for the ten minutes after a direct write, so a new report ends them. */
+  async function finish(): Promise<void> {
+    await site.type('grapevine migrate report -restart -reason swapped');
+    await typeAsOperator(site, must(printed.at(-2)));
+    for (const line of commandsIn(await typeAsOperator(site, must(printed.at(-1)))))
+      if (line.includes('grapevine-consul')) await site.type(line);
+  }
+
+  step('0.7 leads the migration so far', async () => {
+    const said = await site.type('grapevine migrate init');
+    printed = commandsIn(said);
+    const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
+    if (setting !== undefined)
+      for (const { system } of site.servers) system.write('etc/consul.d/election.hcl', setting);
+    for (const line of printed.slice(0, -2)) await typeAsOperator(site, line);
+    if (isFinished) await finish();
+    await expectUnharmed();
+  });
+
+  step('the upgrade costs no write and no lock', async () => {
+    const versions = (): Promise<readonly string[]> =>
+      Promise.all(site.all.map(({ system }) => system.run('dpkg-query -W grapevine')));
+    expect(new Set(await versions())).toEqual(new Set(['grapevine\t0.7.0']));
+    site.packNewer();
+    await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    expect(new Set(await versions())).toEqual(new Set(['grapevine\t99.0.0']));
+    await expectUnharmed();
+  });
+
+  step('the site takes the last step, and then restarts as `consul`', async () => {
+    if (!isFinished) await finish();
+    await site.playbook('-e finish=true');
+    for (const { system } of site.all) {
+      await system.run('systemctl restart consul; ! grep -qx consul /proc/[0-9]*/comm');
+      await expectUnharmed();
+    }
+  });
+}
