@@ -1,11 +1,12 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Readable } from 'node:stream';
+import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseJson, renderJson } from '../wire/go-json.ts';
 import { readConsulEnvironment } from './consul-environment.ts';
 import { CommandFailure } from './failure.ts';
 import type { ClientFlags } from './client-flags.ts';
 import { noteHint } from './hints.ts';
-import { hintOfAnswer, openClient, type GatewayClient } from './http-client.ts';
+import { hintOfAnswer, openClient, type ClientKind, type HttpClient } from './http-client.ts';
 import { wholeStep } from './interrupt.ts';
 
 export interface ApiFlags extends ClientFlags {
@@ -33,15 +34,36 @@ export interface StreamRequest extends Omit<ApiRequest, 'body'> {
   readonly body?: Readable;
 }
 
-/** A gateway's HTTP API, as a command asks it. Everything that goes wrong is a CommandFailure. */
+/** How a command sends its requests, and how they fail. */
+export interface ApiManner {
+  readonly kind: ClientKind;
+  /** The time limit of `attempt`, `checked` and `begin`. Left out: none. */
+  readonly answerMsMax?: number;
+  /** What is thrown for unusable flags, and by `checked`. */
+  readonly Failure: new (message: string) => Error;
+}
+
+/** A schema of zod. */
+export interface Form<T> {
+  parse(value: unknown): T;
+}
+
+const ofCommands: ApiManner = { kind: 'command', Failure: CommandFailure };
+
+/**
+ * The HTTP API of a gateway or of Consul, as a command asks it. Each request is sent once. Commands that read a whole Consul, and
+ * need a rate limit and retries, use `migration/consul/http/connection.ts` instead.
+ */
 export class Api {
-  readonly client: GatewayClient;
+  readonly #client: HttpClient;
+  readonly #manner: ApiManner;
   readonly #flags: ApiFlags;
 
-  constructor(flags: ApiFlags, env: Readonly<NodeJS.ProcessEnv> = process.env) {
-    const client = openClient(flags, env);
-    if (!client.ok) throw new CommandFailure(client.error);
-    this.client = client.value;
+  constructor(flags: ApiFlags, env: Readonly<NodeJS.ProcessEnv> = process.env, manner = ofCommands) {
+    const client = openClient(flags, env, manner.kind);
+    if (!client.ok) throw new manner.Failure(client.error);
+    this.#manner = manner;
+    this.#client = client.value;
     const set = readConsulEnvironment(env);
     const [namespace, partition] = [flags.namespace || set.namespace, flags.partition || set.partition];
     this.#flags = { ...flags, ...(namespace ? { namespace } : {}), ...(partition ? { partition } : {}) };
@@ -50,7 +72,37 @@ export class Api {
   /** The same gateway, asked with another token. */
   withToken(token: string): Api {
     const { tokenFile: _, ...flags } = this.#flags;
-    return new Api({ ...flags, token }, { ...process.env, CONSUL_HTTP_TOKEN_FILE: '' });
+    return new Api({ ...flags, token }, { ...process.env, CONSUL_HTTP_TOKEN_FILE: '' }, this.#manner);
+  }
+
+  /** Sends the path as it is, without a datacenter or namespace. Never rejects. */
+  attempt(method: string, path: string, body?: string): Promise<Result<ApiAnswer, string>> {
+    return this.#client.request(method, path, body, this.#timeLimit);
+  }
+
+  /** As `attempt`, for the status of a GET. Undefined: there is no response. */
+  async statusOf(path: string): Promise<number | undefined> {
+    const answer = await this.attempt('GET', path);
+    return answer.ok ? answer.value.status : undefined;
+  }
+
+  /** As `attempt`, for a GET whose body the caller reads or drops. */
+  begin(path: string): Promise<Result<IncomingMessage, string>> {
+    return this.#client.open('GET', path, undefined, this.#timeLimit);
+  }
+
+  /** As `attempt`: a GET, or with `content` a PUT. Rejects unless the response has status 200, and JSON of this form. */
+  async checked<T>(path: string, form: Form<T>, content?: object): Promise<T> {
+    const answer = await this.attempt(content ? 'PUT' : 'GET', path, content && JSON.stringify(content));
+    if (!answer.ok) throw new this.#manner.Failure(answer.error);
+    const decoded = decode(answer.value, form);
+    if (decoded.ok) return decoded.value;
+    throw new this.#manner.Failure(`${this.#client.target.shown}${path} ${decoded.error}`);
+  }
+
+  get #timeLimit(): AbortSignal | undefined {
+    const { answerMsMax } = this.#manner;
+    return answerMsMax === undefined ? undefined : AbortSignal.timeout(answerMsMax);
   }
 
   /** Any answer, whatever its status. */
@@ -59,7 +111,8 @@ export class Api {
       request.body === undefined || Buffer.isBuffer(request.body)
         ? request.body
         : Buffer.from(renderJson(request.body));
-    const send = () => this.client.request(method, this.#target(method, path, request), body, request.signal);
+    const send = () =>
+      this.#client.request(method, this.#target(method, path, request), body, request.signal);
     const answer = await (method === 'GET' ? send() : wholeStep(send));
     if (!answer.ok) throw new CommandFailure(answer.error);
     return answer.value;
@@ -68,14 +121,14 @@ export class Api {
   /** An answer with status 200 that is long, or does not end by itself. */
   async stream(method: string, path: string, request: StreamRequest = {}): Promise<IncomingMessage> {
     const target = this.#target(method, path, request);
-    const opened = await this.client.open(method, target, request.body, request.signal);
+    const opened = await this.#client.open(method, target, request.body, request.signal);
     if (!opened.ok) throw new CommandFailure(opened.error);
     if (opened.value.statusCode === 200) return opened.value;
     const chunks: Buffer[] = [];
     for await (const chunk of opened.value) chunks.push(chunk as Buffer);
     const { statusCode: status = 0, headers } = opened.value;
     const body = Buffer.concat(chunks);
-    noteHint(hintOfAnswer(this.client.target, { status, headers, body }));
+    noteHint(hintOfAnswer(this.#client.target, { status, headers, body }));
     throw unexpected(status, body);
   }
 
@@ -107,7 +160,7 @@ export class Api {
   }
 
   async #own(method: string, path: string, body?: object): Promise<Buffer> {
-    const send = () => this.client.request(method, path, body && JSON.stringify(body));
+    const send = () => this.#client.request(method, path, body && JSON.stringify(body));
     const answer = await (onlyReads(method, path, body) ? send() : wholeStep(send));
     if (!answer.ok) throw new CommandFailure(answer.error, 1, 'passing');
     const { status, body: bytes } = answer.value;
@@ -141,6 +194,18 @@ export class Api {
       }
     }
     return query.size === 0 ? path : `${path}?${query.toString()}`;
+  }
+}
+
+/** The error continues a sentence about the server, such as "responds 403 Permission denied". */
+export function decode<T>({ status, body }: ApiAnswer, form: Form<T>): Result<T, string> {
+  const text = body.toString();
+  if (status !== 200) return err(`responds ${status} ${text.slice(0, 300).trim()}`);
+  try {
+    return ok(form.parse(JSON.parse(text)));
+  } catch {
+    // The body may hold secrets, and is not shown.
+    return err('does not respond as Consul does');
   }
 }
 

@@ -36,7 +36,8 @@ export interface Answer {
   readonly body: Buffer;
 }
 
-export interface GatewayClient {
+/** The transport of commands. They use it through `Api`. */
+export interface HttpClient {
   readonly target: Target;
   /** Sends a request and reads the whole answer. The error is one line, in the words of the consul command line. */
   request(
@@ -55,14 +56,14 @@ export interface GatewayClient {
 }
 
 /** A swap and `migrate init` ask agents as a migration does, without a proxy. */
-type ClientKind = 'command' | 'migration';
+export type ClientKind = 'command' | 'migration';
 
 /** Reads flags and environment (flags win). The error says what of them cannot be used. */
 export function openClient(
   flags: ClientFlags,
   env: Environment = process.env,
   kind: ClientKind = 'command',
-): Result<GatewayClient, string> {
+): Result<HttpClient, string> {
   const target = findTarget(flags, env);
   if (!target.ok) return err(`Error connecting to ${productName()} agent: ${target.error}`);
   return ok(clientOf(target.value, kind));
@@ -141,9 +142,9 @@ function requestsTo(target: Target, kind: ClientKind): (head: Head) => Promise<C
   };
 }
 
-function clientOf(target: Target, kind: ClientKind): GatewayClient {
+function clientOf(target: Target, kind: ClientKind): HttpClient {
   const begin = requestsTo(target, kind);
-  const open: GatewayClient['open'] = (method, path, body, signal) => {
+  const open: HttpClient['open'] = (method, path, body, signal) => {
     allowSlowAddresses();
     return new Promise((resolve) => {
       noteHint(undefined);
@@ -178,7 +179,7 @@ function clientOf(target: Target, kind: ClientKind): GatewayClient {
     });
   };
 
-  const request: GatewayClient['request'] = async (method, path, body, signal) => {
+  const request: HttpClient['request'] = async (method, path, body, signal) => {
     const opened = await open(method, path, typeof body === 'string' ? Buffer.from(body) : body, signal);
     if (!opened.ok) return opened;
     try {

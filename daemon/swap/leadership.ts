@@ -6,7 +6,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
-import type { Api } from '../../migration/swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
 import { lacksTransfer, slowElectionText, transferPath } from '../../migration/swap/server/election.ts';
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
@@ -40,8 +40,8 @@ export async function prepareLeader(
 ): Promise<readonly Finding[]> {
   const consul = apiOf(files, place);
   if (!(await leads(consul))) return [];
-  const answer = await consul.ask({ method: 'POST', path: transferPath });
-  if (answer.kind === 'answer' && answer.status === 200) {
+  const answer = await consul.attempt('POST', transferPath);
+  if (answer.ok && answer.value.status === 200) {
     say("This server has handed Consul's leadership to another one.");
     return [];
   }
@@ -57,12 +57,12 @@ export async function prepareLeader(
 }
 
 async function leads(consul: Api): Promise<boolean> {
-  return (await consul.json('/v1/agent/self', leaderForm)).Stats.consul.leader === 'true';
+  return (await consul.checked('/v1/agent/self', leaderForm)).Stats.consul.leader === 'true';
 }
 
 /** The gateways' own sessions do not count. */
 async function hasExpiringSessions(consul: Api): Promise<boolean> {
-  const sessions = await consul.json(
+  const sessions = await consul.checked(
     '/v1/session/list',
     z.array(z.object({ Name: z.string(), TTL: z.string() })),
   );
@@ -71,7 +71,7 @@ async function hasExpiringSessions(consul: Api): Promise<boolean> {
 
 async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
   const token = files.consul.fleetAcl.initialManagementToken || undefined;
-  const failure = await apiOf(files, place, token).requestSnapshot();
+  const failure = await requestSnapshot(apiOf(files, place, token));
   if (failure === undefined)
     return note(
       `Consul restarts from a snapshot that this command took${token ? " with the management token in Consul's files" : ''}`,
@@ -98,4 +98,14 @@ async function hasRecentSnapshot({ consul: { dataDir = '' } }: ServerFiles): Pro
   return names.some(
     (name) => Math.abs(Date.now() - Number(name.split('-')[2])) < snapshotMinutesMax * 60_000,
   );
+}
+
+/** Has this server of Consul write a Raft snapshot into its own data directory. Returns the failure, if there is one. */
+async function requestSnapshot(consul: Api): Promise<string | undefined> {
+  const answer = await consul.begin('/v1/snapshot?stale');
+  if (!answer.ok) return answer.error;
+  // The snapshot is on disk before the response begins. Its copy can be large, and has all secrets.
+  answer.value.destroy();
+  const { statusCode, statusMessage } = answer.value;
+  return statusCode === 200 ? undefined : `Consul responds ${statusCode} ${statusMessage}`;
 }

@@ -5,7 +5,7 @@ import { consulFilesMax, findConsulProcess } from '../../migration/swap/consul-p
 import { blocks, note, type Finding } from '../../migration/swap/findings.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { connectionFindings } from '../../migration/swap/server/access-findings.ts';
-import type { Api } from '../../migration/swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 import { idleMs, type Place } from '../../migration/swap/server/client-ports.ts';
 import {
   hasFailed,
@@ -152,8 +152,7 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
 /** Undefined: Consul is down. Whatever listens in front and is not known to be the gateway counts as Consul. */
 async function findConsul(files: ServerFiles): Promise<Place | undefined> {
   // Only a gateway has this endpoint.
-  const answer = await apiOf(files, 'front', '').ask({ method: 'GET', path: '/v1/grapevine/ready' });
-  const status = answer.kind === 'answer' ? answer.status : 0;
+  const status = (await apiOf(files, 'front', '').statusOf('/v1/grapevine/ready')) ?? 0;
   if (status !== 404 && (await isListening(files.behind))) return 'behind';
   return ![200, 503].includes(status) && (await isListening(files.front)) ? 'front' : undefined;
 }

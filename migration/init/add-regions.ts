@@ -3,7 +3,7 @@ import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { shellWord } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { apiPortsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
-import type { Api } from '../swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 import {
   dnsTokenStep,
   gatewayFile,
@@ -52,19 +52,21 @@ export async function addRegions(
   const datacenter = String(fields('Datacenter'));
   if (!isServer)
     throw new StartupError('new gateways need the settings of a server: point -http-addr at one');
-  const { hosts_prove: requires, hosts_tls } = (await fleet.json('/v1/agent/self', listenerForm)).Stats
+  const { hosts_prove: requires, hosts_tls } = (await fleet.checked('/v1/agent/self', listenerForm)).Stats
     .grapevine;
   if (apiPortsOf(fields).length === 0 && requires === undefined)
     throw new StartupError(
       'this gateway offers its API to no other machine, and a new region would: point -http-addr at a gateway that hosts use',
     );
-  const { rules } = await fleet.json('/v1/grapevine/migration/status', migrationForm);
+  const { rules } = await fleet.checked('/v1/grapevine/migration/status', migrationForm);
   if (rules.some(({ phase }) => phase !== 'final'))
     throw new StartupError(
       'the migration is not finished, and a new gateway could not serve what Consul still has: run "grapevine migrate finish" first',
     );
   const present = async (query: string): Promise<z.infer<typeof membersForm>> =>
-    (await fleet.json(`/v1/grapevine/members${query}`, membersForm)).filter(({ State }) => State !== 'left');
+    (await fleet.checked(`/v1/grapevine/members${query}`, membersForm)).filter(
+      ({ State }) => State !== 'left',
+    );
   const members = await present('');
   for (const { name, addresses } of regions) {
     const taken = members.find(({ Addr, Region }) => addresses.includes(Addr) !== (Region === name));
@@ -95,7 +97,7 @@ export async function addRegions(
     ...(length > 1 ? [grapevine(`group create -region=${shellWord(name)}`)] : []),
     ...(length > 3 ? [grapevine(`group resize ${shellWord(name)} ${length}`)] : []),
   ]);
-  const { Regional } = await fleet.json('/v1/grapevine/status', statusForm);
+  const { Regional } = await fleet.checked('/v1/grapevine/status', statusForm);
   return {
     files: new Map(
       regions.flatMap((region) =>
@@ -135,7 +137,7 @@ export async function addRegions(
 }
 
 async function gossipKeyOf(fleet: Api): Promise<string> {
-  const ring = (await fleet.json('/v1/operator/keyring', keyringForm)).find(({ WAN }) => !WAN);
+  const ring = (await fleet.checked('/v1/operator/keyring', keyringForm)).find(({ WAN }) => !WAN);
   const [key, ...others] = Object.keys(ring?.Keys ?? {});
   if (key === undefined)
     throw new StartupError(

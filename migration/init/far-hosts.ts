@@ -2,21 +2,21 @@ import { addRegionCommand } from '../../compat/incident/clients/cut-text.ts';
 import { plural, shownKey } from '../../compat/text/format.ts';
 import type { Site as Place } from '../assess/model.ts';
 import { distancesOf, networkForms, siteMs } from '../consul/cluster/distances.ts';
-import type { Api } from '../swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 import type { Step } from './way.ts';
 
 /** Hosts that are near each other, and far from all of Consul's servers. Undefined: Consul has no coordinates to tell. */
 export async function readFarPlaces(consul: Api, datacenter: string): Promise<readonly Place[] | undefined> {
   // With `disable_coordinates` Consul responds with 401.
   const nodes = await consul
-    .json('/v1/coordinate/nodes', networkForms['/v1/coordinate/nodes'])
+    .checked('/v1/coordinate/nodes', networkForms['/v1/coordinate/nodes'])
     .catch(() => []);
   const { leader, sites } = distancesOf({
     datacenter,
     nodes,
     datacenters: [],
-    servers: await consul.json('/v1/catalog/service/consul', networkForms['/v1/catalog/service/consul']),
-    leader: await consul.json('/v1/status/leader', networkForms['/v1/status/leader']),
+    servers: await consul.checked('/v1/catalog/service/consul', networkForms['/v1/catalog/service/consul']),
+    leader: await consul.checked('/v1/status/leader', networkForms['/v1/status/leader']),
   });
   if (leader === null) return undefined;
   return sites.filter(({ servers, toLeaderMs }) => servers === 0 && toLeaderMs > siteMs);

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { gatewayKey } from '../consul/rules/gateway-keys.ts';
-import type { Api } from '../swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 import { readDatacenter, type Site } from '../swap/server/site.ts';
 
 // What `migrate init` needs of the other datacenters of a federation.
@@ -18,7 +18,7 @@ export interface OtherDatacenter {
 }
 
 export async function readOthers(consul: Api, own: string): Promise<readonly OtherDatacenter[]> {
-  const names = await consul.json('/v1/catalog/datacenters', z.array(z.string()));
+  const names = await consul.checked('/v1/catalog/datacenters', z.array(z.string()));
   const read = async (name: string): Promise<OtherDatacenter> => {
     try {
       const site = await readDatacenter(consul, name);
@@ -55,9 +55,8 @@ export async function claimGossipKey(
   const path = (datacenter: string): string =>
     `/v1/kv/${gatewayKey.gossipKey}?dc=${encodeURIComponent(datacenter)}`;
   const isMarked = async (datacenter: string): Promise<boolean> => {
-    const answer = await consul.ask({ method: 'GET', path: `${path(datacenter)}&raw&consistent` });
-    if (answer.kind === 'answer' && answer.status === 404) return false;
-    const mark = await consul.json(`${path(datacenter)}&raw&consistent`, markForm);
+    if ((await consul.statusOf(`${path(datacenter)}&raw&consistent`)) === 404) return false;
+    const mark = await consul.checked(`${path(datacenter)}&raw&consistent`, markForm);
     if (mark.digest === digest) return true;
     throw new StartupError(
       `an earlier run has made the gossip key of this federation: copy ${mark.place} to ${file}, and repeat this command. ` +
@@ -68,7 +67,7 @@ export async function claimGossipKey(
   const sorted = datacenters.toSorted();
   const marked = await Promise.all(sorted.map(isMarked));
   for (const datacenter of sorted.filter((_, at) => !marked[at])) {
-    const isFirst = await consul.json(`${path(datacenter)}&cas=0`, z.boolean(), {
+    const isFirst = await consul.checked(`${path(datacenter)}&cas=0`, z.boolean(), {
       digest,
       place: `${hostname()}:${file}`,
     });

@@ -10,7 +10,8 @@ import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { plural, shellWord } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
-import { Api } from '../swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
+import { agentApi, readerOf } from '../swap/agent-api.ts';
 import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
 import { meshFederationFindings, readSite, readWan, type Site } from '../swap/server/site.ts';
 import { blocks } from '../swap/findings.ts';
@@ -41,8 +42,8 @@ const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1
 /** `migrate init`. At Consul it creates a token with its policy, and in a federation one key. It overwrites no file, and prints no secret. @throws StartupError */
 export async function init(options: InitOptions, say: (line: string) => void): Promise<Made> {
   const { directory, regions } = options;
-  const consul = new Api(options, process.env);
-  const body = await consul.json('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
+  const consul = agentApi(options, process.env);
+  const body = await consul.checked('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
   const self = agentSelfOf(JSON.stringify(body));
   if (self === undefined) throw new StartupError('that address does not respond as an agent of Consul');
   const written = ({ files, steps, warnings = [] }: Way): Made => {
@@ -141,7 +142,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     self.fields(`Autopilot${field}`) ?? value,
   ]);
   for (const line of await uncopiedState(
-    consul,
+    readerOf(consul),
     reached ? autopilotDefaults : (Object.fromEntries(ofFiles) as Autopilot),
   ))
     say(`Warning: ${line}.`);
@@ -202,9 +203,8 @@ async function findSources(
   const { tlsServerName = process.env['CONSUL_TLS_SERVER_NAME'], tokenFile: _, ...flags } = options;
   for (const serverName of new Set([usual, tlsServerName, undefined])) {
     const env = { ...process.env, CONSUL_TLS_SERVER_NAME: serverName, CONSUL_HTTP_TOKEN_FILE: '' };
-    const server = new Api({ ...flags, httpAddr: sources[0] ?? '', token: 'anonymous' }, env);
-    if ((await server.ask({ method: 'GET', path: '/v1/status/leader' })).kind === 'answer')
-      return { sources, serverName };
+    const server = agentApi({ ...flags, httpAddr: sources[0] ?? '', token: 'anonymous' }, env);
+    if ((await server.statusOf('/v1/status/leader')) !== undefined) return { sources, serverName };
   }
   throw new StartupError(
     `cannot verify ${sources[0]}, which the gateways will use: add -ca-file, and if need be -tls-server-name and a client certificate`,

@@ -1,7 +1,7 @@
 import { plural } from '../../compat/text/format.ts';
 import { z } from 'zod';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import type { Api } from '../swap/server/api.ts';
+import type { Api } from '../../compat/client/api.ts';
 
 /** As deploy/fleet/policies/migration.hcl. In place, `operator:write` lets a server hand over Consul's leadership before its restart. */
 export function migrationRules(isInPlace: boolean, readsSecrets = false): string {
@@ -32,7 +32,7 @@ export async function ensureMigrationToken(
   datacenters: readonly string[],
 ): Promise<{ readonly secret: string; readonly line: string }> {
   const lists = await Promise.all(
-    datacenters.map((name) => consul.json(`/v1/query?dc=${encodeURIComponent(name)}`, queriesForm)),
+    datacenters.map((name) => consul.checked(`/v1/query?dc=${encodeURIComponent(name)}`, queriesForm)),
   );
   const guarded = lists
     .flatMap((list) => list ?? [])
@@ -40,18 +40,20 @@ export async function ensureMigrationToken(
   const Name = `grapevine-migration${isInPlace ? '-in-place' : ''}${guarded > 0 ? '-queries' : ''}`;
   const Rules = migrationRules(isInPlace, guarded > 0);
   const why = ` It has acl:write, without which Consul hides ${plural(guarded, 'prepared query that holds', 'prepared queries that hold')} a token or no name. Guard it as a management token.`;
-  const policy = (await consul.json('/v1/acl/policies', z.array(named))).find((each) => each.Name === Name);
+  const policy = (await consul.checked('/v1/acl/policies', z.array(named))).find(
+    (each) => each.Name === Name,
+  );
   const stored =
-    policy && (await consul.json(`/v1/acl/policy/${policy.ID}`, z.object({ Rules: z.string() })));
+    policy && (await consul.checked(`/v1/acl/policy/${policy.ID}`, z.object({ Rules: z.string() })));
   if (stored !== undefined && stored.Rules !== Rules)
     throw new StartupError(`Consul has a policy ${Name} with other rules: rename or delete it`);
-  const { ID } = policy ?? (await consul.json('/v1/acl/policy', named, { Name, Rules }));
-  const earlier = (await consul.json(`/v1/acl/tokens?policy=${ID}`, z.array(listedToken).nullable()))?.find(
-    (each) => each.Description === Description && each.Policies?.length === 1,
-  );
+  const { ID } = policy ?? (await consul.checked('/v1/acl/policy', named, { Name, Rules }));
+  const earlier = (
+    await consul.checked(`/v1/acl/tokens?policy=${ID}`, z.array(listedToken).nullable())
+  )?.find((each) => each.Description === Description && each.Policies?.length === 1);
   const { AccessorID, SecretID } = await (earlier === undefined
-    ? consul.json('/v1/acl/token', tokenForm, { Description, Policies: [{ ID }] })
-    : consul.json(`/v1/acl/token/${earlier.AccessorID}`, tokenForm));
+    ? consul.checked('/v1/acl/token', tokenForm, { Description, Policies: [{ ID }] })
+    : consul.checked(`/v1/acl/token/${earlier.AccessorID}`, tokenForm));
   if (SecretID === '<hidden>') throw new StartupError('this command needs a token with acl:write');
   return {
     secret: SecretID,

@@ -6,7 +6,9 @@ import { isCheckStatus } from '../../compat/checks/thresholds.ts';
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
-import { findTarget, openClient } from '../../compat/client/http-client.ts';
+import { decode, type ApiAnswer, type Form } from '../../compat/client/api.ts';
+import { findTarget } from '../../compat/client/http-client.ts';
+import { agentApi } from './agent-api.ts';
 import type { Results } from './host.ts';
 import { textOf } from './processes.ts';
 
@@ -111,8 +113,8 @@ export class RunningAgent {
 
   /** The RPC addresses of Consul's servers. Needs no token. */
   async servers(): Promise<readonly string[]> {
-    const { status, text } = await this.#ask('GET', '/v1/status/peers', '');
-    return this.#decoded(z.array(z.string()), status, text);
+    const answer = await this.#ask('GET', '/v1/status/peers', '');
+    return this.#decoded(z.array(z.string()), answer);
   }
 
   /** Needs no token: Consul has no such endpoint, and Grapevine responds 503 while it is not ready. */
@@ -124,15 +126,16 @@ export class RunningAgent {
   async identify(): Promise<Self> {
     let shown: Self | undefined;
     for (const token of this.#tokens) {
-      const { status, text } = await this.#ask('GET', '/v1/agent/self', token);
-      if (status === 403) continue;
-      const self = (shown = this.#decoded(selfForm, status, text));
+      const answer = await this.#ask('GET', '/v1/agent/self', token);
+      if (answer.status === 403) continue;
+      const self = (shown = this.#decoded(selfForm, answer));
       const question = JSON.stringify([
         { Resource: 'agent', Segment: self.Config.NodeName, Access: 'write' },
       ]);
       const verdict = await this.#ask('POST', '/v1/internal/acl/authorize', token, question);
       // An agent that cannot tell, for lack of ACLs or of servers, may still leave.
-      if (verdict.status === 403 || verdict.text.replaceAll(/\s/g, '').includes('"Allow":false')) continue;
+      if (verdict.status === 403 || verdict.body.toString().replaceAll(/\s/g, '').includes('"Allow":false'))
+        continue;
       this.#tokens = [token];
       this.mayLeave = true;
       return self;
@@ -151,8 +154,8 @@ export class RunningAgent {
   async #asMember(): Promise<Self> {
     const { nodeName, dataDir = '', given } = this.#config;
     for (const token of this.#tokens) {
-      const { status, text } = await this.#ask('GET', '/v1/agent/members', token);
-      const members = status === 403 ? [] : this.#decoded(membersForm, status, text);
+      const answer = await this.#ask('GET', '/v1/agent/members', token);
+      const members = answer.status === 403 ? [] : this.#decoded(membersForm, answer);
       const { Addr, Tags } = members.find(({ Name }) => Name === nodeName) ?? {};
       if (Addr === undefined || Tags === undefined) continue;
       const { services, results } = await this.running([]);
@@ -187,9 +190,9 @@ export class RunningAgent {
 
   /** The secret that a request without a token gets. Undefined: the agent has none, or cannot tell. */
   async defaultToken(): Promise<string | undefined> {
-    const { status, text } = await this.#ask('GET', '/v1/acl/token/self', '');
-    return status === 200
-      ? this.#decoded(z.object({ SecretID: z.string() }), status, text).SecretID
+    const answer = await this.#ask('GET', '/v1/acl/token/self', '');
+    return answer.status === 200
+      ? this.#decoded(z.object({ SecretID: z.string() }), answer).SecretID
       : undefined;
   }
 
@@ -202,8 +205,8 @@ export class RunningAgent {
         ['services', servicesForm, services],
         ['checks', checksForm, checks],
       ] as const) {
-        const { status, text } = await this.#ask('GET', `/v1/agent/${name}`, token);
-        if (status !== 403) Object.assign(into, this.#decoded<object>(form, status, text));
+        const answer = await this.#ask('GET', `/v1/agent/${name}`, token);
+        if (answer.status !== 403) Object.assign(into, this.#decoded<object>(form, answer));
       }
     }
     return { services, results: resultsOf(checks) };
@@ -215,7 +218,7 @@ export class RunningAgent {
     for (const token of this.#tokens) {
       const answer = await this.#ask('PUT', '/v1/agent/leave', token).catch(() => undefined);
       if (answer === undefined || answer.status === 200) return undefined;
-      refusal = `${answer.status} ${answer.text.slice(0, 300)}`;
+      refusal = `${answer.status} ${answer.body.toString().slice(0, 300)}`;
     }
     return refusal;
   }
@@ -225,30 +228,18 @@ export class RunningAgent {
     return this.#tokens;
   }
 
-  async #ask(
-    method: string,
-    path: string,
-    token: string,
-    body?: string,
-  ): Promise<{ status: number; text: string }> {
+  async #ask(method: string, path: string, token: string, body?: string): Promise<ApiAnswer> {
     const env = { ...process.env, CONSUL_HTTP_SSL: '', CONSUL_HTTP_TOKEN: '', CONSUL_HTTP_TOKEN_FILE: '' };
-    const client = openClient({ ...this.#tls, httpAddr: this.address, token }, env, 'migration');
-    const answer = client.ok
-      ? await client.value.request(method, path, body, AbortSignal.timeout(answerMsMax))
-      : client;
+    const api = agentApi({ ...this.#tls, httpAddr: this.address, token }, env, answerMsMax);
+    const answer = await api.attempt(method, path, body);
     if (!answer.ok) throw new StartupError(`cannot ask the agent on this host: ${answer.error}`);
-    return { status: answer.value.status, text: answer.value.body.toString() };
+    return answer.value;
   }
 
-  #decoded<T>(form: z.ZodMiniType<T>, status: number, text: string): T {
-    try {
-      if (status === 200) return form.parse(JSON.parse(text));
-    } catch {
-      // The body may hold secrets, and is not shown.
-    }
-    const why =
-      status === 200 ? 'its response is not that of an agent' : `it responds ${status} ${text.slice(0, 300)}`;
-    throw new StartupError(`cannot ask the agent at ${this.address}: ${why}`);
+  #decoded<T>(form: Form<T>, answer: ApiAnswer): T {
+    const decoded = decode(answer, form);
+    if (decoded.ok) return decoded.value;
+    throw new StartupError(`cannot ask the agent at ${this.address}: it ${decoded.error}`);
   }
 }
 

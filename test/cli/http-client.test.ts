@@ -96,9 +96,9 @@ describe('requests', () => {
   });
 
   test('go over a socket, and may be streams', async () => {
-    const body = await listening(join(directory, 'x.sock'), async ({ client }) => {
-      const opened = await client.open('PUT', '/', Readable.from(['a', 'b']));
-      return opened.ok ? (await opened.value.toArray()).join('') : opened.error;
+    const body = await listening(join(directory, 'x.sock'), async (api) => {
+      const response = await api.stream('PUT', '/', { body: Readable.from(['a', 'b']) });
+      return (await response.toArray()).join('');
     });
     expect(body).toBe('ab');
   });

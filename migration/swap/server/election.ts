@@ -1,11 +1,10 @@
-import type { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
 
 export const transferPath = '/v1/operator/raft/transfer-leader';
 
 /** Whether Consul is older than 1.15, and cannot hand over its leadership. A newer one responds 405. */
 export async function lacksTransfer(consul: Api): Promise<boolean> {
-  const answer = await consul.ask({ method: 'GET', path: transferPath });
-  return answer.kind === 'answer' && answer.status === 404;
+  return (await consul.statusOf(transferPath)) === 404;
 }
 
 /**

@@ -3,7 +3,7 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { readerOf } from '../../../src/state/migration/phases.ts';
 import type { StatusBody } from '../../status.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
 import type { ServerFiles } from './server-files.ts';
 
 // Whether the other servers allow a restart of this server's Consul.
@@ -17,15 +17,16 @@ const healthForm = z.object({
 });
 
 export function readStatus(gateway: Api): Promise<StatusBody> {
-  return gateway.json('/v1/grapevine/migration/status', z.custom<StatusBody>());
+  return gateway.checked('/v1/grapevine/migration/status', z.custom<StatusBody>());
 }
 
 /** Why Consul could lose its quorum without this server. Consul responds 429 while any server is unhealthy. */
 export async function quorumProblem(consul: Api): Promise<string | undefined> {
-  const answer = await consul.ask({ method: 'GET', path: '/v1/operator/autopilot/health' });
-  if (answer.kind !== 'answer') return answer.why;
-  const text = answer.body.toString();
-  if (!text.startsWith('{')) return `Consul does not tell its health: ${answer.status} ${text.slice(0, 200)}`;
+  const answer = await consul.attempt('GET', '/v1/operator/autopilot/health');
+  if (!answer.ok) return answer.error;
+  const text = answer.value.body.toString();
+  if (!text.startsWith('{'))
+    return `Consul does not tell its health: ${answer.value.status} ${text.slice(0, 200)}`;
   const { FailureTolerance = 0, Servers = [] } = healthForm.safeParse(JSON.parse(text)).data ?? {};
   // The only server has a quorum whenever it responds.
   if (Servers.length === 1) return undefined;
@@ -60,7 +61,7 @@ export async function fleetProblem(
     const expected = config.bootstrapExpect || 1;
     if (joined.length < expected)
       return `${joined.length} of ${expected} gateways have joined: run "sudo systemctl start grapevine-agent" on every server, and let them reach each other on port ${config.ports.serfLan}, by TCP and UDP`;
-    const groups = await gateway.json(
+    const groups = await gateway.checked(
       '/v1/grapevine/groups',
       z.array(z.object({ FailureTolerance: z.number() })),
     );

@@ -28,7 +28,8 @@ import {
   type Running,
 } from '../running-agent.ts';
 import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
-import { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
+import { agentApi } from '../agent-api.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
 import { nodeSessions, slowRestartFindings } from './sessions-at-risk.ts';
 import { meshFederationFindings, readSite } from './site.ts';
@@ -48,7 +49,7 @@ export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway',
     tlsSkipVerify,
   } = files.gateway.migration;
   const token = given ?? (tokenFile === undefined ? own : textOf(tokenFile).trim());
-  if (place === 'gateway') return new Api({ httpAddr: `unix://${socketOf(files)}`, token });
+  if (place === 'gateway') return agentApi({ httpAddr: `unix://${socketOf(files)}`, token });
   const tls = {
     [caFile === files.consul.httpsTls.caPath ? 'CONSUL_CAPATH' : 'CONSUL_CACERT']: caFile,
     CONSUL_CLIENT_CERT: certFile,
@@ -56,7 +57,7 @@ export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway',
     CONSUL_TLS_SERVER_NAME: tlsServerName,
     CONSUL_HTTP_SSL_VERIFY: String(!tlsSkipVerify),
   };
-  return new Api({ httpAddr: urlOf(files[place]), token }, tls);
+  return agentApi({ httpAddr: urlOf(files[place]), token }, tls);
 }
 
 /** For both rounds, while Consul has the ports. `settings`: the `DebugConfig` that Consul's files give. */
@@ -66,13 +67,13 @@ export async function inspectServer(
 ): Promise<{ readonly findings: readonly Finding[]; readonly results: Results }> {
   const { consul, gateway, behind } = files;
   const api = apiOf(files, 'front');
-  const self = await api.json('/v1/agent/self', selfForm);
+  const self = await api.checked('/v1/agent/self', selfForm);
   const site = await readSite(api);
   const stored = readConsulFiles(consul);
   const host = hostRegistrations(consul, stored);
   const readRunning = async (): Promise<Running> => ({
-    services: await api.json('/v1/agent/services', servicesForm),
-    results: resultsOf(await api.json('/v1/agent/checks', checksForm)),
+    services: await api.checked('/v1/agent/services', servicesForm),
+    results: resultsOf(await api.checked('/v1/agent/checks', checksForm)),
   });
   const running = await readRunning();
   const expected = gateway.bootstrap ? 1 : gateway.bootstrapExpect;
@@ -101,7 +102,7 @@ export async function inspectServer(
     ...differenceFindings(consul, self.DebugConfig, settings),
     ...unmovableFindings(stored, host),
     ...(await lastingDifferences(consul, runningFindings(self, running, host, stored), async () => [
-      await api.json('/v1/agent/self', selfForm),
+      await api.checked('/v1/agent/self', selfForm),
       await readRunning(),
     ])),
   ].filter((each) => each !== false);
@@ -195,11 +196,11 @@ async function tokenFindings(files: ServerFiles, hasServices: boolean): Promise<
   const opening = openingFindings(files, consul.fleetAcl.enabled && isKept);
   if (!consul.fleetAcl.enabled) return opening;
   const { SecretID } = await apiOf(files, 'front', '')
-    .json('/v1/acl/token/self', z.object({ SecretID: z.string() }))
+    .checked('/v1/acl/token/self', z.object({ SecretID: z.string() }))
     .catch(() => ({ SecretID: 'anonymous' }));
   // Consul shows no other token, so that of DNS is told by its effect.
   const seen = await apiOf(files, 'front', tokens.get('dns') || tokens.get('default'))
-    .json(`/v1/catalog/node/${encodeURIComponent(consul.nodeName)}`, z.unknown())
+    .checked(`/v1/catalog/node/${encodeURIComponent(consul.nodeName)}`, z.unknown())
     .catch(() => null);
   const hasOtherDnsToken = seen === null && (await resolvesOwnNode(consul));
   const { persistsTokens, defaultPolicy } = consul.fleetAcl;
@@ -223,8 +224,7 @@ async function mayHaveAgentToken(files: ServerFiles): Promise<boolean> {
   const { gossip, nodeName } = files.consul;
   if (gossip.disableCoordinates) return true;
   const path = `/v1/coordinate/node/${encodeURIComponent(nodeName)}`;
-  const answer = await apiOf(files, 'front').ask({ method: 'GET', path });
-  return answer.kind !== 'answer' || answer.status !== 404;
+  return (await apiOf(files, 'front').statusOf(path)) !== 404;
 }
 
 export function persistedTokens({ fleetAcl, dataDir }: AgentConfig): AgentTokens {

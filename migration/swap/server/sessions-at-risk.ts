@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { count } from '../../../compat/text/table.ts';
 import { loses, note, type Finding } from '../findings.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
 
 // Consul loads its data before it gossips. If that takes longer than the other servers wait, about 5 s by default, they count this
 // server as failed, and Consul ends the sessions of its node.
@@ -26,7 +26,7 @@ export type NodeSession = z.infer<typeof sessionsForm>[number];
 
 /** The sessions of this server's node, without those of the gateways. */
 export async function nodeSessions({ nodeName }: AgentConfig, consul: Api): Promise<readonly NodeSession[]> {
-  const sessions = await consul.json(`/v1/session/node/${encodeURIComponent(nodeName)}`, sessionsForm);
+  const sessions = await consul.checked(`/v1/session/node/${encodeURIComponent(nodeName)}`, sessionsForm);
   return sessions.filter(({ Name }) => !Name.startsWith('grapevine'));
 }
 
@@ -59,10 +59,10 @@ export async function slowRestartFindings(
 async function largeSize({ dataDir = '' }: AgentConfig, consul: Api): Promise<string | undefined> {
   const bytes = snapshotBytes(join(dataDir, 'raft/snapshots'));
   if (bytes >= largeBytes) return `${Math.round(bytes / 1024 / 1024)} MiB of data`;
-  const answer = await consul.ask({ method: 'GET', path: '/v1/kv/?keys&stale' });
-  if (answer.kind === 'answer' && answer.status === 404) return undefined;
-  if (answer.kind !== 'answer' || answer.status !== 200) return 'keys that could not be counted';
-  const { length } = JSON.parse(answer.body.toString()) as readonly unknown[];
+  const answer = await consul.attempt('GET', '/v1/kv/?keys&stale');
+  if (answer.ok && answer.value.status === 404) return undefined;
+  if (!answer.ok || answer.value.status !== 200) return 'keys that could not be counted';
+  const { length } = JSON.parse(answer.value.body.toString()) as readonly unknown[];
   return length >= largeKeys ? count(length, 'key') : undefined;
 }
 

@@ -2,7 +2,9 @@ import { connect } from 'node:net';
 import { z } from 'zod';
 import { readMesh } from '../../consul/read/inventory.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
+import type { Consul } from '../../consul/consul.ts';
+import { readerOf } from '../agent-api.ts';
 
 export interface Member {
   readonly name: string;
@@ -60,12 +62,12 @@ type Raft = z.infer<typeof raftForm>['Servers'];
 
 /** The datacenter of the agent that is asked. Needs `operator:read` and `node:read`. @throws StartupError */
 export async function readSite(consul: Api): Promise<Site> {
-  const { Servers } = await consul.json('/v1/operator/raft/configuration', raftForm);
-  const members = (await consul.json('/v1/agent/members', membersForm))
+  const { Servers } = await consul.checked('/v1/operator/raft/configuration', raftForm);
+  const members = (await consul.checked('/v1/agent/members', membersForm))
     .filter(({ Status }) => Status === aliveStatus)
     .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }));
   const hosts = new Set(members.flatMap(({ name, role }) => (role === 'node' ? name : [])));
-  const site = await siteOf(consul, Servers, members, ({ name }) => hosts.has(name));
+  const site = await siteOf(readerOf(consul), Servers, members, ({ name }) => hosts.has(name));
   const apartMs = await distanceMs(
     Servers.filter(({ Voter }) => Voter).map(({ Address }) => new URL(`tcp://${Address}`)),
   );
@@ -80,13 +82,13 @@ export async function readSite(consul: Api): Promise<Site> {
 export async function readDatacenter(consul: Api, name: string): Promise<Site> {
   const there = (path: string): string =>
     `${path}${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(name)}`;
-  const { Servers } = await consul.json(there('/v1/operator/raft/configuration'), raftForm);
-  const passing = await consul.json(
+  const { Servers } = await consul.checked(there('/v1/operator/raft/configuration'), raftForm);
+  const passing = await consul.checked(
     there(`/v1/health/state/passing?filter=${encodeURIComponent('CheckID == "serfHealth"')}`),
     checksForm,
   );
   const alive = new Set(passing.flatMap(({ Node, CheckID }) => (CheckID === 'serfHealth' ? Node : [])));
-  const members = (await consul.json(there('/v1/catalog/nodes'), nodesForm))
+  const members = (await consul.checked(there('/v1/catalog/nodes'), nodesForm))
     .filter(({ Node }) => alive.has(Node))
     .map(({ Node, Address }) => {
       // With `translate_wan_addrs` the catalog shows WAN addresses, and gateways gossip at those of Raft.
@@ -95,14 +97,14 @@ export async function readDatacenter(consul: Api, name: string): Promise<Site> {
         raft === undefined ? Address : new URL(`tcp://${raft}`).hostname.replaceAll(/[[\]]/g, '');
       return { name: Node, address, gossipPort: undefined };
     });
-  const asked: Pick<Api, 'ask'> = { ask: (request) => consul.ask({ ...request, path: there(request.path) }) };
+  const asked = readerOf(consul, there);
   return siteOf(asked, Servers, members, (member) => !Servers.some(({ Node }) => Node === member.name));
 }
 
 /** The servers of all datacenters that have not left. Only a server knows them. @throws StartupError */
 export async function readWan(consul: Api): Promise<readonly WanServer[]> {
   return (
-    (await consul.json('/v1/agent/members?wan=1', wanForm.nullable()))?.flatMap(
+    (await consul.checked('/v1/agent/members?wan=1', wanForm.nullable()))?.flatMap(
       ({ Name, Addr, Port, Status, Tags }) =>
         Status === leftStatus ? [] : { name: Name, address: Addr, gossipPort: Port, datacenter: Tags.dc },
     ) ?? []
@@ -110,7 +112,7 @@ export async function readWan(consul: Api): Promise<readonly WanServer[]> {
 }
 
 async function siteOf(
-  consul: Pick<Api, 'ask'>,
+  consul: Pick<Consul, 'ask'>,
   raft: Raft,
   alive: readonly Member[],
   isHost: (member: Member) => boolean,

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
 import { joinHostPort } from '../../../compat/config/ip-address.ts';
 import { loses, note, type Finding } from '../findings.ts';
-import type { Api } from './api.ts';
+import type { Api } from '../../../compat/client/api.ts';
 import { gossipPortOffset } from './server-files.ts';
 import { readWan } from './site.ts';
 
@@ -36,7 +36,7 @@ export async function wanFindings(
   const listening = peers.filter(({ outcome }) => outcome === 'open');
   let strangers = listening;
   for (const dueMs = performance.now() + joinMsMax; strangers.length > 0; await delay(500)) {
-    const members = await gateway.json('/v1/grapevine/members?wan', membersForm);
+    const members = await gateway.checked('/v1/grapevine/members?wan', membersForm);
     const alive = new Set(
       members.flatMap(({ Addr, Port, State }) => (State === 'alive' ? joinHostPort(Addr, Port) : [])),
     );

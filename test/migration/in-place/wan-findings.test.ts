@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect, test } from '@jest/globals';
-import type { Api } from '../../../migration/swap/server/api.ts';
+import type { Api } from '../../../compat/client/api.ts';
 import { wanFindings } from '../../../migration/swap/server/wan-findings.ts';
 
-const answering = (body: unknown): Api => ({ json: () => Promise.resolve(body) }) as unknown as Api;
+const answering = (body: unknown): Api => ({ checked: () => Promise.resolve(body) }) as unknown as Api;
 
 /** The levels and texts of the findings for one server of dc2, whose gateway would gossip at this address. */
 async function findingsFor(
