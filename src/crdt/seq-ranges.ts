@@ -20,7 +20,8 @@ export function headOf(ranges: SeqRanges): number {
 /** The highest seq up to which none is missing, 0 when seq 1 is. */
 export function contiguousHead(ranges: SeqRanges): number {
   const first = ranges[0];
-  return first?.from === 1 ? first.to : 0;
+  // No gateway writes seq 0, but a peer may name it.
+  return first !== undefined && first.from <= 1 ? first.to : 0;
 }
 
 export function hasSeq(ranges: SeqRanges, seq: number): boolean {

@@ -56,7 +56,7 @@ export class Follower {
   /** Rules 4 and 5: the slot that is overwritten may be a needed copy, until the log has its entries. */
   #takeKept(): boolean {
     if (this.#kept === undefined || !this.#server.port.hasBasis(this.#kept, this.leader)) return false;
-    this.#server.take(this.#kept);
+    this.#server.takeOffered(this.#kept, this.leader);
     this.#kept = undefined;
     this.#mergeIfChosen();
     return true;
@@ -64,7 +64,7 @@ export class Follower {
 
   /** Rule 6: only on the leader's word, which says nothing about a slot of another ballot. */
   #mergeIfChosen(): void {
-    if (this.#taken > 0 && this.#taken <= this.#chosen) this.#server.mergeChosen();
+    if (this.#taken > 0 && this.#taken <= this.#chosen) this.#server.mergeChosen(this.#chosen);
   }
 
   #answer(): void {

@@ -7,6 +7,7 @@ import { Server, type GroupOptions } from './server.ts';
 import { hasMajority, isOlder, isSeated, seatsOf, type Seat, type Slot, type SlotId } from './slot.ts';
 import type { Spares } from './spares.ts';
 import { electionBackoff, leaderlessMsMax, majorityMsMax, silenceMsMax, silenceMsMin } from './timing.ts';
+import { assertRule } from './rules.ts';
 
 interface Candidate {
   readonly kind: 'candidate';
@@ -19,24 +20,7 @@ interface Candidate {
  * disk. The election is Raft's, over a log of length one: the slot. Older batches are ordinary log entries, which replication
  * brings to whoever lacks them.
  *
- * This file has the ballots and the election; `Leader` and `Follower` have the rest. The comments cite these rules:
- *
- *  1. One vote per ballot, on disk first.
- *  2. Vote only for a slot that is at least as new as yours. So the winner has every chosen batch.
- *  3. Refuse earlier ballots and older offers.
- *  4. Take a slot only if you have the group's log up to it.
- *  5. Take it only if you have what it rests on in other logs.
- *  6. Merge only what is chosen, the leader first.
- *  7. A new leader offers its slot again under its own ballot, and serves once that is chosen.
- *  8. A consistent read needs a majority's answer to a round that began after the read came.
- *  9. Seats change in two batches: the old and the new ones together, then the new ones.
- * 10. A seat is a random id in the database. A wiped server counts for nothing until rule 9 gives it a seat.
- *
- * The gateway keeps three more:
- *
- * 11. A forwarded command names its ballot and leaves a receipt, from which a later leader answers its repetition.
- * 12. A command that comes from a leader's timers, or from its view of the members, ends with its ballot.
- * 13. Only the merge of a slot that is on this disk may go without a flush. After a restart, reads wait until it is merged again.
+ * This file has the ballots and the election; `Leader` and `Follower` have the rest. The numbered rules are in rules.ts.
  */
 export class Group {
   readonly #server: Server;
@@ -87,11 +71,6 @@ export class Group {
   /** Whether this server serves, or has taken all that its leader is known to have chosen. */
   get keepsUp(): boolean {
     return this.isServing || (this.#role?.kind === 'follower' && !this.#role.isBehind);
-  }
-
-  /** Whether this server leads, and waits for a majority to take its slot. */
-  get hasOpenBatch(): boolean {
-    return this.#leading !== undefined && !this.#server.isChosen;
   }
 
   /** Whether a chosen slot has no seat for this server. Until it is chosen, the others may need this server as their leader. */
@@ -234,6 +213,8 @@ export class Group {
 
   #handle(message: GroupMessage): void {
     const { from } = message;
+    assertRule(3, message.ballot === this.ballot);
+    assertRule(10, message.to === this.#server.self.id);
     switch (message.kind) {
       case 'offer':
         return this.#offered(from, message);
@@ -272,6 +253,8 @@ export class Group {
   }
 
   #offered(leader: Seat, offer: Offer): void {
+    // No leader offers a slot of another ballot, or one without seats.
+    if (offer.slot !== null && (offer.slot.ballot !== this.ballot || offer.slot.seating.length === 0)) return;
     const follower = this.#role?.kind === 'follower' ? this.#role : new Follower(this.#server, leader);
     this.#become(follower);
     this.#ledMs = this.#server.clock.ms;
@@ -304,7 +287,7 @@ export class Group {
     } else {
       // Rule 1.
       if (server.votedFor !== null && server.votedFor !== candidate.id) return;
-      server.vote(server.ballot, candidate.id);
+      server.voteFor(candidate, slot);
       this.#wait();
     }
     server.send(candidate, { kind: 'vote', isTrial });
@@ -316,7 +299,7 @@ export class Group {
     role.votes.add(voter.id);
     if (!hasMajority(must(this.#server.slot).seating, (id) => role.votes.has(id))) return;
     if (isTrial) this.#stand(false);
-    else this.#become(new Leader(this.#server, electionBackoff(this.#elections)));
+    else this.#become(new Leader(this.#server, role.votes, electionBackoff(this.#elections)));
   }
 
   #enterBallot(ballot: number, votedFor: string | null): void {

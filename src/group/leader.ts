@@ -1,7 +1,16 @@
 import { must } from '../kernel/assert.ts';
 import type { Held } from './messages.ts';
 import type { Server } from './server.ts';
-import { endOf, hasMajority, isSeated, seatsOf, type Seat, type Seating, type Slot } from './slot.ts';
+import {
+  endOf,
+  hasMajority,
+  isSeated,
+  mayFollow,
+  seatsOf,
+  type Seat,
+  type Seating,
+  type Slot,
+} from './slot.ts';
 import { Spares } from './spares.ts';
 import {
   heartbeatMs,
@@ -12,6 +21,7 @@ import {
   presentMs,
   silenceMsMin,
 } from './timing.ts';
+import { assertRule } from './rules.ts';
 
 /** What the leader knows of another server, from its answers in this ballot. */
 interface Progress {
@@ -29,6 +39,15 @@ interface Progress {
   diskMs: number;
   /** The last chosen slot that it was told of. */
   told: number;
+}
+
+/** A consistent read that waits for a majority. */
+interface Read {
+  /** The last round that had begun when the read came. */
+  readonly cameIn: number;
+  /** The round that confirms it. */
+  readonly round: number;
+  readonly done: (isConfirmed: boolean) => void;
 }
 
 /** A leader makes way for standbys whose disks are so many times as fast as its own. */
@@ -69,12 +88,16 @@ export class Leader {
   /** When the rounds that no majority has answered yet were sent, on the monotonic clock. */
   readonly #unconfirmed = new Map<number, number>();
   #confirmedAtMs: number | undefined;
-  #reads: { readonly round: number; readonly done: (isConfirmed: boolean) => void }[] = [];
+  #reads: Read[] = [];
   #nextRoundMs = 0;
   #draftedMs = 0;
   #hasResigned = false;
 
-  constructor(server: Server, backoff: number) {
+  /** `votes`: the ids of the seats that have elected this server. */
+  constructor(server: Server, votes: ReadonlySet<string>, backoff: number) {
+    const { seating } = must(server.slot);
+    const isElected = server.votedFor === server.self.id && hasMajority(seating, (id) => votes.has(id));
+    assertRule(seating.length > 1 ? 9 : 1, isElected);
     this.#server = server;
     this.spares = new Spares(server);
     this.#backoff = backoff;
@@ -125,7 +148,7 @@ export class Leader {
   /** Rule 8: the round must begin after the read came. */
   confirm(done: (isConfirmed: boolean) => void): void {
     if (this.#hasResigned) return done(false);
-    this.#reads.push({ round: this.#round + 1, done });
+    this.#reads.push({ cameIn: this.#round, round: this.#round + 1, done });
     this.#nextRoundMs = 0;
   }
 
@@ -299,6 +322,8 @@ export class Leader {
 
   #draft(seating: Seating): void {
     const previous = this.#slot;
+    assertRule(7, this.#chosen === previous);
+    assertRule(9, mayFollow(previous.seating, seating));
     const header = { ballot: previous.ballot, number: previous.number + 1, after: endOf(previous), seating };
     this.#wanted = undefined;
     this.#open({ ...this.#server.port.draft(header, previous), ...header });
@@ -370,7 +395,7 @@ export class Leader {
       this.#chosen = slot;
       // The next offer tells the standbys, or `tell` does, or a round in a moment.
       this.#nextRoundMs = Math.min(this.#nextRoundMs, server.clock.ms + noticeMs);
-      server.mergeChosen();
+      server.mergeChosen(slot.number);
       if (slot === this.#inherited) server.port.beganServing(slot);
     }
     this.#confirmRounds();
@@ -386,7 +411,12 @@ export class Leader {
       this.#confirmedAtMs = sentMs;
     }
     const waiting = this.#reads.findIndex(({ round }) => !isConfirmed(round));
-    for (const { done } of this.#reads.splice(0, waiting < 0 ? Infinity : waiting)) done(true);
+    const confirmed = this.#reads.splice(0, waiting < 0 ? Infinity : waiting);
+    // The last read came last, so its check covers the others.
+    const last = confirmed.at(-1);
+    assertRule(7, this.#chosen.ballot === this.#server.ballot);
+    assertRule(8, last === undefined || isConfirmed(last.cameIn + 1));
+    for (const { done } of confirmed) done(true);
   }
 
   #isMajority(agrees: (other: Progress) => boolean): boolean {

@@ -1,7 +1,8 @@
 import type { Body } from './messages.ts';
 import type { GroupPort } from './port.ts';
-import { noVote, type Seat, type Slot, type Vote } from './slot.ts';
+import { isOlder, noVote, type Seat, type Slot, type SlotId, type Vote } from './slot.ts';
 import { ListeningClock, Patience, presentMs } from './timing.ts';
+import { assertRule } from './rules.ts';
 
 export interface GroupOptions {
   /** The group's node id. */
@@ -73,19 +74,35 @@ export class Server {
     if (ms >= this.diskMs) this.#slowFlush = { ms: Math.ceil(ms), atMs: this.clock.ms };
   }
 
+  voteFor(candidate: Seat, itsSlot: SlotId): void {
+    assertRule(2, !isOlder(itsSlot, this.#slot));
+    this.vote(this.ballot, candidate.id);
+  }
+
   vote(ballot: number, votedFor: string | null): void {
+    assertRule(3, ballot >= this.ballot);
+    assertRule(1, ballot > this.ballot || this.votedFor === null || this.votedFor === votedFor);
     this.#vote = { ballot, votedFor };
     this.port.saveVote(this.#vote);
   }
 
+  takeOffered(slot: Slot, leader: Seat): void {
+    // The port judges rules 4 and 5 at once. A slot that rests on no other log can only break rule 4.
+    assertRule(slot.restsOn.length === 0 ? 4 : 5, this.port.hasBasis(slot, leader));
+    this.take(slot);
+  }
+
   take(slot: Slot): void {
+    assertRule(3, slot.ballot === this.ballot && !isOlder(slot, this.#slot));
     this.#slot = slot;
     this.#isChosen = false;
     this.port.saveSlot(slot);
   }
 
-  mergeChosen(): void {
+  /** `chosen`: the number of the last slot that is known to be chosen in this ballot. */
+  mergeChosen(chosen: number): void {
     if (this.#slot === undefined || this.#isChosen) return;
+    assertRule(6, this.#slot.ballot === this.ballot && this.#slot.number <= chosen);
     this.#isChosen = true;
     this.port.merge(this.#slot);
   }

@@ -78,3 +78,8 @@ export function seatsOf(seating: Seating): readonly Seat[] {
 export function isSeated(seating: Seating, seatId: string): boolean {
   return seating.some((seats) => seats.some(({ id }) => id === seatId));
 }
+
+/** Rule 9: the next slot keeps the only set of seats, and may add a second one. Of two sets it keeps only the second. */
+export function mayFollow(before: Seating, next: Seating): boolean {
+  return next[0] === before.at(-1) && before.length + next.length <= 3;
+}

@@ -17,3 +17,13 @@ export function must<T>(value: T | undefined | null, why = 'a value that must ex
   assert(value !== undefined && value !== null, why);
   return value;
 }
+
+/** Returns an `assert` for the numbered rules of a protocol. A violation names its rule, with its number and text. */
+export function ruleAssert<Rule extends number>(
+  protocol: string,
+  rules: Readonly<Record<Rule, string>>,
+): (rule: Rule, holds: boolean) => void {
+  return (rule, holds) => {
+    if (!holds) throw new InvariantError(`violation of ${protocol}, rule ${rule}: ${rules[rule]}`);
+  };
+}

@@ -18,6 +18,7 @@ import type { OriginTable } from './origin-table.ts';
 import { bodyBytes, recordsPerStep } from './sizes.ts';
 import type { ReplicationStats } from './stats.ts';
 import { newlySuperseded, SupersededEntries } from './superseded.ts';
+import { assertRule } from './rules.ts';
 
 /** The entries of one origin that `ReplicatedLog.merge` deferred. */
 interface Deferred {
@@ -102,6 +103,7 @@ export class EntryApplier {
     context: readonly OriginRanges[],
     now: Instant,
   ): Applied {
+    assertRule(1, origin !== this.#log.origin);
     const row = this.#origins.row(origin);
     const superseded = newlySuperseded(entries, this.#origins.seen(row), this.#superseded.seqsOf(origin));
     if (superseded.length > 0) this.addSuperseded(origin, superseded, context, now);
@@ -118,6 +120,7 @@ export class EntryApplier {
 
   /** Takes in ranges of an origin that a peer says are superseded. */
   addSuperseded(origin: OriginId, ranges: SeqRanges, context: readonly OriginRanges[], now: Instant): void {
+    assertRule(1, origin !== this.#log.origin);
     this.#superseded.add(origin, ranges, context, now.monoMs);
     this.#learnHeads(context);
   }
@@ -237,7 +240,9 @@ export class EntryApplier {
   /** Answers whether the entry was new here. */
   #merge(origin: OriginId, body: EntryBody, now: Instant, isInOrder = false): boolean {
     const entry: LogEntry = { origin, ...bodyOf(body) };
-    switch (this.#log.merge(entry, now, isInOrder)) {
+    const result = this.#log.merge(entry, now, isInOrder);
+    assertRule(3, hasSeq(this.#log.originLog(origin)?.seen ?? noSeqs, body.seq) === (result !== 'deferred'));
+    switch (result) {
       case 'applied':
         this.#stats.applied += 1;
         return true;

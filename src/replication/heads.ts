@@ -16,6 +16,7 @@ import type { OriginTable } from './origin-table.ts';
 import { claimBytes, headBytes, headsHeaderBytes } from './sizes.ts';
 import type { Stability } from './stability.ts';
 import type { Topology } from './topology.ts';
+import { assertRule } from './rules.ts';
 
 interface HeldToken extends Token {
   readonly receivedMs: number;
@@ -228,6 +229,11 @@ export class Heads {
     return atMs === Number.NEGATIVE_INFINITY ? undefined : Math.max(0, Math.ceil(nowMs - atMs));
   }
 
+  /** The row's log is about to be removed. */
+  forget(row: number): void {
+    this.#awaited.delete(row);
+  }
+
   /** Answers whether the head is above what is seen here. */
   #learn(entry: Head, travelMs: number | undefined, nowMs: number): boolean {
     const origins = this.#origins;
@@ -253,7 +259,8 @@ export class Heads {
     else if (!this.#awaited.has(row)) this.#awaited.set(row, news);
   }
 
-  #prove(row: number, { atMs, stampS }: DatedHead): void {
+  #prove(row: number, { head, atMs, stampS }: DatedHead): void {
+    assertRule(5, contiguousHead(this.#origins.seen(row)) >= head);
     const { provenAtMs, provenStampS } = this.#origins;
     if (atMs > (provenAtMs[row] as number)) provenAtMs[row] = atMs;
     if (stampS > (provenStampS[row] as number)) provenStampS[row] = stampS;

@@ -3,6 +3,7 @@ import { contiguousHead, headOf, noSeqs, type SeqRanges } from '../crdt/seq-rang
 import { hashSeen, hashText } from './hash.ts';
 import type { ReplicatedLog } from './log.ts';
 import { bucketCount } from './messages.ts';
+import { assertRule } from './rules.ts';
 
 /**
  * What replication knows of every origin beside its log: the heads that peers told, and proofs of freshness. An origin
@@ -33,6 +34,8 @@ export class OriginTable {
   provenStampS = new Uint32Array(16);
   /** Up to this second of stamps, the origin's gateway has seen everything that members wrote. */
   seenStampS = new Uint32Array(16);
+  /** The seq up to which nothing was missing at the last `refresh`. */
+  #seenUpTo = new Float64Array(16);
   /** What each row adds to the digests. */
   #contributions = new Int32Array(16);
   readonly #buckets = new Int32Array(bucketCount);
@@ -84,7 +87,14 @@ export class OriginTable {
     this.#rows.delete(this.originAt(row));
     this.#origins[row] = '' as OriginId;
     this.#free.push(row);
-    for (const column of [this.heads, this.newsHead, this.newsStampS, this.provenStampS, this.seenStampS])
+    for (const column of [
+      this.heads,
+      this.#seenUpTo,
+      this.newsHead,
+      this.newsStampS,
+      this.provenStampS,
+      this.seenStampS,
+    ])
       column[row] = 0;
     for (const column of [this.newsAtMs, this.provenAtMs]) column[row] = Number.NEGATIVE_INFINITY;
   }
@@ -100,7 +110,16 @@ export class OriginTable {
     const originHash = hashText(origin);
     this.#contribute(row, bucketOf(originHash), hashSeen(originHash, seen));
     this.learnHead(row, headOf(seen));
-    return contiguousHead(seen);
+    const seenUpTo = contiguousHead(seen);
+    assertRule(4, seenUpTo >= (this.#seenUpTo[row] as number));
+    this.#seenUpTo[row] = seenUpTo;
+    return seenUpTo;
+  }
+
+  /** As `refresh`, for the log that this gateway has written so far. Its last entries no longer count as seen. */
+  refreshFormerOwn(row: number): number {
+    this.#seenUpTo[row] = 0;
+    return this.refresh(row);
   }
 
   /** A row's part of the digest. */
@@ -147,6 +166,7 @@ export class OriginTable {
     this.provenAtMs = grown(this.provenAtMs, new Float64Array(size).fill(Number.NEGATIVE_INFINITY));
     this.provenStampS = grown(this.provenStampS, new Uint32Array(size));
     this.seenStampS = grown(this.seenStampS, new Uint32Array(size));
+    this.#seenUpTo = grown(this.#seenUpTo, new Float64Array(size));
     this.#contributions = grown(this.#contributions, new Int32Array(size));
   }
 }

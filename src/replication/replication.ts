@@ -28,6 +28,7 @@ import { SyncServer } from './sync-server.ts';
 import { Sync } from './sync.ts';
 import { Topology, type Peer } from './topology.ts';
 import { TreeBroadcast } from './tree-broadcast.ts';
+import { assertRule } from './rules.ts';
 
 /** Room for heads in a heartbeat of a hub, beside its claims. */
 const hubHeadsBytes = headsHeaderBytes + 3 * headBytes;
@@ -57,6 +58,8 @@ const syncOnDifferenceMs = 10_000;
  * - `GapRepair` asks for single missing entries, `Sync` compares all that was seen with a peer and fetches the rest;
  * - `Heads` tells how far logs have grown, and proves how fresh this replica is;
  * - `Audit` compares the state itself.
+ *
+ * Its numbered rules are in rules.ts.
  */
 export class Replication {
   readonly #log: ReplicatedLog;
@@ -155,16 +158,6 @@ export class Replication {
     this.#audit = new Audit({ log, origins, topology, outbox, stats, random, everyMs, nowMs });
   }
 
-  /** All members but this gateway, live or not, that are not forgotten. */
-  setPeers(peers: readonly Peer[], now: Instant): void {
-    const kept = new Set<string>();
-    for (const peer of peers) {
-      kept.add(peer.id);
-      this.setPeer(peer, now);
-    }
-    for (const id of this.#topology.peers.keys()) if (!kept.has(id)) this.forgetPeer(id);
-  }
-
   /** A member is new or has changed. */
   setPeer(peer: Peer, now: Instant): void {
     const held = this.#topology.peer(peer.id);
@@ -202,7 +195,8 @@ export class Replication {
   forgetLog(origin: OriginId, now: Instant): boolean {
     if (this.#sync.isFetching(origin) || this.#applier.waitingSeqs(origin).length > 0) return false;
     const row = this.#origins.row(origin);
-    this.#applied({ row, seenUpTo: Infinity }, undefined, now);
+    this.#heads.forget(row);
+    this.#gapRepair.check(row, Infinity, undefined, now.monoMs);
     this.#origins.remove(row);
     return true;
   }
@@ -220,7 +214,7 @@ export class Replication {
     this.#regionFreshness.setOwn(origin);
     this.#ownOrigin = origin;
     this.#origins.learnHead(row, knownHead);
-    this.#applied({ row, seenUpTo: this.#origins.refresh(row) }, undefined, now);
+    this.#applied({ row, seenUpTo: this.#origins.refreshFormerOwn(row) }, undefined, now);
   }
 
   /** This gateway has learned the time, and may log from now on. */
@@ -231,7 +225,8 @@ export class Replication {
   /** Broadcasts entries that this gateway logged in the present step: the entries, oldest first, or their range. */
   committed(written: readonly LogEntry[] | SeqRange, now: Instant): void {
     const { origin } = this.#log;
-    this.#origins.refresh(this.#origins.row(origin));
+    const head = this.#origins.refresh(this.#origins.row(origin));
+    assertRule(2, ('from' in written ? written.to : (written.at(-1)?.seq ?? 0)) <= head);
     // Who comes later fetches them.
     if (this.#topology.peers.size === 0) return;
     const entries = 'from' in written ? this.#ownLog.read(written) : written;
@@ -258,6 +253,8 @@ export class Replication {
     holders: readonly string[] | undefined,
     now: Instant,
   ): void {
+    // Rule 1. A peer chooses the id of a group, and with it the origin.
+    if (origin === this.#log.origin) return;
     this.#log.introduce(origin, groupId);
     const applied = this.#applier.apply(origin, dots, [], now);
     if (holders !== undefined) this.#broadcast.publish(origin, dots, [], now.monoMs, groupId, holders);
@@ -407,12 +404,6 @@ export class Replication {
    */
   stableStamp(now: Instant): number {
     return this.#stability.stableS(now) * secondUs;
-  }
-
-  /** Whether this gateway syncs with another region on behalf of its own after a partition. */
-  isBridgeTo(region: string): boolean {
-    const { self } = this.#topology;
-    return this.#topology.bridges(self.region, region)[0] === self.id;
   }
 
   /**

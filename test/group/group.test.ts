@@ -247,7 +247,7 @@ test('an offer leaves before the flush of the leader, so a write waits for two f
   const region = Region.serving();
   region.flushMs = 20;
   region.at(0).queue.push('a');
-  region.until(() => region.at(0).group.hasOpenBatch);
+  region.until(() => region.at(0).group.slot?.entries.length === 1);
   expect(region.until(() => region.acknowledged.length > 0)).toBe(42);
 });
 

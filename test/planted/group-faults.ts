@@ -25,7 +25,7 @@ function fault(
   return { name: `group: ${name}`, file, change: [text, faulty], caughtBy };
 }
 
-/** Each rule of src/group/group.ts removed, and what reads, locks, a migration and large commands need in a group. */
+/** Each rule of src/group/rules.ts removed, and what reads, locks, a migration and large commands need in a group. */
 export const groupFaults: readonly PlantedFault[] = [
   ...freshnessFaults,
   {

@@ -1,5 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { World, type Machine } from './world.ts';
+import { Topology } from '../../src/replication/topology.ts';
+import { must } from '../../src/kernel/assert.ts';
 
 const value = (i: number, bytes = 100): Uint8Array => new Uint8Array(bytes).fill(i & 255);
 
@@ -75,7 +77,20 @@ describe('after a partition', () => {
     world.run(1000);
     writeMany(world, world.at(0), 'a', 1500);
     // It answers nobody, although membership takes it for alive.
-    const bridge = world.inRegion(1).find(({ replication }) => replication.isBridgeTo('r0'));
+    const peers = world.inRegion(1).map(({ id, index, endpoint, log }) => {
+      return {
+        id,
+        name: `gateway-${index}`,
+        endpoint,
+        region: 'r1',
+        origin: log.origin,
+        live: true,
+        rttMs: 1,
+      };
+    });
+    const topology = new Topology(must(peers[0]));
+    for (const peer of peers.slice(1)) topology.set(peer);
+    const bridge = world.machines.find(({ id }) => id === topology.bridges('r1', 'r0')[0]);
     expect(bridge).toBeDefined();
     if (bridge !== undefined) bridge.paused = true;
     world.heal();

@@ -81,6 +81,7 @@ export class World {
 
   /** Those that have joined, until they have all that the peer of a sync had. */
   readonly #incomplete = new Set<Machine>();
+  readonly #forgotten: string[] = [];
 
   constructor(options: WorldOptions) {
     this.options = options;
@@ -186,6 +187,7 @@ export class World {
   forget(machine: Machine): void {
     machine.up = false;
     this.machines.splice(this.machines.indexOf(machine), 1);
+    this.#forgotten.push(machine.id);
     this.announce();
   }
 
@@ -261,7 +263,10 @@ export class World {
         live: this.reachable(machine, other),
         rttMs: 2 * this.#delayMs(machine, other),
       }));
-    this.step(machine, (now) => machine.replication.setPeers(peers, now));
+    this.step(machine, (now) => {
+      for (const peer of peers) machine.replication.setPeer(peer, now);
+      for (const id of this.#forgotten) machine.replication.forgetPeer(id);
+    });
   }
 
   #delayMs(a: Machine, b: Machine): number {
