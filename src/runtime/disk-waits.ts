@@ -15,6 +15,12 @@ const stalledMs = 2000;
 /** A longer wait is reported. */
 const reportedMs = 100;
 
+/**
+ * A wait has up to four flushes, and the end of each is noticed only in the next turn of the event loop. So the first looks can find
+ * a fast disk busy, however long this process took between them. In the reported time each of them counts for `lateMs` at most.
+ */
+const doubtfulLooks = 5;
+
 /** A disk that takes longer is waited for on this thread. So inputs do not pile up, and other gateways find this one failed. */
 const hungMs = 10_000;
 
@@ -28,7 +34,7 @@ export interface DiskWaitsOptions {
   readonly onWaiting: (waitedMs: number) => void;
   /** Called when `isStalled` turns true. */
   readonly onStalled: () => void;
-  /** Called at the end of a long wait. */
+  /** Called at the end of a long wait that the event loop does not explain. */
   readonly onSlow?: ((ms: number) => void) | undefined;
   readonly onError: (error: unknown) => void;
 }
@@ -57,11 +63,13 @@ export class DiskWaits {
   whenIdle(call: () => void): void {
     const { disk, timers, monoMs, onSlow } = this.#options;
     if (!disk.isBusy()) return call();
-    let [lookedMs, waitedMs] = [monoMs(), 0];
+    let [lookedMs, waitedMs, diskMs, looks] = [monoMs(), 0, 0, 0];
     const look = (): number => {
       const beforeMs = lookedMs;
       lookedMs = monoMs();
-      return (waitedMs += Math.min(lookedMs - beforeMs, waitedMs < hungMs ? gapMsMax : Infinity));
+      const gapMs = Math.min(lookedMs - beforeMs, waitedMs < hungMs ? gapMsMax : Infinity);
+      diskMs += ++looks <= doubtfulLooks ? Math.min(gapMs, lateMs) : gapMs;
+      return (waitedMs += gapMs);
     };
     const again = (): void => {
       cancel = timers.after(lateMs, again);
@@ -71,7 +79,8 @@ export class DiskWaits {
     disk.whenIdle(() => {
       cancel();
       this.#isLate = this.#isStalled = false;
-      if (look() > reportedMs) onSlow?.(waitedMs);
+      look();
+      if (diskMs > reportedMs) onSlow?.(diskMs);
       call();
     });
   }

@@ -48,3 +48,18 @@ test('a process that stood still during a flush does not blame its disk', () => 
   idle?.();
   expect(events).toEqual(['late', 'idle']);
 });
+
+test.each([
+  [4, false],
+  [12, true],
+])('with a busy event loop, a wait of %d turns of 90 ms is blamed on the disk: %s', (turns, isBlamed) => {
+  waits.whenIdle(() => events.push('idle'));
+  const startMs = performance.now();
+  const now = jest.spyOn(performance, 'now');
+  for (let turn = 1; turn <= turns; turn++) {
+    now.mockReturnValue(startMs + 90 * turn);
+    jest.advanceTimersToNextTimer();
+  }
+  idle?.();
+  expect(events.some((event) => event.startsWith('slow'))).toBe(isBlamed);
+});
