@@ -24,34 +24,43 @@ if (!(scale >= 0.1 && seconds > 0 && clientRate > 0) || !['1', '3'].includes(val
   throw new Error('--scale must be at least 0.1, --seconds and --rate above 0, and --gateways 1 or 3');
 
 const megabytes = (bytes: number): string => (bytes / 1e6).toFixed(bytes < 1e7 ? 2 : 0);
-const percent = (usage: Usage | undefined, of: 'consulCpuSeconds' | 'gatewayCpuSeconds'): string =>
-  usage === undefined ? '-' : `${Math.round((100 * usage[of]) / usage.seconds)} %`;
+const unmeasured = 'not measured';
+const shown = (value: number | undefined, unit: string): string =>
+  value === undefined ? unmeasured : `${Math.round(value)} ${unit}`;
+const share = (usage: Usage | undefined, of: 'consulCpuSeconds' | 'gatewayCpuSeconds'): number | undefined =>
+  usage && (100 * usage[of]) / usage.seconds;
+const percent = (...of: Parameters<typeof share>): string => shown(share(...of), '%');
+const ratio = (part: number | undefined, whole: number | undefined): string =>
+  part === undefined || !whole ? unmeasured : (part / whole).toFixed(1);
 const rate = (usage: Usage | undefined): string =>
   usage === undefined
-    ? '-'
+    ? unmeasured
     : `${megabytes(usage.bytes / usage.seconds)} MB/s, ${Math.round(usage.requests / usage.seconds)} requests/s`;
-const percentile = (share: number, all: readonly number[]): string =>
-  `${Math.round(all.toSorted((a, b) => a - b)[Math.ceil(share * all.length) - 1] ?? Number.NaN)} ms`;
+const percentile = (rank: number, all: readonly number[]): string =>
+  shown(all.toSorted((a, b) => a - b)[Math.ceil(rank * all.length) - 1], 'ms');
 const p95 = (all: readonly number[]): string => percentile(0.95, all);
 
 function print({ usage, lagsMs, ...figures }: DayFigures): void {
   const { before, copy, busy, idle } = usage;
+  const cutovers = figures.stages.filter(({ name, isDone }) => isDone && name === 'run -to=cutover');
   const rows = [
     ['a change of health reaches the gateways, p95', p95(lagsMs.health)],
     ['a new instance; a directly written key, p95', `${p95(lagsMs.instance)}; ${p95(lagsMs.key)}`],
-    ['lag of the slowest part in the report, p99', `${Math.round(figures.reportedLagMs)} ms`],
+    ['lag of the slowest part in the report, p99', shown(figures.reportedLagMs, 'ms')],
     ['read from Consul under steady changes', rate(busy)],
     ['read from Consul while nothing changes', rate(idle)],
     [
       'initial copy',
-      `${Math.round(copy?.seconds ?? 0)} s, ${megabytes(copy?.bytes ?? 0)} MB read for ${megabytes(figures.dataBytes)} MB of data`,
+      copy === undefined
+        ? unmeasured
+        : `${Math.round(copy.seconds)} s, ${megabytes(copy.bytes)} MB read for ${megabytes(figures.dataBytes)} MB of data`,
     ],
-    ...figures.stages.map(({ name, seconds: took, lagMsMax, copyingSeconds, latenciesMs }) => [
+    ...figures.stages.map(({ name, seconds: took, isDone, lagMsMax, copyingSeconds, latenciesMs }) => [
       `${name}: time; lag; clients' p99`,
-      `${Math.round(took)} s; up to ${(lagMsMax / 1000).toFixed(1)} s; ${percentile(0.99, latenciesMs)}` +
+      `${isDone ? '' : 'stopped after '}${Math.round(took)} s; ${lagMsMax === undefined ? unmeasured : `up to ${(lagMsMax / 1000).toFixed(1)} s`}; ${percentile(0.99, latenciesMs)}` +
         (copyingSeconds > 0 ? ` (no lag is known for ${Math.round(copyingSeconds)} s of copying)` : ''),
     ]),
-    ['writes at Consul for 30 changed checks', String(figures.reverseWrites || '-')],
+    ['writes at Consul for 30 changed checks', String(figures.reverseWrites ?? unmeasured)],
     [
       "Consul's CPU before; initial copy; steady; idle",
       [before, copy, busy, idle].map((each) => percent(each, 'consulCpuSeconds')).join('; '),
@@ -61,14 +70,22 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
       [copy, busy, idle].map((each) => percent(each, 'gatewayCpuSeconds')).join('; '),
     ],
     [
-      'peak memory; disk of a gateway',
-      `${Math.round(figures.peakMib)} MiB; ${Math.round(figures.diskMib)} MiB`,
+      "gateway's steady CPU / Consul's before (goal: 2.5)",
+      ratio(share(busy, 'gatewayCpuSeconds'), share(before, 'consulCpuSeconds')),
     ],
+    [
+      'each cutover / initial copy (goal: 5)',
+      [0, 1].map((at) => ratio(cutovers[at]?.seconds, copy?.seconds)).join('; '),
+    ],
+    ['peak memory; disk of a gateway', `${shown(figures.peakMib, 'MiB')}; ${shown(figures.diskMib, 'MiB')}`],
     ...Object.entries(figures.readCpuMs).map(([path, ms]) => [
       `CPU for ${path}: Consul; gateway`,
-      ms.map((each) => `${Math.round(each)} ms`).join('; '),
+      [0, 1].map((at) => shown(ms[at], 'ms')).join('; '),
     ]),
-    ['entries in the ledger; faults', `${figures.ledgerWrites}; ${figures.harm.length}`],
+    [
+      'entries in the ledger; faults',
+      figures.ledgerWrites === undefined ? unmeasured : `${figures.ledgerWrites}; ${figures.harm.length}`,
+    ],
   ];
   console.log(
     [
