@@ -112,6 +112,7 @@ export const ownGateFactsSchema = z.object({
       itemsTotal: maybe(z.number()),
       itemsPerSecond: z.number(),
       lagMs: z.number().or(z.literal(Infinity)),
+      lagCause: z.string().max(64).optional(),
       /** Left out by a copier of release 0.5. */
       auditAgeMs: z.number().optional(),
       etaMs: maybe(z.number()),
@@ -137,8 +138,10 @@ export const gatewayFactsSchema = z.object({
   /** Told by the copier alone, as the next two; null: by another gateway, or not known yet. */
   lagP99Ms: z.number().nullable(),
   heldLocks: z.number().nullable(),
-  /** When the lag last exceeded its default limit. Earlier releases leave this and the next two out. */
+  /** When the lag last exceeded its default limit. Earlier releases leave this and the next three out. */
   lastLateMs: z.number().nullish(),
+  /** What mostly caused that lag: a `LagCause`. */
+  lagCause: z.string().max(64).nullish(),
   /** When the last write that bypassed the gateways was seen. */
   lastBypassMs: z.number().nullish(),
   /** The `-evidence` of a command that is making steps through this gateway. */

@@ -45,6 +45,17 @@ export interface Manner {
   readonly before?: () => Promise<void>;
   /** Is told why a request is delayed, and for how long that reason is worth showing. */
   readonly onDelay?: (reason: string, forMs: number) => void;
+  /** Is told of each attempt that was not aborted. */
+  readonly onTimed?: (timing: RequestTiming) => void;
+}
+
+export interface RequestTiming {
+  /** The wait for the request budget. */
+  readonly queuedMs: number;
+  /** From then until the response. Undefined for a blocking query. */
+  readonly tookMs: number | undefined;
+  /** `limited`: Consul has refused the request because of its rate limits. */
+  readonly outcome: 'answered' | 'unanswered' | 'limited';
 }
 
 /** A key below `_gw/` with its text. */
@@ -134,19 +145,30 @@ export class Consul implements Requester {
   /** Never rejects. */
   async ask({ onSend, ...given }: ConsulQuestion): Promise<SourceAnswer | NoAnswer> {
     const { link, gateway } = this.#shared;
-    const { priority = 'replication', staysAtAddress = false, onDelay, before } = this.#manner;
+    const { priority = 'replication', staysAtAddress = false, onDelay, onTimed, before } = this.#manner;
     const signal = given.signal ?? this.#manner.signal;
     const question = { ...given, token: given.token ?? this.token, ...(signal && { signal }) };
     if (priority === 'client') return link.ask(question);
     for (let attempt = 1; ; attempt += 1) {
       if (before !== undefined) await before();
-      await this.#turn(priority, signal);
+      const queuedMs = await this.#turn(priority, signal);
+      const sentMs = gateway.clock.monoMs();
       onSend?.();
       question.watch?.onSend();
       const answer = await link.ask({ ...question, isOwn: true, staysAtAddress });
       this.#shared.meter.add(answer.kind === 'answer' ? answer.body.length : 0);
-      if (answer.kind !== 'answer') return answer;
+      const tookMs = question.watch === undefined ? gateway.clock.monoMs() - sentMs : undefined;
+      if (answer.kind !== 'answer') {
+        if (signal?.aborted !== true && answer.why !== tooLarge)
+          onTimed?.({ queuedMs, tookMs, outcome: 'unanswered' });
+        return answer;
+      }
       const retry = judgeAttempt(answer);
+      onTimed?.({
+        queuedMs,
+        tookMs,
+        outcome: retry.retry && retry.limited === true ? 'limited' : 'answered',
+      });
       if (!retry.retry || retry.limited !== true) return answer;
       this.#shared.budget.yieldToClients();
       if (attempt >= limitedAttempts || signal?.aborted === true) return answer;
@@ -159,12 +181,15 @@ export class Consul implements Requester {
     }
   }
 
-  async #turn(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> {
+  /** Returns how long it has waited. */
+  async #turn(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<number> {
     const { budget, gateway } = this.#shared;
     const startMs = gateway.clock.monoMs();
     await budget.take(queue, signal);
-    if (gateway.clock.monoMs() - startMs >= noticedWaitMs)
+    const waitedMs = gateway.clock.monoMs() - startMs;
+    if (waitedMs >= noticedWaitMs)
       this.#manner.onDelay?.(`own bound of ${budget.perSecond} requests/s`, shownMs);
+    return waitedMs;
   }
 
   /** As `ask`, for readers. Rejects with a ConnectionError if there is no response. */

@@ -6,6 +6,7 @@ import type { GateFinding } from '../gate.ts';
 import type { GateFacts } from './facts.ts';
 import { judgeServers } from './left-behind.ts';
 import { unknownCause } from '../ports/problem.ts';
+import { lagAdvice } from '../ports/lag-cause.ts';
 
 // The judges of table.ts that have no file of their own. They are pure.
 
@@ -93,7 +94,11 @@ export function lagGate({ progress, lagMsMax }: GateFacts): GateFinding {
   if (progress === undefined || progress.lagMs === Infinity)
     return unknown('the lag of replication is not known yet');
   const text = `replication is ${Math.round(progress.lagMs)} ms behind Consul, and ${duration(lagMsMax)} is allowed`;
-  return progress.lagMs <= lagMsMax ? green(text) : red([text, ...progress.throttledBy].join('; '));
+  if (progress.lagMs <= lagMsMax) return green(text);
+  const cause = lagAdvice(progress.lagCause);
+  // What a full core delays also looks like a slow Consul, and like the bound on requests.
+  const others = progress.lagCause === 'core' ? [] : progress.throttledBy;
+  return red([text, ...(cause === undefined ? [] : [cause]), ...others].join('; '));
 }
 
 export function breakerGate({ progress }: GateFacts): GateFinding {

@@ -104,7 +104,8 @@ export const gateTable: readonly Row[] = [
     clears: 'wait',
     isPublic: true,
     requires: 'Replication is at most `migration.limits.lag` behind Consul at this moment.',
-    remedy: 'Wait, or check the link to Consul. A large store may need a higher limit.',
+    remedy:
+      "Wait, or remove the cause that the gate names: the gateway's core, its own bound on requests, Consul, or the link. A large store may need a higher limit.",
   },
   {
     name: 'mass-delete-breaker',

@@ -53,6 +53,8 @@ export interface RunOptions {
 const pollMs = 1000;
 /** At 300,000 keys, checking the gates of a cutover takes minutes. */
 const longCheckMs = 60_000;
+/** While replication is late, a run rests for so many times as long as its last check of the gates took, up to the limit. */
+const [lagRestFactor, lagRestMsMax] = [4, 30_000];
 const patienceMsDefault = 120_000;
 /** While a run waits for the same gates, it repeats them with their progress: first after this time, then ever more rarely. */
 const [retellMsFirst, retellMsMax] = [30_000, 3_600_000];
@@ -234,11 +236,14 @@ export class StepRunner {
     const firstPassesAtMs = new Map<string, number>();
     const firstRedMs = new Map<string, number>();
     let told = { names: '', atMs: 0, againMs: 0 };
-    for (;;) {
+    for (let lagging: StepReport | undefined; ;) {
+      const startMs = performance.now();
       const cancel = systemClock.after(longCheckMs, () =>
         this.say(`${subjectText(step)}: still checking the gates, which compares everything with Consul`),
       );
-      const report = await this.#step(step, true).finally(cancel);
+      const report = await this.#check(step, lagging).finally(cancel);
+      const tookMs = performance.now() - startMs;
+      lagging = isLagging(report) ? report : undefined;
       const blocking = blockingOf(report);
       const stop = async (advice: string): Promise<never> => {
         const gates = blocking.filter((gate) => !isChore(gate) || tried.has(clearedBy(gate)));
@@ -300,8 +305,25 @@ export class StepRunner {
               : `; stops if nothing changes for ${duration(patienceMs)}`;
         this.say(`${subjectText(step)}: waiting before ${step.phase}${limit}\n${text}`);
       }
-      await systemClock.sleep(pollMs);
+      const restMs = lagging === undefined ? 0 : Math.min(lagRestMsMax, lagRestFactor * tookMs);
+      await systemClock.sleep(Math.max(pollMs, restMs));
     }
+  }
+
+  /**
+   * Judges the gates. With `-evidence` that compares data with Consul, which takes the core and the requests that replication needs
+   * to catch up. So while a gate on lag stays red, nothing is compared, and the report's other gates are those of `lagging`.
+   */
+  async #check(step: RuleAt, lagging: StepReport | undefined): Promise<StepReport> {
+    if (lagging === undefined || this.#flags.evidence === undefined) return this.#step(step, true);
+    const report = await this.#step(step, true, { evidence: undefined });
+    if (!isLagging(report)) return this.#step(step, true);
+    const isOfEvidence = ({ name }: Gate): boolean => name.startsWith('report-') && !lagGates.includes(name);
+    const gates = [
+      ...report.gates.filter((gate) => !isOfEvidence(gate)),
+      ...lagging.gates.filter(isOfEvidence),
+    ];
+    return { ...report, gates, overridden: [...report.overridden, ...lagging.overridden] };
   }
 
   async #rehearse(): Promise<void> {
@@ -359,8 +381,12 @@ export class StepRunner {
     this.#confirmed.add(phase);
   }
 
-  #step({ kind, prefix, phase }: RuleAt, dryRun: boolean): Promise<StepReport> {
-    const { skip, without, reason, hold, evidence } = this.#flags;
+  #step(
+    { kind, prefix, phase }: RuleAt,
+    dryRun: boolean,
+    { evidence }: { readonly evidence?: string | undefined } = this.#flags,
+  ): Promise<StepReport> {
+    const { skip, without, reason, hold } = this.#flags;
     return this.ask<StepReport>('PUT', 'step', {
       kind,
       prefix,
@@ -389,6 +415,12 @@ function gateLine({ name, detail }: Gate): string {
 
 export function blockingOf({ gates, overridden }: StepReport): readonly Gate[] {
   return gates.filter(({ name, state }) => state !== 'green' && !overridden.includes(name));
+}
+
+const lagGates: readonly string[] = ['mirror-lag', 'report-tail-lag'];
+
+function isLagging(report: StepReport): boolean {
+  return blockingOf(report).some(({ name, state }) => state === 'red' && lagGates.includes(name));
 }
 
 /** Whether a run turns the gate green with a command of its own. */

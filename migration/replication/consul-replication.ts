@@ -37,6 +37,9 @@ import { pollingAdvice } from './forecast.ts';
 import type { Role } from './follow/part.ts';
 import type { PartsStatus } from '../status.ts';
 import { firstProblem } from '../ports/problem.ts';
+import { LagMeter } from './lag-meter.ts';
+import type { RequestTiming } from '../consul/consul.ts';
+import { eventLoopLoad } from '../report/shadow/load/adaptive-rate.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, ReplicationControl {
@@ -63,11 +66,15 @@ export function openConsulReplication(
   return new LiveConsulReplication(context, options);
 }
 
+/** A lag up to this is that of an idle Consul, and has no cause. */
+const unexplainedLagMsMax = 2 * defaultReplicationLimits.tickMs;
+
 class LiveConsulReplication implements ConsulReplication {
   readonly #context: ConsulContext;
   readonly #options: ReplicationOptions;
   readonly #limits: ReplicationLimits;
   readonly #throttles: Throttles;
+  readonly #lagMeter: LagMeter;
   readonly #noteLag: (ms: number) => void;
   readonly #rates = new Map<string, RateMeter>();
   #run: ReplicationRun | undefined;
@@ -82,6 +89,7 @@ class LiveConsulReplication implements ConsulReplication {
     const { gateway } = context;
     this.#limits = { ...defaultReplicationLimits, ...options.limits };
     this.#throttles = new Throttles(gateway.clock.monoMs);
+    this.#lagMeter = new LagMeter(gateway.clock.monoMs, eventLoopLoad());
     this.#noteLag = gateway.metrics.histogram('tail.lag_ms');
     gateway.metrics.gauge('tail.running', () => (this.#run === undefined ? 0 : 1));
     gateway.metrics.gauge('tail.canary_ms', () => this.#lagsMs(this.#keyReplications()).at(-1) ?? 0);
@@ -89,9 +97,9 @@ class LiveConsulReplication implements ConsulReplication {
       this.#keyReplications().reduce((sum, replication) => sum + replication.table.all.length, 0),
     );
     gateway.metrics.gauge('tail.items', () =>
-      this.#keyReplications().reduce((sum, replication) => sum + replication.content.items, 0),
+      this.#keyReplications().reduce((sum, replication) => sum + replication.table.totals.items, 0),
     );
-    gateway.metrics.gauge('tail.held_locks', () => this.heldLocks().size);
+    gateway.metrics.gauge('tail.held_locks', () => this.#lockCount);
   }
 
   start(): void {
@@ -138,7 +146,11 @@ class LiveConsulReplication implements ConsulReplication {
   }
 
   heldLocks(): ReadonlySet<string> {
-    return new Set(this.#keyReplications().flatMap((replication) => replication.content.locks));
+    return new Set(this.#keyReplications().flatMap((replication) => replication.table.locks));
+  }
+
+  get #lockCount(): number {
+    return this.#keyReplications().reduce((sum, { table }) => sum + table.totals.locks, 0);
   }
 
   async compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
@@ -164,7 +176,10 @@ class LiveConsulReplication implements ConsulReplication {
     const backfilled = replication.parts.isCopied && replication.timeline === agreement.timeline;
     const isTroubled = agreement.other !== undefined || agreement.problem !== undefined;
     const isKnown = backfilled && !isTroubled && this.#paused === undefined;
-    return { backfilled, lagMs: isKnown ? this.#lagMs(replication) : Infinity };
+    const lagMs = isKnown ? this.#lagMs(replication) : Infinity;
+    // Deletions that are held back are a cause of their own.
+    const hasCause = isKnown && lagMs > unexplainedLagMsMax && replication.breaker?.isTripped !== true;
+    return { backfilled, lagMs, lagCause: hasCause ? this.#lagMeter.cause : undefined };
   }
 
   progress(of: MigrationKind, prefix: string): ReplicationProgress | undefined {
@@ -173,7 +188,7 @@ class LiveConsulReplication implements ConsulReplication {
     if (run === undefined || replication === undefined) return undefined;
     const { parts, breaker, size, uncopied } = replication;
     const trouble = run.agreement.other === undefined ? run.agreement.problem : 'other-cluster';
-    const { backfilled, lagMs } = this.#lagOf(run, replication);
+    const { backfilled, lagMs, lagCause } = this.#lagOf(run, replication);
     const counts = parts.counts;
     const names = of === 'catalog' ? of : undefined;
     const rate = this.#rate(`${of} ${prefix}`, size.items, size.total ?? size.items);
@@ -190,6 +205,7 @@ class LiveConsulReplication implements ConsulReplication {
       itemsPerSecond: rate.perSecond,
       etaMs: backfilled ? 0 : etaMs,
       lagMs,
+      lagCause,
       healthLagMs: of === 'catalog' ? ageMs('health') : undefined,
       auditAgeMs: ageMs('scan'),
       parts: counts,
@@ -244,7 +260,7 @@ class LiveConsulReplication implements ConsulReplication {
       // For scripts that read this field. No canary is written.
       canaryMayWrite: null,
       reads: this.#context.consul.readRate,
-      heldLocks: this.heldLocks().size,
+      heldLocks: this.#lockCount,
       rules: rules.flatMap(({ of, prefix }) => {
         const progress = this.progress(of, prefix);
         const replication = run?.replication(of, prefix);
@@ -301,11 +317,12 @@ class LiveConsulReplication implements ConsulReplication {
   #begin(): void {
     const { consul } = this.#context;
     const onDelay = (reason: string, forMs: number): void => this.#throttles.note(reason, forMs);
+    const onTimed = (timing: RequestTiming): void => this.#lagMeter.add(timing);
     this.#run = new ReplicationRun({
       context: this.#context,
       openReader: (signal, priority) =>
         this.#options.reader ??
-        new HttpReplicationReader(consul.with({ signal, priority, onDelay, staysAtAddress: true })),
+        new HttpReplicationReader(consul.with({ signal, priority, onDelay, onTimed, staysAtAddress: true })),
       limits: this.#limits,
       throttles: this.#throttles,
       noteLag: this.#noteLag,
@@ -321,15 +338,15 @@ function finite(ms: number): number | undefined {
   return Number.isFinite(ms) ? ms : undefined;
 }
 
-function keyDetails({ counts, table, parts, content, uncopied, breaker }: KeyReplication): object {
+function keyDetails({ counts, table, parts, uncopied, breaker }: KeyReplication): object {
   return {
     counts,
     leaves: table.all.length,
-    hotLeaves: table.all.filter((leaf) => parts.of(leaf)?.isWatching).length,
-    kept: content.kept,
+    hotLeaves: table.all.length - parts.unwatched,
+    kept: table.totals.kept,
     skipped: uncopied.count,
-    withheld: content.unproved + breaker.size,
-    heldLocks: content.locks.length,
+    withheld: table.totals.unproved + breaker.size,
+    heldLocks: table.totals.locks,
   };
 }
 

@@ -6,6 +6,7 @@ import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
+import { lagAdvice } from '../ports/lag-cause.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 
@@ -385,7 +386,8 @@ export const replicationLagGate: ReportJudge = (report, limits) =>
     observed: (ms) =>
       `replication was up to ${msText(ms)} late (${msText(limits.tailLagP99MsMax ?? 0)} is allowed)`,
     remedy:
-      'check the link to Consul; a large Consul needs HTTPS, more connections or a higher migration.limits.lag',
+      lagAdvice(report.operations?.lagCause) ??
+      'no cause was measured; a large Consul needs HTTPS, more connections or a higher migration.limits.lag',
     lastAt: report.operations?.lastLateAt,
   });
 

@@ -163,6 +163,10 @@ export const operations = z
     repairQueue: z.object({ length: count, oldestMs: ms }).nullable(),
     tailLagP99Ms: ms.nullable(),
     lastLateAt: time.optional().describe('When the lag last exceeded 5 s.'),
+    lagCause: z
+      .string()
+      .optional()
+      .describe('What mostly caused that lag: `core`, `bound`, `consul` or `link`.'),
     copyTroubles: z
       .array(z.string())
       .nullable()

@@ -5,6 +5,7 @@ interface Sample {
   /** Wall clock. */
   readonly atMs: number;
   readonly lagMs: number;
+  readonly lagCause?: string | undefined;
 }
 
 export interface Lag {
@@ -12,6 +13,8 @@ export interface Lag {
   readonly p99Ms: number;
   /** When the lag last exceeded the limit of the gate `tail-lag`. Undefined: it did not. */
   readonly lastLateMs: number | undefined;
+  /** The most frequent cause among the samples above that limit. */
+  readonly cause: string | undefined;
 }
 
 /** How far the replication of each rule was behind Consul in the last ten minutes. */
@@ -50,7 +53,13 @@ export class LagSamples {
     const p99Ms = sorted[Math.floor(sorted.length * 0.99)];
 
     if (p99Ms === undefined) return undefined;
-    return { p99Ms, lastLateMs: samples.findLast(({ lagMs }) => lagMs > this.#limitMs)?.atMs };
+    const late = samples.filter(({ lagMs }) => lagMs > this.#limitMs);
+    const causes = Map.groupBy(
+      late.flatMap(({ lagCause }) => lagCause ?? []),
+      (cause) => cause,
+    );
+    const [commonest] = [...causes.values()].toSorted((a, b) => b.length - a.length);
+    return { p99Ms, lastLateMs: late.at(-1)?.atMs, cause: commonest?.[0] };
   }
 
   #of(rule: RuleRef): Sample[] | undefined {

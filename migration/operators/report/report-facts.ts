@@ -92,6 +92,7 @@ export function openReportFacts(
       repairs: parts.requests.intents.repairsBelow(prefix),
       lagP99Ms: highest(lags.map(({ p99Ms }) => p99Ms)),
       lastLateMs: highest(lags.map(({ lastLateMs }) => lastLateMs)),
+      lagCause: lags.toSorted((a, b) => b.p99Ms - a.p99Ms)[0]?.cause ?? null,
       lastBypassMs: bypass.some[0]?.atMs ?? null,
       evidenceMs: parts.runningEvidenceMs() ?? null,
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
@@ -166,6 +167,7 @@ export function operationsOf(
     copyTroubles: troubles.length === 0 ? null : [...new Set(troubles.flat())],
     tailLagP99Ms: highest(facts.map(({ lagP99Ms }) => lagP99Ms)),
     lastLateAt: timeOf('lastLateMs'),
+    lagCause: facts.flatMap(({ lagCause }) => lagCause ?? [])[0],
     // Every gateway knows what all have found.
     bypassWrites: contested + Math.max(0, ...facts.map(({ bypass }) => bypass)),
     // A contested key waits for an operator, not for time to pass.

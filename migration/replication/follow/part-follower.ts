@@ -13,16 +13,17 @@
 //     only on W1 and W2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
 // W4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
 
-import type { Slots } from '../../../src/kernel/slots.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import type { ReplicationDeps } from '../deps.ts';
-import { PartLoop, type Inherited } from './part-loop.ts';
+import { PartLoop, type Inherited, type Shared } from './part-loop.ts';
 import type { Part, TableName } from './part.ts';
 import { Table } from './table.ts';
 import { Watches } from './watches.ts';
 
 /** What a request counts for in the pace of rule W4, beside its response. */
 const requestBytes = 2000;
+/** Assigning the watches goes through all parts. So the more parts there are, the less often it is done. */
+const assignMsPerPart = 2;
 
 /** Follows the parts of all rules, which share the watches and the table indexes. */
 export class PartFollower {
@@ -42,9 +43,9 @@ export class PartFollower {
     return this.#loops.size;
   }
 
-  add(part: Part, inherited: Inherited, ruleTurns: Slots): PartLoop {
+  add(part: Part, inherited: Inherited, rule: Pick<Shared, 'ruleTurns' | 'ruleAwake'>): PartLoop {
     const table = this.tables[part.table];
-    const loop = new PartLoop(this.#deps, { table, watches: this.watches, ruleTurns }, part, inherited);
+    const loop = new PartLoop(this.#deps, { table, watches: this.watches, ...rule }, part, inherited);
     this.#loops.add(loop);
     if (table.members.add(loop).size === 1) table.task.wake();
     return loop;
@@ -61,7 +62,7 @@ export class PartFollower {
     const { gateway, limits, signal } = this.#deps;
     const assign = (): Promise<number> => {
       this.watches.assign(this.#loops);
-      return Promise.resolve(2 * limits.tickMs);
+      return Promise.resolve(Math.max(2 * limits.tickMs, assignMsPerPart * this.size));
     };
     const tasks = [
       ...Object.values(this.tables).map(({ task }) => task),

@@ -7,10 +7,17 @@ import { WatchDelay } from './watch-delay.ts';
 
 /** What a table needs of the loop of one of its parts. */
 export interface TableMember {
-  /** The table index was read, by a request that was sent at `askedMs`. */
-  renew(askedMs: number): void;
+  /** The table index was read, by a request that was sent at `askedMs`. A silent watch counts as current up to `silentMs`. */
+  renew(askedMs: number, silentMs: number): void;
   /** Nothing that was proved about the part can be relied on any more. */
   distrust(): void;
+}
+
+/** One value of a table's index. The parts that were proved at this value share it, so one assignment extends all their proofs. */
+export interface IndexReading {
+  readonly index: number;
+  /** When the last request that returned this value was sent. */
+  askedMs: number;
 }
 
 /** Parts of a table that are polled or copied at once. More would only wait for the request budget, ahead of urgent requests. */
@@ -28,13 +35,17 @@ export class Table {
   index: number | undefined;
   problem: string | undefined;
   readonly members = new Set<TableMember>();
+  /** The members that learn of each read of the index. The others rest in a silent watch, and look at `silentMs` when asked. */
+  readonly awake = new Set<TableMember>();
+  /** The latest time up to which a silent watch has counted as current. */
+  silentMs = -Infinity;
   readonly turns = new Slots(looksAtOnce);
   readonly watchDelay = new WatchDelay();
   readonly task: Task;
   readonly #deps: ReplicationDeps;
   readonly #read: () => Promise<number>;
   readonly #pollBytes: TokenBucket;
-  #askedMs = -Infinity;
+  #reading: IndexReading | undefined;
   #latencyMs = 0;
 
   constructor(deps: ReplicationDeps, read: () => Promise<number>) {
@@ -44,6 +55,11 @@ export class Table {
     const rate = limits.pollBytesPerSecond;
     this.#pollBytes = new TokenBucket(rate, 2 * rate, gateway.clock.monoMs());
     this.task = new Task(gateway.clock, { round: () => this.#round(), retryMs: limits.tickMs });
+  }
+
+  /** Undefined: the last read has failed. */
+  get reading(): IndexReading | undefined {
+    return this.index === undefined ? undefined : this.#reading;
   }
 
   /** Consul's latency if it is above the limit, and otherwise 0. */
@@ -72,12 +88,15 @@ export class Table {
     if (this.slowMs > 0) throttles.note('Consul responds slowly', 5000);
     // Only a restored snapshot lowers a table index. Watches do not notice that.
     if (index < before) for (const member of this.members) member.distrust();
-    if (askedMs < this.#askedMs) return index;
-    this.#askedMs = askedMs;
+    if (askedMs < (this.#reading?.askedMs ?? -Infinity)) return index;
+    if (this.#reading?.index === index) this.#reading.askedMs = askedMs;
+    else this.#reading = { index, askedMs };
     this.index = index;
     this.watchDelay.sawIndex(index, gateway.clock.monoMs());
     this.problem = undefined;
-    for (const member of this.members) member.renew(askedMs);
+    const silentMs = askedMs - this.watchDelay.delayMs(askedMs);
+    this.silentMs = Math.max(this.silentMs, silentMs);
+    for (const member of this.awake) member.renew(askedMs, silentMs);
     return index;
   }
 

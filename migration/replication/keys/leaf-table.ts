@@ -1,13 +1,16 @@
 import { countLeading } from '../../../src/kernel/binary-search.ts';
 import { commonPrefix, compareUtf8 } from '../../../src/kernel/utf8-order.ts';
 import type { Leaf } from '../../consul/rules/leaves.ts';
-import type { LeafPart } from './leaf-part.ts';
+import { noContent, type LeafContent, type LeafPart } from './leaf-part.ts';
 import { throughCharacter } from './leaf-planner.ts';
 
 /** The leaves of one rule, in bytewise order. They are disjoint, and there may be gaps between them. */
 export class LeafTable {
   readonly #leaves: LeafPart[] = [];
   readonly #prefix: string;
+  readonly #totals = { items: 0, valueBytes: 0, kept: 0, unproved: 0, locks: 0, leftOut: 0 };
+  readonly #troubled = new Set<LeafPart>();
+  readonly #locked = new Set<LeafPart>();
 
   constructor(rulePrefix: string) {
     this.#prefix = rulePrefix;
@@ -15,6 +18,21 @@ export class LeafTable {
 
   get all(): readonly LeafPart[] {
     return this.#leaves;
+  }
+
+  /** The sums over all leaves. `leftOut`: those of the `items` that cannot be copied. */
+  get totals(): Readonly<Record<'items' | 'valueBytes' | 'kept' | 'unproved' | 'locks' | 'leftOut', number>> {
+    return this.#totals;
+  }
+
+  /** The leaves that are uncertain or have skipped keys, in order. */
+  get troubled(): readonly LeafPart[] {
+    return [...this.#troubled].toSorted((a, b) => compareUtf8(a.prefix, b.prefix));
+  }
+
+  /** The keys whose lock a session of Consul holds. */
+  get locks(): readonly string[] {
+    return [...this.#locked].flatMap(({ content }) => content.locks);
   }
 
   /** Whether one leaf covers every key of the rule. */
@@ -45,11 +63,28 @@ export class LeafTable {
 
   add(leaf: LeafPart): void {
     this.#leaves.splice(this.#placeOf(leaf.prefix), 0, leaf);
+    leaf.onContent = (before) => this.#recount(leaf, before, leaf.content);
+    leaf.onContent(noContent);
   }
 
   remove(leaf: LeafPart): void {
     const at = this.#placeOf(leaf.prefix);
-    if (this.#leaves[at] === leaf) this.#leaves.splice(at, 1);
+    if (this.#leaves[at] !== leaf) return;
+    this.#leaves.splice(at, 1);
+    leaf.onContent = undefined;
+    this.#recount(leaf, leaf.content, noContent);
+  }
+
+  #recount(leaf: LeafPart, before: LeafContent, after: LeafContent): void {
+    const totals = this.#totals;
+    for (const name of ['items', 'valueBytes', 'kept', 'unproved'] as const)
+      totals[name] += after[name] - before[name];
+    totals.locks += after.locks.length - before.locks.length;
+    totals.leftOut += leftOutOf(after) - leftOutOf(before);
+    if (after.unproved > 0 || after.isFiltered || after.skipped.length > 0) this.#troubled.add(leaf);
+    else this.#troubled.delete(leaf);
+    if (after.locks.length > 0) this.#locked.add(leaf);
+    else this.#locked.delete(leaf);
   }
 
   #placeOf(prefix: string): number {
@@ -60,4 +95,9 @@ export class LeafTable {
   #countWhile(isSo: (prefix: string) => boolean): number {
     return countLeading(this.#leaves, (leaf) => isSo(leaf.prefix));
   }
+}
+
+/** A leaf that cannot be named has no items. */
+function leftOutOf({ skipped }: LeafContent): number {
+  return skipped.filter(({ why }) => why !== 'unnameable').length;
 }

@@ -137,3 +137,19 @@ test('a refusal names the gates of all subjects by their questions, each once an
     '  no-service-mesh',
   ]);
 });
+
+test.each(['mirror-lag', 'report-tail-lag'])(
+  'while %s is red, a run with -evidence compares nothing',
+  async (name) => {
+    const evidences: unknown[] = [];
+    const respond = (_: string, body?: object): unknown => {
+      const { evidence } = body as RunOptions;
+      const lag = evidences.push(evidence) <= 2 ? [name] : [];
+      // Without -evidence this gate is red.
+      const red = evidence === undefined ? [...lag, 'report-persistent'] : lag;
+      return { gates: red.map((each) => ({ name: each, state: 'red', detail: '' })), overridden: [] };
+    };
+    await runnerOf(respond, { evidence: '1m' }).untilGreen({ kind: 'kv', prefix: '', phase: 'cutover' });
+    expect(evidences).toEqual(['1m', undefined, undefined, '1m']);
+  },
+);
