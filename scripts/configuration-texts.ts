@@ -1,4 +1,6 @@
 import { lanProfile, wanProfile, type SwimProfile } from '../src/swim/profile.ts';
+import type { OwnKey } from '../compat/config/own-key.ts';
+import { ownKeys } from '../compat/config/own-keys.ts';
 
 /** What a key means, and its default. Empty: there is none, or its kind says it. */
 export type KeyText = readonly [meaning: string, byDefault: string];
@@ -38,8 +40,25 @@ function gossipTexts(block: string, profile: SwimProfile): Readonly<Record<strin
   };
 }
 
-/** By dotted key: every key that is not ignored, and no other. `configuration.ts` checks that. */
+/** A value as the manual shows it. Nothing is shown for an empty text or list. */
+function shown(value: unknown): string {
+  const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
+  return text === '' || text === '[]' ? '' : `\`${text}\``;
+}
+
+function ownText({ text, range, unset, byDefault, inDev }: OwnKey): KeyText {
+  return [
+    range === undefined ? text : `${text} Allowed: ${range}.`,
+    unset ?? shown(byDefault) + (inDev === undefined ? '' : `; ${shown(inDev)} in dev mode`),
+  ];
+}
+
+/**
+ * By dotted key: every key that is not ignored, and no other. `configuration.ts` checks that. Only Consul's keys are written
+ * here. Grapevine's own have their texts in their declarations.
+ */
 export const keyTexts: Readonly<Record<string, KeyText>> = {
+  ...Object.fromEntries(ownKeys.map((key) => [key.name, ownText(key)])),
   node_name: ['Name of this gateway, unique in the datacenter.', "the host's name"],
   node_id: [
     'The ID of the node, which never changes.',
@@ -78,142 +97,6 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
     'How many gateways found the datacenter together, as Consul servers do. Once all of them see each other, the one ' +
       'with the lowest node id founds it. From 3 on they become a group: see `grapevine.auto_group`. 1 is the same as `bootstrap`.',
     '`0`',
-  ],
-  'grapevine.region': [
-    'Where the gateway runs. A change crosses from one region to another only once. At a light agent: the region that it uses, in place of the nearest one.',
-    'the datacenter',
-  ],
-  'grapevine.allow_plaintext_gossip': [
-    'Allow gossip without encryption on other addresses than loopback.',
-    '`false`',
-  ],
-  'grapevine.gateways': [
-    'Makes this a light agent, which attaches to one of these gateways: `["https://10.0.0.1:8501"]`. See docs/light-agents.md.',
-    '',
-  ],
-  'grapevine.gateway_tls_server_name': [
-    'The name that a light agent expects in the gateways\' certificates. `"*"` takes any certificate of the CA, unless `verify_server_hostname` is set.',
-    'the host of each address',
-  ],
-  'grapevine.listen_for_hosts': [
-    "Serves light agents at `bind_addr`, on `ports.server` plus 10, with the TLS settings of Consul's RPC port. See docs/security.md.",
-    '`false`',
-  ],
-  'grapevine.mass_failure_percent': [
-    'If more than this share of the light agents of a gateway, and at least 10, fall silent at once, they keep their last ' +
-      'state for up to 5 minutes. `100` turns this off.',
-    '`90`',
-  ],
-  'grapevine.regional': [
-    "Whether the leader, autopilot's health and the freshness of the catalog are those of [this gateway's region](consistency.md#regions).",
-    '`false`',
-  ],
-  'grapevine.auto_group': [
-    'Whether the servers that found a datacenter with a `bootstrap_expect` of 3 or more become a group. Without it one of them owns all keys, and needs no majority.',
-    '`true`',
-  ],
-  'grapevine.dns_prefer_region': [
-    "Whether a service's name gives only the healthy instances of this region or, if it has none, of the nearest region that has. External nodes are always included. A host is in its gateway's region. Set it wherever DNS is served, also at light agents.",
-    '`false`',
-  ],
-  'grapevine.history.enabled': [
-    'Keeps [earlier values of keys](incidents.md#who-changed-a-key), and their authors.',
-    '`true` with `-dev` or a `history` block',
-  ],
-  'grapevine.history.max_age': ['How long a change is kept.', '`"168h"`'],
-  'grapevine.history.max_bytes': ['The size of `history.db`.', '`"256MiB"`; with `-dev` `"16MiB"`'],
-  'grapevine.history.exclude': [
-    'Prefixes that are never recorded. The list replaces the default.',
-    '`["vault/"]`',
-  ],
-  'grapevine.quotas': [
-    '[Limits for the keys below a prefix](recovery.md#a-client-writes-without-end): `{ prefix = "us/" max_bytes = "1GiB" }`. Give all servers the same list.',
-    '',
-  ],
-  'grapevine.zones': [
-    'Zones that are placed by rule: `{ prefix = "eu/" region = "eu" }`, or with `gateway = "name"`; see below.',
-    '',
-  ],
-
-  'migration.source': [
-    'The Consul that is migrated: its address, or several addresses, of which the first that answers is used. ' +
-      'See docs/migration.md.',
-    '',
-  ],
-  'migration.source_id': [
-    'Identity of Consul. Needed where all servers of Consul were replaced, and its data is still the same.',
-    'made of its datacenter and the ids of its servers',
-  ],
-  'migration.token': [
-    'Token for requests that this gateway makes itself. Requests of clients have the token of the client.',
-    '',
-  ],
-  'migration.token_file': ['A file that holds that token.', ''],
-  'migration.ca_file': ["CA that signed Consul's certificate: a file, or a directory of files.", ''],
-  'migration.cert_file': ['Certificate to show to Consul.', ''],
-  'migration.key_file': ['Key of that certificate.', ''],
-  'migration.tls_server_name': ["Name that Consul's certificate must have.", 'the name in the address'],
-  'migration.tls_skip_verify': ["Do not check Consul's certificate.", '`false`'],
-  'migration.limits.requests_per_second': [
-    'Most requests per second that this gateway sends to Consul itself. Requests of clients do not count.',
-    '`200`',
-  ],
-  'migration.limits.connections': [
-    'Most connections to Consul for this gateway itself, and as many for its clients. Consul allows ' +
-      '`http_max_conns_per_client` from one address. Without this key, blocking queries [may take more](migration.md#load-on-consul).',
-    '`64`',
-  ],
-  'migration.limits.timeout': ['How long Consul may take for an answer.', '`30s`'],
-  'migration.limits.hold': [
-    'How long a cutover may pause writes. After that it is aborted, and writes continue as before. `100ms` to `10s`.',
-    '`2s`',
-  ],
-  'migration.limits.lag': ['How far replication may be behind Consul for a gate to be green.', '`5s`'],
-  'migration.limits.reverse_keys': [
-    'How many keys may wait for reverse replication after a cutover. With more, a rollback is not possible, and the status says so.',
-    '`1000000`',
-  ],
-  'migration.shadow.percent': ['Share of keys whose reads are compared.', '`10`'],
-  'migration.shadow.requests_per_second': ['Most reads at Consul for comparing.', '`100`'],
-  'migration.bypass_window': ['For how long a write that bypassed the gateways stops a cutover.', '`10m`'],
-  'migration.report_window': ['How long reads must have been compared before a cutover.', '`24h`'],
-  'sharing.per_home.max_rows': [
-    'Most rows of the copied keys and services of one [home datacenter](datacenters.md#budgets).',
-    '`50000`',
-  ],
-  'sharing.per_home.max_bytes': ['Most bytes of the copied keys and services of one home.', '`33554432`'],
-  'sharing.per_home.rows_per_second': [
-    'Most rows written per second to the copied keys and services of one home.',
-    '`200`',
-  ],
-  'sharing.per_home.bytes_per_second': [
-    'Most bytes written per second to the copied keys and services of one home.',
-    '`1048576`',
-  ],
-  'sharing.all_homes.max_rows': [
-    'Most rows of the copied keys and services of all homes together.',
-    '`250000`',
-  ],
-  'sharing.all_homes.max_bytes': [
-    'Most bytes of the copied keys and services of all homes together.',
-    '`134217728`',
-  ],
-  'sharing.all_homes.rows_per_second': [
-    'Most rows written per second to the copied keys and services of all homes together.',
-    '`1000`',
-  ],
-  'sharing.all_homes.bytes_per_second': [
-    'Most bytes written per second to the copied keys and services of all homes together.',
-    '`5242880`',
-  ],
-  'sharing.acl.max_rows': ['Most rows of copied ACLs.', '`100000`'],
-  'sharing.acl.max_bytes': ['Most bytes of copied ACLs.', '`67108864`'],
-  'sharing.acl.rows_per_second': ['Most rows written per second to copied ACLs.', '`1000`'],
-  'sharing.acl.bytes_per_second': ['Most bytes written per second to copied ACLs.', '`5242880`'],
-  'migration.page_hosts': [
-    'Public host names, or `host:port`, under which the web UI may be opened and accept commands. Addresses, `localhost` and ' +
-      'names that cannot be registered publicly are always allowed.',
-    'none',
   ],
 
   bind_addr: [
@@ -490,10 +373,6 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'acl.enable_token_persistence': [
     'Tokens that were set with `consul acl set-agent-token` survive a restart, in `acl-tokens.json` of the data directory.',
     '`false`',
-  ],
-  'acl.max_stale': [
-    "Grapevine's own. How long tokens work at a gateway that cannot reach the owner of the root zone, and so how long a revoked one does (docs/security.md).",
-    'no limit',
   ],
   'acl.token_ttl': ['How long a token is cached before Consul is asked again.', '`30s`'],
   'acl.policy_ttl': ['As `acl.token_ttl`, for policies.', '`30s`'],

@@ -40,15 +40,3 @@ export interface FleetAclSettings {
   /** Tokens that were set over HTTP survive a restart. */
   readonly persistsTokens: boolean;
 }
-
-/** Those of Consul. */
-export const defaultAclSettings: AclSettings = {
-  tokenTtlMs: 30_000,
-  policyTtlMs: 30_000,
-  roleTtlMs: 30_000,
-  downPolicy: 'extend-cache',
-  defaultToken: '',
-  dnsToken: '',
-  recoveryToken: '',
-  keyListPolicy: false,
-};

@@ -10,6 +10,8 @@ import type { LoadOptions } from './load-options.ts';
 import type { BudgetSettings } from '../../src/sharing/budgets.ts';
 import type { Quota } from '../../src/state/space.ts';
 import type { HistorySettings } from '../../src/io/history/history-file.ts';
+import type { ValuesOf } from './own-key.ts';
+import type { agentKeys, migrationKeys, sourceKeys } from './own-keys.ts';
 
 /** Where a server listens: a TCP address, or the path of a Unix socket. */
 export type Listener =
@@ -208,45 +210,16 @@ export interface TelemetryConfig {
 }
 
 /** The source Consul of a migration, and how this gateway treats it. */
-export interface MigrationConfig {
+export interface MigrationConfig extends ValuesOf<typeof sourceKeys>, ValuesOf<typeof migrationKeys> {
   /** Addresses, of which the first that answers is used. Empty: no source. */
   readonly sources: readonly string[];
-  /** Replaces the identity that is made of the source's datacenter and servers. */
-  readonly sourceId: string | undefined;
-  /** Token for the gateway's own requests. Clients' requests carry their own. */
-  readonly token: string;
-  readonly tokenFile: string | undefined;
-  readonly caFile: string | undefined;
-  readonly certFile: string | undefined;
-  readonly keyFile: string | undefined;
-  readonly tlsServerName: string | undefined;
-  readonly tlsSkipVerify: boolean;
-  readonly requestsPerSecondMax: number;
-  readonly connectionsMax: number;
-  readonly timeoutMs: number;
-  /** Longest time for which writes are held at a cutover. After it, the cutover is aborted. */
-  readonly writePauseMsMax: number;
-  /** Largest lag that the gates allow. */
-  readonly lagMsMax: number;
-  /** Highest number of keys waiting to be copied back. Beyond it, the move back is no longer possible. */
-  readonly reverseKeysMax: number;
-  /** Percentage of reads that are compared, 0 to 100. */
-  readonly shadowPercent: number;
-  /** Limit for comparing reads at the source. */
-  readonly shadowRequestsPerSecondMax: number;
-  /** Length of the window of evidence that a cutover needs. */
-  readonly reportWindowMs: number;
-  /** For how long a write that bypassed the gateways stops a cutover. */
-  readonly bypassWindowMs: number;
-  /** Public names, with or without a port, under which browsers may open this gateway's pages. */
-  readonly pageHosts: readonly string[];
 }
 
 /**
  * The complete configuration of `grapevine agent`, validated and with defaults (those of Consul 1.8.7 unless noted).
  * It never changes; a reload creates another one from the same `loadOptions`.
  */
-export interface AgentConfig {
+export interface AgentConfig extends ValuesOf<typeof agentKeys> {
   readonly nodeName: string;
   /** A lower-case UUID. Unset: the one in the data directory, else a new one. */
   readonly nodeId: string | undefined;
@@ -288,10 +261,6 @@ export interface AgentConfig {
   readonly dns: DnsConfig;
   readonly join: JoinConfig;
   readonly gossip: GossipConfig;
-  /** Whether the servers that found a datacenter by `bootstrap_expect` become a group. */
-  readonly autoGroup: boolean;
-  /** `grapevine.regional`. */
-  readonly regional: boolean;
   /** Rules for zones, at most one per prefix. */
   readonly zones: readonly ZoneRule[];
   /** Origins of gateways' HTTP APIs. If there are any, this is a light agent. */
@@ -303,8 +272,6 @@ export interface AgentConfig {
   readonly plaintextProblem: string | undefined;
   /** `advertise_reconnect_timeout` of a light agent, with `grapevine.region` if that is set. */
   readonly reconnect: { readonly ms: number; readonly region: string | undefined } | undefined;
-  /** More than this share of a gateway's light agents, silent at once, is a mass failure. */
-  readonly massFailurePercent: number;
   readonly acl: AclSettings;
   readonly fleetAcl: FleetAclSettings;
   readonly migration: MigrationConfig;

@@ -19,9 +19,8 @@ import {
 import { aclSchema, ignoredKeys, ignoredTelemetry } from './schema-ignored.ts';
 import { checkSchema, gossipTiming, requestLimits, serviceSchema } from './schema-service.ts';
 import type * as z from 'zod/mini';
-
-const budget = () =>
-  block({ max_rows: int(), max_bytes: int(), rows_per_second: int(), bytes_per_second: int() });
+import { blockOf } from './own-key.ts';
+import { ownKeys } from './own-keys.ts';
 
 const address = () => text('an IP address, or a template such as {{ GetPrivateIP }}');
 const addresses = () =>
@@ -69,51 +68,11 @@ export const fragmentSchema = block({
   server: flag(),
   bootstrap: flag(),
   bootstrap_expect: int(),
-  grapevine: block({
-    region: text(),
-    allow_plaintext_gossip: flag(),
-    gateways: texts(),
-    gateway_tls_server_name: text(),
-    listen_for_hosts: flag(),
-    mass_failure_percent: int(),
-    dns_prefer_region: flag(),
-    auto_group: flag(),
-    regional: flag(),
-    history: block({
-      enabled: flag(),
-      max_age: text('a duration such as "168h"'),
-      max_bytes: text('a size such as "256MiB"'),
-      exclude: texts(),
-    }),
-    quotas: listOf(block({ prefix: text(), max_bytes: text('a size such as "1GiB"') })),
-    zones: listOf(block({ prefix: text(), region: text(), gateway: text(), group: flag() })),
-  }),
 
-  // Live migration from a Consul.
-  migration: block({
-    source: textOrTexts('an address such as "http://10.0.0.1:8500", or a list of them'),
-    source_id: text(),
-    token: text(),
-    token_file: text(),
-    ca_file: text(),
-    cert_file: text(),
-    key_file: text(),
-    tls_server_name: text(),
-    tls_skip_verify: flag(),
-    limits: block({
-      requests_per_second: int(),
-      connections: int(),
-      timeout: duration(),
-      hold: duration(),
-      lag: duration(),
-      reverse_keys: int(),
-    }),
-    shadow: block({ percent: decimal(), requests_per_second: int() }),
-    report_window: duration(),
-    bypass_window: duration(),
-    page_hosts: texts(),
-  }),
-  sharing: block({ per_home: budget(), all_homes: budget(), acl: budget() }),
+  // Grapevine's own.
+  grapevine: blockOf(ownKeys, 'grapevine'),
+  migration: blockOf(ownKeys, 'migration'),
+  sharing: blockOf(ownKeys, 'sharing'),
 
   // Addresses and ports.
   bind_addr: address(),

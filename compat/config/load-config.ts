@@ -20,7 +20,8 @@ import { resolveMigration } from './resolve-migration.ts';
 import { resolveNetwork } from './resolve-network.ts';
 import { resolveServing } from './resolve-serving.ts';
 import { commandLine, Settings } from './settings.ts';
-import { resolveSharing } from './resolve-sharing.ts';
+import { readKeys } from './own-key.ts';
+import { agentKeys, sharingKeys } from './own-keys.ts';
 import { resolveQuotas } from './resolve-quotas.ts';
 import { resolveHistory } from './resolve-history.ts';
 
@@ -96,7 +97,12 @@ export async function loadAgentConfig(
   const acl = resolveAcl(settings);
   const migration = resolveMigration(settings);
   const fleetAcl = resolveFleetAcl(settings, migration.sources.length > 0);
-  const sharing = resolveSharing(settings);
+  const declared = readKeys(agentKeys, settings);
+  const sharing = {
+    per_home: readKeys(sharingKeys.perHome, settings),
+    all_homes: readKeys(sharingKeys.allHomes, settings),
+    acl: readKeys(sharingKeys.acl, settings),
+  };
   const quotas = resolveQuotas(settings);
   const history = resolveHistory(settings, light.gateways.length > 0);
   checkAutoSetup(settings, { ...network, server: identity.server, fleetAcl });
@@ -110,6 +116,7 @@ export async function loadAgentConfig(
     ...fleet,
     ...agent,
     ...light,
+    ...declared,
     hostListener,
     acl,
     fleetAcl,

@@ -1,5 +1,7 @@
 import type { AgentConfig } from './agent-config.ts';
 import type { Fragment } from './config-schema.ts';
+import { reloadKeys } from './own-key.ts';
+import { agentKeys, migrationKeys, ownKeys, sourceKeys } from './own-keys.ts';
 
 /** Keys that a reload applies, including those below them: all that Consul 1.21 reloads and that have an effect here. */
 export const reloadableKeys: readonly string[] = [
@@ -40,15 +42,7 @@ export const reloadableKeys: readonly string[] = [
   'verify_outgoing',
   'verify_server_hostname',
   'enable_agent_tls_for_checks',
-  'grapevine.gateways',
-  'grapevine.gateway_tls_server_name',
-  'migration.token',
-  'migration.token_file',
-  'migration.ca_file',
-  'migration.cert_file',
-  'migration.key_file',
-  'migration.tls_server_name',
-  'migration.tls_skip_verify',
+  ...ownKeys.flatMap(({ name, reloads }) => (reloads ? [name] : [])),
 ];
 
 /** The changed keys that need a restart, with dots and sorted. Keys without effect are left out. */
@@ -84,21 +78,15 @@ function flat(value: object, prefix = ''): ReadonlyMap<string, string> {
 /** The running configuration with what a reload may change (`reloadableKeys`). `AgentTokens.reload` takes the tokens. */
 export function reloaded(running: AgentConfig, read: AgentConfig): AgentConfig {
   // Without `migration.source` the migration goes on until a restart. It keeps the credentials that it has, and reads no files.
-  const { sources, token, tokenFile, caFile, certFile, keyFile, tlsServerName, tlsSkipVerify } =
-    read.migration;
+  const migration = {
+    sources: read.migration.sources,
+    ...reloadKeys(sourceKeys, running.migration, read.migration),
+    ...reloadKeys(migrationKeys, running.migration, read.migration),
+  };
   return {
     ...running,
-    migration: {
-      ...running.migration,
-      sources,
-      token,
-      tokenFile,
-      caFile,
-      certFile,
-      keyFile,
-      tlsServerName,
-      tlsSkipVerify,
-    },
+    ...reloadKeys(agentKeys, running, read),
+    migration,
     given: {
       ...running.given,
       ...(read.given.dns_config && { dns_config: read.given.dns_config }),

@@ -1,6 +1,7 @@
 import type { AclSettings, DownPolicy, FleetAclSettings } from '../acl/acl-settings.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
 const downPolicies: readonly DownPolicy[] = ['allow', 'deny', 'extend-cache', 'async-cache'];
 
@@ -40,7 +41,7 @@ export function resolveFleetAcl(settings: Settings, hasSource: boolean): FleetAc
     settings.reject('acl.default_policy', `acl.default_policy: ${showValue(given)}`, 'allow, deny');
   }
   const initialManagementToken = tokens.initial_management ?? tokens.master ?? set.acl_master_token ?? '';
-  const staleMsMax = settings.durationMs('acl.max_stale', acl.max_stale, 0);
+  const staleMsMax = combinedKeys.aclStaleMsMax.read(settings);
   if (staleMsMax > 0 && staleMsMax < 1000) {
     settings.reject(
       'acl.max_stale',

@@ -9,11 +9,9 @@ import type { Fragment } from './config-schema.ts';
 import { showValue } from './problems.ts';
 import { regionBytesMax } from './resolve-identity.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
-type Fleet = Pick<
-  AgentConfig,
-  'join' | 'gossip' | 'autoGroup' | 'regional' | 'zones' | 'leave' | 'rpcHoldMs' | 'groups'
->;
+type Fleet = Pick<AgentConfig, 'join' | 'gossip' | 'zones' | 'leave' | 'rpcHoldMs' | 'groups'>;
 
 const hourMs = 3_600_000;
 const retryMsMin = 100;
@@ -40,8 +38,6 @@ export function resolveFleet(
   return {
     join: resolveJoin(settings, ports.serfWan !== -1),
     gossip: resolveGossip(settings, bindAddr),
-    autoGroup: set.grapevine?.auto_group ?? true,
-    regional: set.grapevine?.regional ?? false,
     zones: resolveZones(settings),
     leave: {
       // As in Consul: a stopped server stays a member, a client leaves.
@@ -174,7 +170,7 @@ function resolveGossip(settings: Settings, bindAddr: string): GossipConfig {
     encryptVerifyIncoming: set.encrypt_verify_incoming ?? true,
     encryptVerifyOutgoing: set.encrypt_verify_outgoing ?? true,
     disableKeyringFile: set.disable_keyring_file ?? settings.devMode,
-    allowPlaintext: set.grapevine?.allow_plaintext_gossip ?? false,
+    allowPlaintext: combinedKeys.allowPlaintext.read(settings),
     bindLan: settings.address('serf_lan', set.serf_lan) ?? bindAddr,
     bindWan: settings.address('serf_wan', set.serf_wan) ?? bindAddr,
     lanAllowedCidrs: settings.cidrs('serf_lan_allowed_cidrs', set.serf_lan_allowed_cidrs),
@@ -225,7 +221,7 @@ function resolveTiming(
 
 function resolveZones(settings: Settings): readonly ZoneRule[] {
   const key = 'grapevine.zones';
-  const given = settings.set.grapevine?.zones ?? [];
+  const given = combinedKeys.zones.read(settings);
   if (given.length > zoneRulesMax) {
     settings.reject(key, `${key} holds ${given.length} rules`, `up to ${zoneRulesMax}`);
     return [];

@@ -2,6 +2,7 @@ import type { HostListenerConfig } from './agent-config.ts';
 import type { Fragment } from './config-schema.ts';
 import { resolveAgentTls } from './resolve-serving.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
 /** The listener for hosts has port 8310 if Consul's RPC has 8300. So a host finds it by the addresses of Consul's servers. */
 export const hostPortOffset = 10;
@@ -23,7 +24,7 @@ export function resolveHostListener(
   isServer: boolean,
   rpcPort: number,
 ): HostListenerConfig | undefined {
-  if (settings.set.grapevine?.listen_for_hosts !== true) return undefined;
+  if (!combinedKeys.listensForHosts.read(settings)) return undefined;
   const key = 'grapevine.listen_for_hosts';
   const port = rpcPort + hostPortOffset;
   const files = resolveAgentTls(settings);

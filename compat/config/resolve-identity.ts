@@ -2,6 +2,7 @@ import { metaPairProblem, metaPairsMax } from '../../src/state/catalog/meta.ts';
 import type { AgentConfig } from './agent-config.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
 type Identity = Pick<
   AgentConfig,
@@ -49,7 +50,7 @@ export function resolveIdentity(settings: Settings): Identity {
         'uses; or -dev to try things out with everything in memory',
     );
   }
-  const region = set.grapevine?.region;
+  const region = combinedKeys.region.read(settings);
   if (region === '') settings.reject('grapevine.region', 'grapevine.region cannot be empty');
   if (region !== undefined && Buffer.byteLength(region) > regionBytesMax) {
     settings.reject(

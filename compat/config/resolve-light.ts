@@ -2,11 +2,9 @@ import type { AgentConfig } from './agent-config.ts';
 import { showValue } from './problems.ts';
 import { resolveAgentTls } from './resolve-serving.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
-type Light = Pick<
-  AgentConfig,
-  'gateways' | 'gatewayTls' | 'plaintextProblem' | 'massFailurePercent' | 'reconnect'
->;
+type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'plaintextProblem' | 'reconnect'>;
 
 /** An agent asks all of them whenever it chooses one. */
 const gatewaysMax = 64;
@@ -25,12 +23,8 @@ export function serverCertificateName({ datacenter, dns }: Pick<AgentConfig, 'da
 /** Settings of a light agent, and of the gateways that light agents attach to. */
 export function resolveLight(settings: Settings, isServer: boolean, usualName: string): Light {
   const { set } = settings;
-  const { gateways: given = [], mass_failure_percent: percent = 90 } = set.grapevine ?? {};
+  const given = combinedKeys.gateways.read(settings);
   const key = 'grapevine.gateways';
-  if (percent < 1 || percent > 100) {
-    const name = 'grapevine.mass_failure_percent';
-    settings.reject(name, `${name}: ${percent}`, '1 to 100; 100 turns the guard off');
-  }
   const gateways = [...new Set(given.flatMap((address) => originOf(settings, address) ?? []))];
   if (gateways.length > gatewaysMax)
     settings.reject(key, `${key} has ${gateways.length} addresses`, `at most ${gatewaysMax}`);
@@ -50,7 +44,6 @@ export function resolveLight(settings: Settings, isServer: boolean, usualName: s
     gateways,
     gatewayTls: isTls ? gatewayTls(settings, usualName) : undefined,
     plaintextProblem: plaintextProblem(settings, gateways),
-    massFailurePercent: percent,
     reconnect: reconnect(settings, given.length > 0),
   };
 }
@@ -58,7 +51,7 @@ export function resolveLight(settings: Settings, isServer: boolean, usualName: s
 function gatewayTls(settings: Settings, usualName: string): Light['gatewayTls'] {
   const { set } = settings;
   const files = resolveAgentTls(settings);
-  const serverName = set.grapevine?.gateway_tls_server_name || undefined;
+  const serverName = combinedKeys.gatewayName.read(settings);
   if (serverName !== anyServerName) return { ...files, serverName };
   const { verify_server_hostname } = { ...set, ...set.tls?.defaults, ...set.tls?.internal_rpc };
   // Without a CA, the certificate of any web site would do.
@@ -70,7 +63,7 @@ function reconnect(settings: Settings, isLight: boolean): Light['reconnect'] {
   const key = 'advertise_reconnect_timeout';
   const ms = settings.durationMs(key, settings.set[key], 0);
   if (ms === 0) return undefined;
-  if (isLight && ms > 0) return { ms: Math.ceil(ms), region: settings.set.grapevine?.region };
+  if (isLight && ms > 0) return { ms: Math.ceil(ms), region: combinedKeys.region.read(settings) };
   settings.warn(`${key} is ignored: ${isLight ? 'it is negative' : 'it applies only to light agents'}`);
   return undefined;
 }

@@ -1,12 +1,14 @@
 import type { Quota } from '../../src/state/space.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
+import { parseSize } from './own-key.ts';
 
 /** Each write of a key is compared with all of them. */
 const quotasMax = 256;
 
 export function resolveQuotas(settings: Settings): readonly Quota[] {
   const key = 'grapevine.quotas';
-  const given = settings.set.grapevine?.quotas ?? [];
+  const given = combinedKeys.quotas.read(settings);
   if (given.length > quotasMax)
     settings.reject(key, `${key} holds ${given.length} quotas`, `up to ${quotasMax}`);
   return given.map(({ prefix, max_bytes: size = '' }, at) => {
@@ -27,10 +29,4 @@ export function resolveQuotas(settings: Settings): readonly Quota[] {
       );
     return { prefix: prefix ?? '', bytesMax };
   });
-}
-
-/** NaN for what is no size. */
-export function parseSize(text: string): number {
-  const [, number, unit = ' ', binary] = /^(\d+(?:\.\d+)?) ?(?:([KMGT])(i)?B|B)?$/.exec(text) ?? [];
-  return Math.floor(Number(number) * (binary ? 1024 : 1000) ** ' KMGT'.indexOf(unit));
 }

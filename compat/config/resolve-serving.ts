@@ -10,6 +10,7 @@ import type {
 import { fillAddressTemplate } from './address-template/fill.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
+import { combinedKeys } from './own-keys.ts';
 
 type Serving = Pick<AgentConfig, 'http' | 'httpsTls' | 'ui' | 'limits' | 'dns'>;
 
@@ -254,7 +255,7 @@ function resolveDns(settings: Settings): DnsConfig {
         seconds('dns_config.service_ttl', ttl, 0),
       ]),
     ),
-    ...(set.grapevine?.dns_prefer_region === true && { preferRegion: true }),
+    ...(combinedKeys.dnsPrefersRegion.read(settings) && { preferRegion: true }),
     onlyPassing: config.only_passing ?? false,
     aRecordLimit: settings.atLeast('dns_config.a_record_limit', config.a_record_limit, 0, 0),
     udpAnswerLimit: settings.atLeast('dns_config.udp_answer_limit', config.udp_answer_limit, 0, 3),

@@ -14,6 +14,7 @@ import {
   textMap,
   texts,
 } from './schema-kinds.ts';
+import { combinedKeys } from './own-keys.ts';
 
 /**
  * Keys of Consul 1.8 to 2.1, with deprecated and Enterprise ones, that have no effect in a gateway without Raft and
@@ -137,7 +138,7 @@ export const aclSchema = block({
   role_ttl: duration(),
   token_ttl: duration(),
   down_policy: text(),
-  max_stale: duration(),
+  max_stale: combinedKeys.aclStaleMsMax.schema,
   default_policy: text(),
   enable_key_list_policy: flag(),
   enable_token_persistence: flag(),

@@ -14,6 +14,8 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MigrationParts, RunningMigration } from './run-migration.ts';
+import { pickKeys } from '../../compat/config/own-key.ts';
+import { migrationKeys } from '../../compat/config/own-keys.ts';
 
 export interface MigrationOptions extends MigrationParts {
   /** The program is not whole any more: it cannot load the migration. */
@@ -130,21 +132,12 @@ export function migrationSettings(agent: AgentConfig): MigrationSettings {
     const parsed = parseAddress(address);
     if (!parsed.ok) throw new StartupError(`migration.source: ${parsed.error}`);
   }
-  const { sourceId, writePauseMsMax, lagMsMax, reverseKeysMax, reportWindowMs } = config;
-  const { shadowPercent, shadowRequestsPerSecondMax, bypassWindowMs } = config;
   return {
     acl,
     isSet: (key) => isGiven(given, key),
     apiPorts: agent.server ? apiPorts(agent) : undefined,
     autopilot: autopilotOf(given.autopilot),
-    sourceId,
-    writePauseMsMax,
-    lagMsMax,
-    reverseKeysMax,
-    reportWindowMs,
-    bypassWindowMs,
-    shadowPercent,
-    shadowRequestsPerSecondMax,
+    ...pickKeys(migrationKeys, config),
     source:
       sources.length === 0
         ? undefined

@@ -121,7 +121,7 @@ export const reportRows: readonly ReportRow[] = [
     judge: judges.replicationLagGate,
     requires: 'Replication kept up for 99 % of the last ten minutes in `shadow` or `local-reads`.',
     remedy:
-      'Check the link to Consul. The gate passes within ten minutes after the last delay, and `migrate run` waits for that.',
+      "Remove the cause that the gate names: the gateway's core, its own bound on requests, Consul, or the link. The gate passes within ten minutes after the last delay, and `migrate run` waits for that.",
     limits: ['tailLagP99MsMax'],
     steps: ['local-reads', 'cutover'],
     clears: 'wait',
@@ -236,8 +236,6 @@ export const reportRows: readonly ReportRow[] = [
     diff: null,
   },
 ];
-
-export const reportGateNames: readonly string[] = reportRows.map(({ name }) => name);
 
 /** Undefined: a gate of a later release. */
 export function reportRowOf(name: string): ReportRow | undefined {

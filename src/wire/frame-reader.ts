@@ -15,10 +15,6 @@ export class FrameReader {
     this.bytesMax = bytesMax;
   }
 
-  get heldBytes(): number {
-    return this.#held;
-  }
-
   push(chunk: Uint8Array): void {
     if (chunk.length === 0) return;
     this.#chunks.push(chunk);

@@ -1,4 +1,4 @@
-import { defaultAclSettings } from '../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../support/acl-settings.ts';
 import { decode, encode } from '@msgpack/msgpack';
 import type { RouteContext } from '../../compat/routes/context.ts';
 import { kvRoutes } from '../../compat/routes/kv/kv.ts';
@@ -37,12 +37,14 @@ import { FakeConsul } from '../migration/fake-consul/fake-consul.ts';
 import { defaultReadOptions } from '../../compat/wire/read-options.ts';
 import { noEvidence, WithoutGroups } from '../support/idle-ports.ts';
 import { unrestricted } from '../../compat/acl/access-control.ts';
+import { defaultsOf } from '../../compat/config/own-key.ts';
+import { migrationKeys } from '../../compat/config/own-keys.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
 const settings = {
+  ...defaultsOf(migrationKeys),
   source: undefined,
-  sourceId: undefined,
   writePauseMsMax: 2000,
   lagMsMax: 1000,
   reverseKeysMax: 1000,

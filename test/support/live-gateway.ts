@@ -1,4 +1,4 @@
-import { defaultAclSettings } from '../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from './acl-settings.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, Phases, ConsulContext } from '../../migration/ports/parts.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
@@ -12,6 +12,8 @@ import { ConsulIdentity } from '../../migration/consul/cluster/consul-identity.t
 import { systemClock } from '../../src/io/host/clock.ts';
 import { noEvidence, WithoutGroups } from './idle-ports.ts';
 import { unrestricted } from '../../compat/acl/access-control.ts';
+import { defaultsOf } from '../../compat/config/own-key.ts';
+import { migrationKeys } from '../../compat/config/own-keys.ts';
 
 /** A rule as tests need it: what they do not say is as at its first step. */
 export function ruleOf(
@@ -160,6 +162,7 @@ export function partContext(
   proxy = new SourceProxy(gateway, source),
 ): ConsulContext {
   const limits = {
+    ...defaultsOf(migrationKeys),
     writePauseMsMax: 2000,
     lagMsMax: 1000,
     reverseKeysMax: 100_000,
@@ -173,7 +176,7 @@ export function partContext(
     proxy,
     consul: openConsul(gateway, proxy, source),
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
-    settings: { acl: defaultAclSettings, sourceId: undefined, ...limits, ...shadow, ...settings, source },
+    settings: { acl: defaultAclSettings, ...limits, ...shadow, ...settings, source },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     callerOf: () => unrestricted,
     openGateways: { names: () => [], onChange: () => () => {} },

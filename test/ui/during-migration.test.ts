@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
-import { reportGateNames } from '../../migration/report/gate-table.ts';
+import { reportGateNames } from '../support/report-gates.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { runCommand } from '../support/agent-process.ts';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
@@ -142,7 +142,7 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       if (owner !== 'Consul') return;
       await open('members');
       expect(await page.locator('.notice').textContent()).toContain(
-        'Consul still owns all keys, the catalog.',
+        'Consul still owns the catalog and all keys.',
       );
     });
 

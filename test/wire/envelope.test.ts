@@ -182,7 +182,9 @@ describe('a frame reader', () => {
             found.push(frame as Uint8Array);
         }
         expect(found.map((frame) => [...frame])).toEqual(all.map((frame) => [...frame]));
-        expect(reader.heldBytes).toBe(0);
+        // Nothing is left over that would spoil the next frame.
+        reader.push(Uint8Array.of(0, 0, 0, 1, 7));
+        expect([...(reader.next() as Uint8Array)]).toEqual([7]);
       }),
     );
   });

@@ -112,10 +112,6 @@ export class Origins {
     return this.#byId.get(id);
   }
 
-  byRef(ref: number): Origin {
-    return must(this.#byRef.get(ref), `no origin has ref ${ref}`);
-  }
-
   /** The origin of a row; undefined for local rows. */
   ofRow({ origin }: { readonly origin: number }): Origin | undefined {
     return this.#byRef.get(origin);

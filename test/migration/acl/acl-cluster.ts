@@ -1,4 +1,5 @@
-import { defaultAclSettings, type AclSettings } from '../../../compat/acl/acl-settings.ts';
+import type { AclSettings } from '../../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../../support/acl-settings.ts';
 import type { Authorizer } from '../../../compat/acl/authorizer.ts';
 import { aclOfPeers, serveAcl } from '../../../migration/acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../migration/acl/acl-origin.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../../support/acl-settings.ts';
 import { callerOf } from '../../../compat/acl/rights.ts';
 import { aclOfPeers, someoneHasSource } from '../../../migration/acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../migration/acl/acl-origin.ts';

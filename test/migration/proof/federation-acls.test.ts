@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
+import { reportGateNames } from '../../support/report-gates.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, newKey, type FleetGateway } from '../../support/fleet-process.ts';

@@ -3,7 +3,7 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text as textOf } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
+import { reportGateNames } from '../../support/report-gates.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import { RunningCommand } from '../../clients/support/running-command.ts';
 import { startConsulHost } from '../../support/consul-host.ts';

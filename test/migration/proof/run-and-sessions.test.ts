@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
+import { reportGateNames } from '../../support/report-gates.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';

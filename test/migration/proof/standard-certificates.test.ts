@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
+import { reportGateNames } from '../../support/report-gates.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { TestAuthority } from '../../support/certificates.ts';

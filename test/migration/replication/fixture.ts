@@ -1,4 +1,4 @@
-import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../../support/acl-settings.ts';
 import { ReplicaPhases, ruleAt } from '../../../migration/fleet/replica-phases.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, PartContext, ConsulContext } from '../../../migration/ports/parts.ts';
@@ -20,6 +20,8 @@ import { ConsulIdentity } from '../../../migration/consul/cluster/consul-identit
 import { systemClock } from '../../../src/io/host/clock.ts';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
 import { noEvidence } from '../../support/idle-ports.ts';
+import { defaultsOf } from '../../../compat/config/own-key.ts';
+import { migrationKeys } from '../../../compat/config/own-keys.ts';
 
 export const fastLimits: Partial<ReplicationLimits> = {
   restMs: 1,
@@ -75,8 +77,8 @@ export class ReplicationFixture {
       timeoutMs: 5000,
     };
     const settings: MigrationSettings = {
+      ...defaultsOf(migrationKeys),
       source,
-      sourceId: undefined,
       writePauseMsMax: 1,
       lagMsMax: 1,
       reverseKeysMax: 1,

@@ -5,7 +5,7 @@ import { buildReport } from '../../../migration/report/build.ts';
 import { rateOf } from '../../../migration/report/counts.ts';
 import { decisionOf, verdictWord } from '../../../migration/report/decision.ts';
 import { compareReports } from '../../../migration/report/diff.ts';
-import { reportGateNames } from '../../../migration/report/gate-table.ts';
+import { reportGateNames } from '../../support/report-gates.ts';
 import { evaluateGates } from '../../../migration/report/gate-table.ts';
 import type { GateState, Report } from '../../../migration/report/model.ts';
 import { parseReport } from '../../../migration/report/parse.ts';

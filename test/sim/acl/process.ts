@@ -1,6 +1,7 @@
 import { openAcl, type Acl } from '../../../compat/acl/fleet-acl.ts';
 import { noAccessControl, type Resolution } from '../../../compat/acl/access-control.ts';
-import { defaultAclSettings, type FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
+import type { FleetAclSettings } from '../../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../../support/acl-settings.ts';
 import { AgentTokens } from '../../../compat/acl/agent-tokens.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Method } from '../../../compat/wire/http.ts';

@@ -1,6 +1,6 @@
 import { makeMigration, type RunningMigration } from '../../../daemon/gateway/run-migration.ts';
 import { unrestricted, type Resolution } from '../../../compat/acl/access-control.ts';
-import { defaultAclSettings } from '../../../compat/acl/acl-settings.ts';
+import { defaultAclSettings } from '../../support/acl-settings.ts';
 import { Metrics } from '../../../compat/agent/metrics.ts';
 import { outcomeOfPacket } from '../../../compat/dns/count-answer.ts';
 import { newCounters } from '../../../compat/dns/counters.ts';
@@ -17,6 +17,8 @@ import { sourceAddress } from './source-links.ts';
 import type { Life, VirtualTime } from './virtual-time.ts';
 import { keepBody } from '../../support/keep-body.ts';
 import { contextOf, simHttp, type HttpAnswer, type SimHttp } from './sim-http.ts';
+import { defaultsOf } from '../../../compat/config/own-key.ts';
+import { migrationKeys } from '../../../compat/config/own-keys.ts';
 
 export interface MigrationProcessOptions {
   readonly life: Life;
@@ -51,6 +53,7 @@ export class MigrationProcess {
         {
           keepBody,
           settings: {
+            ...defaultsOf(migrationKeys),
             source: {
               addresses: [sourceAddress(gateway)],
               token: '',
@@ -59,7 +62,6 @@ export class MigrationProcess {
               connectionsMax: 64,
               timeoutMs: 10_000,
             },
-            sourceId: undefined,
             writePauseMsMax: options.writePauseMsMax,
             lagMsMax: options.lagMsMax,
             reverseKeysMax: 10_000,

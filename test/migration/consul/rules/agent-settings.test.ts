@@ -14,7 +14,8 @@ import { debugConfig } from '../../../../compat/agent/debug-config.ts';
 import type { AgentConfig } from '../../../../compat/config/agent-config.ts';
 import { fragmentSchema } from '../../../../compat/config/config-schema.ts';
 import { keysOf } from '../../../../compat/config/schema-keys.ts';
-import { notCompared, settings } from '../../../../migration/consul/rules/settings-table.ts';
+import { settings } from '../../../../migration/consul/rules/settings-table.ts';
+import { notCompared } from './not-compared.ts';
 
 const everything = {
   domain: 'corp',
