@@ -146,6 +146,17 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       );
     });
 
+    test('after a login its header is one line in a window of 1,300 pixels', async () => {
+      await page.setViewportSize({ width: 1300, height: 800 });
+      await open('members');
+      await page.locator('header').getByRole('link', { name: 'Report' }).waitFor();
+      await page.getByRole('button', { name: 'Log out' }).waitFor();
+      const [title, account] = await Promise.all(
+        ['header h1', 'header .account'].map((selector) => page.locator(selector).boundingBox()),
+      );
+      expect(account?.y).toBeLessThan((title?.y ?? 0) + (title?.height ?? 0));
+    });
+
     test('it counts instances, shows failing ones first, and names the service of each check', async () => {
       await open('services');
       await row('web').getByText('2 critical').waitFor();
