@@ -24,6 +24,7 @@ import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
 import { isSet, migrationProblems, shownPrefix } from '../../migration/status-troubles.ts';
 import { blockingOf } from '../../migration/operators/step-runner.ts';
+import { gatewayNeeds } from '../../migration/operators/gateway-needs.ts';
 
 // The texts that the commands of a live migration print.
 
@@ -262,6 +263,7 @@ export function renderPlan(plan: Plan): string {
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
     `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${plural(sample.keys, 'key')} took ${sample.tookMs} ms)`,
     ...(plan.reads ?? []).map((sentence) => `Load on Consul: ${sentence}`),
+    ...gatewayNeeds(plan).map((sentence) => `A gateway needs: ${sentence}`),
     ...((plan.settings ?? []).length === 0
       ? []
       : [

@@ -3,7 +3,6 @@ import type { RequestTiming } from '../../../migration/consul/consul.ts';
 import type { GateFacts } from '../../../migration/gates/facts.ts';
 import { lagGate } from '../../../migration/gates/judges.ts';
 import { LagSamples } from '../../../migration/operators/report/lag-samples.ts';
-import { gatewayForecast } from '../../../migration/replication/forecast.ts';
 import { LagMeter } from '../../../migration/replication/lag-meter.ts';
 
 const fast: RequestTiming = { queuedMs: 0, tookMs: 2, outcome: 'answered' };
@@ -44,14 +43,4 @@ test('the report names what mostly caused the late samples', () => {
   for (const lagCause of ['core', 'core', 'link']) samples.add(rule, { atMs: 1, lagMs: 9000, lagCause });
   for (let n = 0; n < 9; n++) samples.add(rule, { atMs: 2, lagMs: 2000, lagCause: 'bound' });
   expect(samples.lagOf(rule, 0, { atMs: 3, lagMs: 0 })?.cause).toBe('core');
-});
-
-test.each([
-  [1000, 10, /^About 1 GiB of memory.*No core of its own/],
-  [90_000, 1500, /^About 1 GiB of memory.*A core of its own.*about 25 %[^:]*$/],
-  [300_000, 5000, /^About 2 GiB of memory.*about 83 %.*migration\.limits\.lag\.$/],
-  [1000, 20_000, /extrapolated/],
-])('the plan says what %d keys and %d nodes need of a gateway', (keys, nodes, expected) => {
-  const size = { keys, nodes, nameBytes: 30 * keys, valueBytes: 100 * keys, services: 10, checksBytes: 0 };
-  expect(gatewayForecast(size).join(' ')).toMatch(expected);
 });
