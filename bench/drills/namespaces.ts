@@ -31,9 +31,11 @@ export async function inNamespaces(
   // Patroni runs as another user.
   chmodSync(scratch, 0o755);
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  // The first process of a namespace must reap orphans, and Node does not. Patroni would wait for its stopped PostgreSQL forever.
+  const reaper = ['sh', '-c', '"$@"; exit $?', 'sh'];
   const result = await runCommand(
     'unshare',
-    [...namespaces, process.execPath, '--import=tsx', script, ...args, directory],
+    [...namespaces, ...reaper, process.execPath, '--import=tsx', script, ...args, directory],
     {
       env: { CONSUL_BIN: consulBinary(), TMPDIR: scratch },
       signal: AbortSignal.timeout(20 * 60_000),
