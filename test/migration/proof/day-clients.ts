@@ -43,7 +43,7 @@ export class DayClients {
       const { name, region } = machine;
       return { name, region, machine, kind: 'host', client: machine.client(tokens.app) };
     });
-    this.#discovery = new Discovery(this.seen, hosts);
+    this.#discovery = new Discovery(this.seen, [...hosts]);
   }
 
   /** Returns the lock that the first host holds. */

@@ -1,5 +1,5 @@
 import { Resolver } from 'node:dns/promises';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
@@ -15,6 +15,8 @@ import { until } from '../../support/until.ts';
 import { ConsulLock, DayClients } from './day-clients.ts';
 import { isPatient, patientConsulConfig, shortQueries } from '../../support/patience.ts';
 import { DayLeaders } from './day-leaders.ts';
+import { BillingHost } from './billing-host.ts';
+import { RunbookReports } from './runbook-reports.ts';
 import { DayTasks } from './day-tasks.ts';
 import { filesOfInit } from '../../support/reference/init-files.ts';
 
@@ -24,7 +26,7 @@ const lockKey = 'app/leader/.lock';
  * Defines the test of docs/separate-gateways.md. `keepsNodes`: the hosts are swapped with -keep-node, as the runbook says.
  *
  * As a drill (`npm run chaos -- migration-day`) the day has default limits, skips no gate, and includes Patroni, Vault, Nomad and
- * consul-template on the hosts.
+ * consul-template on the hosts. Both of the runbook's comparisons must then exit with 0, and name a host that dies.
  */
 export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean }): void {
   let consul: ReferenceFleet;
@@ -68,6 +70,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       layout: 'one region',
       hosts: ['eu', 'eu'],
       serverConfig: shortQueries,
+      prepare: BillingHost.prepare,
       ...(isPatient &&
         keepsNodes && {
           serverConfig: { ...patientConsulConfig, ...shortQueries },
@@ -77,7 +80,8 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     fleet = await ReferenceFleet.start({
       source: consul,
       prepare: filesOfInit(consul),
-      serverConfig: { migration: { bypass_window: '10s' } },
+      // With a tenth of the keys, these few clients would need a quarter of an hour for the 1,000 comparisons of a diff.
+      serverConfig: { migration: { bypass_window: '10s', ...(!isPatient && { shadow: { percent: 100 } }) } },
     });
     if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);
     const [leader, standby] = [consul.machine('web-1'), consul.machine('web-2')];
@@ -88,6 +92,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     clients = new DayClients(consul);
     const hostLock = await clients.start();
     const { client: balanced } = clients.balancer;
+    const billing = isPatient ? undefined : await BillingHost.add(consul);
 
     fleet.takeOver(consul.balancer);
     const holder = lock(consul.balancer.url);
@@ -121,23 +126,22 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
         stderr: expect.stringMatching(/Loss: session "web-1".*"eu\/locks\/web-1"/),
       });
     };
-    const saveReport = async (name: string): Promise<string> => {
-      const file = join(leader.directory, `../${name}.json`);
-      writeFileSync(file, await fleet.run(['migrate', 'report', '-json', '-reveal']));
-      return file;
-    };
-    // A busy machine delays responses, and then the diff is right to say so.
-    const expectNobodyHarmed = async (...files: readonly string[]): Promise<void> => {
-      const { stdout } = await fleet.command(['report', 'diff', ...files]);
+    const reports = new RunbookReports(keepsNodes ? 'day' : 'day-with-plain-swaps', () =>
+      fleet.run(['migrate', 'report', '-json', '-reveal']),
+    );
+    const compare: RunbookReports['expectNothingWorse'] = async (first, second) => {
+      if (!isPatient) return reports.expectNothingWorse(first, second);
+      // A test does not wait for enough traffic. Its busy machine delays responses, and then the diff is right to say so.
+      await reports.save(second);
+      const { stdout } = await reports.diff(first, second);
       expect(stdout).toContain('What clients got');
       expect(stdout).not.toMatch(
         /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix|failed hosts|critical instances)(?!.*(?:800 ms|was behind))/im,
       );
     };
-    let beforeSwaps: string | undefined;
     if (keepsNodes) {
       await type('migrate', 'run', '-to=shadow');
-      beforeSwaps = await saveReport('before-swaps');
+      await reports.save('before-swaps');
       await refusesPlainSwap();
       await clients.during(leader, () => fleet.swap(leader, '-keep-node'));
       await after('the swap in shadow');
@@ -166,9 +170,9 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       await hostLock.switchOver();
       await clients.during(leader, () => fleet.swap(leader));
     }
+    if (billing) await fleet.swap(billing.machine, '-keep-node');
     await after('the swaps');
-    const beforeCutover = await saveReport('before-cutover');
-    if (beforeSwaps !== undefined) await expectNobodyHarmed(beforeSwaps, beforeCutover);
+    await (keepsNodes ? compare('before-swaps', 'before-cutover') : reports.save('before-cutover'));
 
     const backUp = async (): Promise<void> => {
       await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);
@@ -183,7 +187,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     expect(valuesOf(responses, 'kind')).toEqual(
       expect.arrayContaining(['kv-read', 'kv-write', 'session', 'dns']),
     );
-    expect(coverage.hosts).toEqual({ swapped: 2, direct: 0 });
+    expect(coverage.hosts).toEqual({ swapped: consul.hosts.length, direct: 0 });
     const unconfirmed = await fleet.command(['migrate', 'run', '-to=cutover', '-evidence=2s']);
     expect(unconfirmed.stdout + unconfirmed.stderr).toMatch(
       /authoritative for .*, although only .* compared .*Type "yes"/,
@@ -198,7 +202,13 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await refused('-from', 'finish', '-yes');
     await refused('Stopped before final', 'finish', from);
     await after('the cutover');
-    await expectNobodyHarmed(beforeCutover, await saveReport('after-cutover'));
+    await compare('before-cutover', 'after-cutover');
+    if (billing) {
+      const healthy = [leader, standby, ...fleet.servers].map(({ name }) => name);
+      await reports.expectNamesDeadHost(billing, healthy, eu1.api);
+      await billing.machine.restart();
+      await after('the failure of another host');
+    }
 
     // The rollback waits for the leader of the group us, which restarts meanwhile.
     expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);
@@ -273,5 +283,5 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await fleet.untilWhole();
     expect((await server.client().get(`/v1/kv/${lockKey}`)).status).toBe(403);
     expect((await server.api.put('/v1/acl/token', '{}')).text).toContain('SecretID');
-  }, 1_200_000);
+  }, 1_500_000);
 }
