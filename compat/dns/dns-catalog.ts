@@ -26,9 +26,9 @@ export interface Endpoint {
 export interface DnsCatalog {
   /**
    * Instances without a critical check, or with `onlyPassing` those whose checks all pass. The name is in lower
-   * case.
+   * case. If some of them have the `tag`, the others may be left out.
    */
-  instances(service: string, onlyPassing: boolean): readonly Endpoint[];
+  instances(service: string, onlyPassing: boolean, tag?: string): readonly Endpoint[];
   /** For the nodes of a service's instances. Left out where regions are not known. */
   readonly distances?: (service: string) => RegionDistance | undefined;
   node(name: string): NodeValue | undefined;

@@ -85,10 +85,7 @@ export class QuestionReads {
   catalog(datacenter: string, ask: AskRemote): DnsCatalog {
     const read = (path: string): readonly JsonObject[] => this.#read(datacenter, path, ask) ?? [];
     return {
-      instances: (service, onlyPassing) =>
-        read(`/v1/health/service/${encodeURIComponent(service)}?stale`)
-          .map((entry) => usableEndpoint(entry, onlyPassing))
-          .filter((endpoint) => endpoint !== undefined),
+      instances: (service, onlyPassing) => usableEndpoints(read(instancesPath(service)), onlyPassing),
       node: (name) => {
         const [{ Node: found } = {}] = read(`/v1/catalog/node/${encodeURIComponent(name)}?stale`);
         // That endpoint also finds a node by a prefix of its id.
@@ -109,8 +106,18 @@ export class QuestionReads {
     const search = (query: Readonly<Record<string, string>>): readonly FoundName[] =>
       (this.#read(datacenter, `${agentsPath}names?${new URLSearchParams(query).toString()}`, ask) ??
         []) as readonly FoundName[];
+    const catalog = this.catalog(datacenter, ask);
     return {
-      ...this.catalog(datacenter, ask),
+      ...catalog,
+      // The gateway counts these reads. With the tag it can tell that `primary.db` is no longer found while `db` has instances.
+      instances: (service, onlyPassing, tag) => {
+        if (tag === undefined) return catalog.instances(service, onlyPassing);
+        const path = `${instancesPath(service)}&tag=${encodeURIComponent(tag)}`;
+        const tagged = usableEndpoints(this.#read(datacenter, path, ask) ?? [], onlyPassing);
+        return tagged.length > 0 || this.wants || this.failed
+          ? tagged
+          : catalog.instances(service, onlyPassing);
+      },
       distances: (service) => {
         const byNode = new Map(search({ service }).map(({ Node, Distance }) => [Node, Distance]));
         return (node) => byNode.get(node);
@@ -156,11 +163,17 @@ function objectsOf(body: string | Uint8Array): readonly JsonObject[] | undefined
 /** Entries are kept for a second, and decoding them costs most of an answer. */
 const decoded = new WeakMap<JsonObject, ReturnType<typeof instanceOf>>();
 
-/** An entry of `/v1/health/service/`; undefined if it is invalid or not healthy enough for answers. */
-function usableEndpoint(entry: JsonObject, onlyPassing: boolean): Endpoint | undefined {
-  if (!decoded.has(entry)) decoded.set(entry, instanceOf(entry));
-  const instance = decoded.get(entry);
-  return instance !== undefined && isUsable(instance.checks, onlyPassing) ? endpointOf(instance) : undefined;
+function instancesPath(service: string): string {
+  return `/v1/health/service/${encodeURIComponent(service)}?stale`;
+}
+
+/** The entries of `/v1/health/service/` that are valid, and healthy enough for answers. */
+function usableEndpoints(entries: readonly JsonObject[], onlyPassing: boolean): readonly Endpoint[] {
+  return entries.flatMap((entry) => {
+    if (!decoded.has(entry)) decoded.set(entry, instanceOf(entry));
+    const instance = decoded.get(entry);
+    return instance !== undefined && isUsable(instance.checks, onlyPassing) ? [endpointOf(instance)] : [];
+  });
 }
 
 function isNamed(node: JsonObject, name: string): boolean {

@@ -257,7 +257,8 @@ function answerService(
 ): Sections {
   const { service, tag, port } = target;
   if (service === '') return { ...found([]), rcode: ResponseCode.servFail };
-  const usable = context.catalogOf(context.datacenter)?.instances(service, context.config.onlyPassing) ?? [];
+  const usable =
+    context.catalogOf(context.datacenter)?.instances(service, context.config.onlyPassing, tag) ?? [];
   const tagged =
     tag === undefined
       ? usable

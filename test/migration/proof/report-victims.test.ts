@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { compareReports } from '../../../migration/report/diff.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { comparisonText } from '../../../migration/report/report-text.ts';
+import { total } from '../../../migration/report/responses.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
@@ -185,6 +186,37 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
       expect(await namesIn(blind)).toEqual(['redacted', new Set()]);
       const whole = JSON.stringify(await report(operator, ''));
       for (const secret of [...Object.values(consul.tokens), 'web-1']) expect(whole).not.toContain(secret);
+    },
+    testMsMax,
+  );
+
+  test(
+    "in a light agent's DNS a lost tag is WORSE, and a tag that never existed is not",
+    async () => {
+      const register = (Tags: readonly string[]): Promise<unknown> =>
+        operator.json('/v1/catalog/register', {
+          Node: 'db-1',
+          Address: '10.0.0.1',
+          Service: { Service: 'db', Tags },
+        });
+      const asking = (name: string): Promise<Report> =>
+        window(async () => {
+          await repeat(requests, () => lookUp(name));
+          // The agent's counts come with its next heartbeat.
+          await eventually(async () => {
+            const { responses = [] } = await report();
+            return total(responses.filter(({ kind }) => kind === 'dns')) >= 2 * requests;
+          });
+        });
+      await register(['primary']);
+      await eventually(() => lookUp('primary.db'));
+      const before = await asking('primary.db');
+      expect(diffText(before, await asking('typo.db'))).not.toMatch(/WORSE.*NXDOMAIN/);
+      await register([]);
+      await eventually(async () => !(await lookUp('primary.db')));
+      expect(diffText(before, await asking('primary.db'))).toMatch(
+        /WORSE +Host web-1: .* got NXDOMAIN for a name that was found before/,
+      );
     },
     testMsMax,
   );
