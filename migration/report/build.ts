@@ -18,6 +18,7 @@ import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
 import { evaluateGates } from './gate-table.ts';
 import { reportMinor, reportSchemaName, type Guarantee, type Report, type ReportRate } from './model.ts';
+import { iso } from './number-text.ts';
 import type { RunFacts } from './run-facts.ts';
 import { samplesOf } from './samples.ts';
 import { defaultThresholds, type Thresholds } from './thresholds.ts';
@@ -307,20 +308,9 @@ function coverageOf(
 
 function sweepOf(sweep: SweepEvidence): NonNullable<Report['coverage']['sweeps']>[number] {
   const { of, prefix, throughIndex, compared, persistent, transient, indeterminate, unchecked } = sweep;
-  return {
-    of,
-    prefix,
-    throughIndex,
-    compared,
-    persistent,
-    transient,
-    indeterminate,
-    unchecked,
-    startedAt: iso(sweep.startedMs),
-    finishedAt: iso(sweep.finishedMs),
-    filtered: sweep.filtered,
-    failure: sweep.failure,
-  };
+  const counts = { throughIndex, compared, persistent, transient, indeterminate, unchecked };
+  const times = { startedAt: iso(sweep.startedMs), finishedAt: iso(sweep.finishedMs) };
+  return { of, prefix, ...counts, ...times, filtered: sweep.filtered, failure: sweep.failure };
 }
 
 function totalsOf(counted: CountedCells): Report['totals'] {
@@ -352,33 +342,29 @@ function prefixRows(cells: readonly EvidenceCell[], scopes: readonly ScopeEviden
   const nameOf = (each: { of: string; prefix: string; phase: string }): string =>
     JSON.stringify([each.of, each.prefix, each.phase]);
   return groupBy(cells, nameOf)
-    .flatMap((same) => {
+    .map((same) => {
       const [first] = same;
-      if (first === undefined) return [];
       const counted = countedOf(same);
       const scope = sumScopes(scopes.filter((each) => nameOf(each) === nameOf(first)));
-      return [
-        {
-          kind: first.of,
-          prefix: first.prefix,
-          phase: first.phase,
-          ...counted.counted,
-          upper95: Math.max(counted.rate.upper95, counted.rate.interval95?.[1] ?? 0),
-          rate: counted.rate,
-          keys: distinctCount(scope.coverage.keys),
-          staleness: quantilesOf(scope.staleness.high),
-          latency: bothQuantiles(counted),
-        },
-      ];
+      return {
+        kind: first.of,
+        prefix: first.prefix,
+        phase: first.phase,
+        ...counted.counted,
+        upper95: Math.max(counted.rate.upper95, counted.rate.interval95?.[1] ?? 0),
+        rate: counted.rate,
+        keys: distinctCount(scope.coverage.keys),
+        staleness: quantilesOf(scope.staleness.high),
+        latency: bothQuantiles(counted),
+      };
     })
     .toSorted((a, b) => badness(b) - badness(a) || b.transient - a.transient || b.compared - a.compared);
 }
 
 function endpointRows(cells: readonly EvidenceCell[]): NonNullable<Report['endpoints']> {
   return groupBy(cells, (cell) => `${cell.of} ${cell.endpoint}`)
-    .flatMap((same) => {
+    .map((same) => {
       const [first] = same;
-      if (first === undefined) return [];
       const counted = countedOf(same);
       const { later, earlier, missedWakes, indexSteps } = counted.sum.wake;
       const wake = {
@@ -387,16 +373,14 @@ function endpointRows(cells: readonly EvidenceCell[]): NonNullable<Report['endpo
         missed: missedWakes,
         indexSteps,
       };
-      return [
-        {
-          kind: first.of,
-          endpoint: first.endpoint,
-          ...counted.counted,
-          rate: counted.rate,
-          latency: bothQuantiles(counted),
-          ...(later.count + earlier.count + missedWakes > 0 ? { wake } : {}),
-        },
-      ];
+      return {
+        kind: first.of,
+        endpoint: first.endpoint,
+        ...counted.counted,
+        rate: counted.rate,
+        latency: bothQuantiles(counted),
+        ...(later.count + earlier.count + missedWakes > 0 ? { wake } : {}),
+      };
     })
     .toSorted((a, b) => badness(b) - badness(a) || b.compared - a.compared);
 }
@@ -428,18 +412,13 @@ function visibilityOf(where: string, bins: readonly VisibilityBin[]): NonNullabl
   return bins.map(({ tMs, fresh, stale, unknown }) => {
     const n = fresh + stale;
     const probability = n === 0 ? null : fresh / n;
-    return { where, tMs, n, fresh, unknown, probability, wilson95: wilsonPair(fresh, n) };
+    return { where, tMs, n, fresh, unknown, probability, wilson95: wilson95(fresh, n) };
   });
-}
-
-function wilsonPair(hits: number, of: number): [number, number] {
-  const [low, high] = wilson95(hits, of);
-  return [low, high];
 }
 
 function agreementOf({ asked, agreed, unknown }: Agreement): NonNullable<Report['phi']>['all'] {
   const share = asked === 0 ? null : agreed / asked;
-  return { asked, agreed, unknown, share, wilson95: wilsonPair(agreed, asked) };
+  return { asked, agreed, unknown, share, wilson95: wilson95(agreed, asked) };
 }
 
 function guaranteeOf({ checked, violations }: CheckedGuarantee): Guarantee {
@@ -454,8 +433,4 @@ function acrossOf({
   return probeReads.checked === 0
     ? undefined
     : { reads: guaranteeOf(probeReads), cas: guaranteeOf(probeCas) };
-}
-
-function iso(ms: number): string {
-  return new Date(ms).toISOString();
 }

@@ -89,13 +89,16 @@ export function quantilesOf(histogram: ReadonlyHistogram): ReportQuantiles {
 }
 
 /** Groups items by a key, in the order in which the keys come up. */
-export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): readonly (readonly T[])[] {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const key = keyOf(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return [...groups.values()];
+export function groupBy<T>(
+  items: readonly T[],
+  keyOf: (item: T) => string,
+): readonly (readonly [T, ...T[]])[] {
+  return [...Map.groupBy(items, keyOf).values()] as [T, ...T[]][];
+}
+
+export function sumOf<Name extends string>(
+  rows: readonly { readonly [Field in Name]?: number | undefined }[],
+  name: Name,
+): number {
+  return rows.reduce((sum, row) => sum + (row[name] ?? 0), 0);
 }

@@ -2,7 +2,7 @@ import { count, plural } from '../../compat/text/format.ts';
 import { differencesOf, keyText, lastingCount } from './differences.ts';
 import { comparedRules } from './gates.ts';
 import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
-import type { Metric, MetricVerdict } from './judge-metric.ts';
+import type { Judged, Metric, MetricVerdict } from './judge-metric.ts';
 import { metricsOf } from './metrics.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { contains, remainder } from './remainder.ts';
@@ -109,30 +109,17 @@ export function compareReports(
   if (isRefused && (!isNew || obstacles.some(isFundamental))) {
     const reasons = obstacles.map((each) => `${each.what}: ${each.a} against ${each.b}`);
     const keys = { known: false, why: 'The reports are not comparable.' } as const;
-    return {
-      ...shared,
-      result: 'incomparable',
-      exitCode: 3,
-      metrics: [],
-      harmed: [],
-      listed: [],
-      keys,
-      newDifferences: [],
-      reasons,
-    };
+    const nothing = { metrics: [], harmed: [], listed: [], newDifferences: [] };
+    return { ...shared, ...nothing, result: 'incomparable', exitCode: 3, keys, reasons };
   }
   const isOneReport = JSON.stringify(a) === JSON.stringify(b);
   const [subjects, health] = [subjectChangesOf(a, b), healthChangesOf(a, b)];
   const harmed = [...health.harmed, ...subjects.harmed];
-  // Only the subjects know why a name was not found, or a request was refused.
-  const isExplained = ({ name }: Metric): boolean => {
-    const [, kind = '', harm] = name.split(':');
-    if (a.subjects === undefined || b.subjects?.isDetailed !== true) return false;
-    if (harmed.some((each) => each.kind === kind)) return false;
-    return (
-      harm === 'unknown-names' || (harm === 'refused' && subjects.kindsAsAtConsul?.includes(kind) === true)
-    );
-  };
+  // Only the subjects know whether Consul refuses the same.
+  const isExplained = ({ name }: Judged): boolean =>
+    subjects.kindsAsAtConsul?.some(
+      (kind) => name === `responses:${kind}:refused` && !harmed.some((each) => each.kind === kind),
+    ) === true;
   // The first of these that is worse makes the headline, so those that name a client come first.
   const responses = [
     ...health.metrics,
@@ -140,7 +127,7 @@ export function compareReports(
     ...responseMetricsOf(a, b, limits).filter((each) => !isExplained(each)),
   ];
   const figures = [...harmMetricsOf(a, b), ...gateMetricsOf(a, b)];
-  const isOfSwaps = ({ name, verdict }: Metric): boolean =>
+  const isOfSwaps = ({ name, verdict }: Judged): boolean =>
     name.endsWith('bypass-writes') && (verdict === 'worse' || verdict === 'unknown') && haveEndedWithSwaps(b);
   const named = figures.filter((each) => !isOfSwaps(each));
   const listed = [
@@ -155,6 +142,7 @@ export function compareReports(
   );
   const metrics = (isNew ? [...symptoms, ...responses, ...named] : [...responses, ...symptoms, ...named])
     .filter((metric) => !isByResponses || responses.includes(metric) || saysSomething(metric))
+    .map((metric): Metric => ({ why: '', isAbsent: false, isMinor: false, ...metric }))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .map((metric) => (lacksOnlyBaseline(metric, a, b, limits) ? { ...metric, isMinor: true } : metric))
@@ -203,7 +191,7 @@ function isJudgedByResponses(a: Report, b: Report): boolean {
 }
 
 /** What only one of the phases measures is neither missing nor better in the other. */
-function saysSomething({ verdict, hasRisen = false }: Metric): boolean {
+function saysSomething({ verdict, hasRisen = false }: Judged): boolean {
   return verdict === 'worse' || verdict === 'same' || hasRisen;
 }
 

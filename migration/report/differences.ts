@@ -1,6 +1,7 @@
 import type { EvidencePart, LastingDifference, Mark } from './evidence/snapshot.ts';
 import { isSameRule } from './evidence/window.ts';
-import { groupBy } from './counts.ts';
+import { groupBy, sumOf } from './counts.ts';
+import { iso } from './number-text.ts';
 import type { Report, ReportDifference, ReportSample } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
 import { samplesOf } from './samples.ts';
@@ -22,33 +23,33 @@ export function listDifferences(
       gateway: part.gateway.name,
     })),
   );
-  const rows = groupBy(records, ({ of, kind, name }) => `${of} ${kind} ${name}`).flatMap((same) => {
-    const [first] = same.toSorted((a, b) => a.beganMs - b.beganMs);
-    if (first === undefined) return [];
-    const state =
-      (['ongoing', 'unknown'] as const).find((one) => same.some((each) => each.state === one)) ?? 'ended';
-    const clients = groupBy(
-      same.flatMap((each) => each.clients),
-      ({ accessor, address }) => `${accessor} ${address}`,
-    );
-    const cause = causeOf(first, marks);
-    const row: ReportDifference = {
-      entry: first.of,
-      rule: first.prefix,
-      key: facts.mayReveal?.(first.of, first.name) === true ? { ...first.key, key: first.name } : first.key,
-      mismatch: first.kind,
-      foundBy: first.foundBy,
-      state,
-      beganAt: iso(first.beganMs),
-      lastSeenAt: iso(Math.max(...same.map(({ seenMs }) => seenMs))),
-      ...(state === 'ended' && { endedAt: iso(Math.max(...same.map(({ stateMs }) => stateMs))) }),
-      reads: same.reduce((sum, { reads }) => sum + reads, 0),
-      clients: clients.slice(0, clientsMax).flatMap((group) => group.slice(0, 1)),
-      gateways: [...new Set(same.map(({ gateway }) => gateway))],
-      ...(cause && { cause }),
-    };
-    return [row];
-  });
+  const rows = groupBy(records, ({ of, kind, name }) => `${of} ${kind} ${name}`).map(
+    (same): ReportDifference => {
+      const first = same.reduce((a, b) => (b.beganMs < a.beganMs ? b : a));
+      const state =
+        (['ongoing', 'unknown'] as const).find((one) => same.some((each) => each.state === one)) ?? 'ended';
+      const clients = groupBy(
+        same.flatMap((each) => each.clients),
+        ({ accessor, address }) => `${accessor} ${address}`,
+      );
+      const cause = causeOf(first, marks);
+      return {
+        entry: first.of,
+        rule: first.prefix,
+        key: facts.mayReveal?.(first.of, first.name) === true ? { ...first.key, key: first.name } : first.key,
+        mismatch: first.kind,
+        foundBy: first.foundBy,
+        state,
+        beganAt: iso(first.beganMs),
+        lastSeenAt: iso(Math.max(...same.map(({ seenMs }) => seenMs))),
+        ...(state === 'ended' && { endedAt: iso(Math.max(...same.map(({ stateMs }) => stateMs))) }),
+        reads: sumOf(same, 'reads'),
+        clients: clients.slice(0, clientsMax).map(([client]) => client),
+        gateways: [...new Set(same.map(({ gateway }) => gateway))],
+        ...(cause && { cause }),
+      };
+    },
+  );
   const isOngoing = ({ state }: ReportDifference): number => Number(state === 'ongoing');
   // Earlier releases kept only samples, and an upgraded gateway goes on from these.
   const ofEarlierReleases = ofSamples(
@@ -66,7 +67,7 @@ export function differencesOf(report: Report): readonly ReportDifference[] {
 
 /** How many lasting differences count against a step: reads that met one, or else entries that still differ. */
 export function lastingCount({ totals, coverage, differences = [] }: Report): number {
-  const swept = (coverage.sweeps ?? []).reduce((sum, sweep) => sum + sweep.persistent, 0);
+  const swept = sumOf(coverage.sweeps ?? [], 'persistent');
   return Math.max(totals.persistent, swept, differences.filter(({ state }) => state === 'ongoing').length);
 }
 
@@ -171,8 +172,4 @@ function causeOf({ kind, beganMs }: LastingDifference, marks: readonly Mark[]): 
       ),
   );
   return event && { name: event.name, text: event.text };
-}
-
-function iso(ms: number): string {
-  return new Date(ms).toISOString();
 }

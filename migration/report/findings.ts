@@ -1,9 +1,10 @@
 import { count, plural } from '../../compat/text/format.ts';
 import { clientText } from './client-text.ts';
+import { sumOf } from './counts.ts';
 import { differencesOf } from './differences.ts';
 import { acrossText, oneReadIn } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
-import { clockText, msText } from './number-text.ts';
+import { clockText, msText, timeText } from './number-text.ts';
 import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
 import { subjectGaps } from './subjects/subject-text.ts';
 import { seenWritesText } from './traffic.ts';
@@ -133,11 +134,10 @@ function sessionsText({ sessions }: Report): string {
 
 function ownChecksText({ coverage, probes }: Report): string {
   const sweeps = (coverage.sweeps ?? []).filter(({ failure }) => failure === '');
-  const sum = (of: 'compared' | 'persistent'): number => sweeps.reduce((all, sweep) => all + sweep[of], 0);
   const differ = (many: number): string => (many === 0 ? 'none differed' : `${count(many)} differed`);
   return [
     sweeps.length > 0 &&
-      `A full comparison covered ${plural(sum('compared'), 'entry', 'entries')}: ${differ(sum('persistent'))}.`,
+      `A full comparison covered ${plural(sumOf(sweeps, 'compared'), 'entry', 'entries')}: ${differ(sumOf(sweeps, 'persistent'))}.`,
     probes !== undefined &&
       probes.repeated > 0 &&
       `The gateways repeated ${plural(probes.repeated, 'request')} of clients: ${differ(probes.differed)}.`,
@@ -240,8 +240,4 @@ export function windowTexts({ run }: Report): readonly string[] {
 /** Whether the keys of the differences are shown as hashes. */
 export function isHashed(report: Report): boolean {
   return differencesOf(report).some(({ key }) => key.key === undefined);
-}
-
-function timeText(at: string): string {
-  return at.slice(0, 19).replace('T', ' ');
 }

@@ -1,38 +1,27 @@
 import { reportRowOf, type ReportRow } from './gate-table.ts';
 import { gateLine } from './gates.ts';
-import type { Metric } from './judge-metric.ts';
+import type { Judged } from './judge-metric.ts';
 import type { Gate, Report } from './model.ts';
 
 // The gates of two reports, as metrics of their diff.
 
 /** Judges every gate that is turned on in either report. */
-export function gateMetricsOf(a: Report, b: Report): readonly Metric[] {
+export function gateMetricsOf(a: Report, b: Report): readonly Judged[] {
   const [before, after] = [gatesOf(a), gatesOf(b)];
   const names = [...new Set([...after.keys(), ...before.keys()])];
   return [...names.map((name) => judgeGate(name, before.get(name), after.get(name))), ...newlyTooLarge(a, b)];
 }
 
 /** Such responses stop no step, but less is compared than before. Up to 0.6 they counted in the gate `dropped`. */
-function newlyTooLarge(a: Report, { coverage: { tooLarge = 0 } }: Report): readonly Metric[] {
+function newlyTooLarge(a: Report, { coverage: { tooLarge = 0 } }: Report): readonly Judged[] {
   const hadNone =
     a.coverage.tooLarge === undefined
       ? gatesOf(a).get('dropped')?.state === 'green'
       : a.coverage.tooLarge === 0;
   if (!hadNone || tooLarge === 0) return [];
-  return [
-    {
-      name: 'too-large',
-      title: 'responses too large to compare',
-      a: '0',
-      b: `${tooLarge}`,
-      change: `0 before, ${tooLarge} after`,
-      why: '',
-      isAbsent: false,
-      isMinor: false,
-      verdict: 'worse',
-      cause: 'responses are too large to compare',
-    },
-  ];
+  const sides = { a: '0', b: `${tooLarge}`, change: `0 before, ${tooLarge} after` };
+  const cause = 'responses are too large to compare';
+  return [{ name: 'too-large', title: 'responses too large to compare', ...sides, verdict: 'worse', cause }];
 }
 
 function gatesOf({ gate = [] }: Report): ReadonlyMap<string, Gate> {
@@ -48,23 +37,15 @@ const ofLaterRelease: Pick<ReportRow, 'diff'> = {
 };
 
 /** A gate is undefined in a report that has it turned off, or whose release lacks it. */
-function judgeGate(name: string, before: Gate | undefined, after: Gate | undefined): Metric {
+function judgeGate(name: string, before: Gate | undefined, after: Gate | undefined): Judged {
   const { cause, judgedAs } = (reportRowOf(name) ?? ofLaterRelease).diff ?? {};
   const [was, is] = [before?.state ?? 'absent', after?.state ?? 'absent'];
   const change = `${was} before, ${is} after`;
-  const judged = {
-    name: `gate:${name}`,
-    title: `gate report-${name}`,
-    a: was,
-    b: after === undefined ? is : `${is} (${after.observed})`,
-    change,
-    why: '',
-    isAbsent: false,
-    isMinor: false,
-  };
-  const same: Metric = { ...judged, verdict: 'same' };
+  const b = after === undefined ? is : `${is} (${after.observed})`;
+  const judged = { name: `gate:${name}`, title: `gate report-${name}`, a: was, b, change };
+  const same: Judged = { ...judged, verdict: 'same' };
   const why = `It was ${change}${after === undefined ? '' : ` (${gateLine(after)})`}.`;
-  const unknown = (isMinor: boolean): Metric => ({ ...judged, verdict: 'unknown', why, isMinor });
+  const unknown = (isMinor: boolean): Judged => ({ ...judged, verdict: 'unknown', why, isMinor });
 
   if (was === 'green' && is === 'green') return same;
   if (cause === undefined)

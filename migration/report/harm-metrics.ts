@@ -1,7 +1,7 @@
 import { count } from '../../compat/text/format.ts';
-import type { Metric } from './judge-metric.ts';
+import type { Judged } from './judge-metric.ts';
 import { spreadOf } from './findings.ts';
-import type { Report, ReportHistogram } from './model.ts';
+import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
 import { failuresOfOlderGateways } from './responses.ts';
@@ -68,7 +68,7 @@ const figures: readonly Figure[] = [
     title: 'latency of Consul, p50',
     of: ({ histograms }) => {
       const latency = histograms?.latency.source;
-      return latency === undefined || latency.count < readsMin ? null : medianOf(latency);
+      return latency === undefined || latency.count < readsMin ? null : quantile(latency, 0.5);
     },
     text: msText,
     changeMin: 50,
@@ -140,7 +140,7 @@ const figures: readonly Figure[] = [
   },
 ];
 
-export function harmMetricsOf(a: Report, b: Report): readonly Metric[] {
+export function harmMetricsOf(a: Report, b: Report): readonly Judged[] {
   const hasRates = b.responses !== undefined && failuresOfOlderGateways(b) === 0;
   return figures
     .filter(({ name }) => name !== 'failed-requests' || !hasRates)
@@ -154,7 +154,7 @@ function uncompared(what: 'requests' | 'clients' | 'keys', seenMin: number): Fig
   };
 }
 
-function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Report, b: Report): Metric {
+function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Report, b: Report): Judged {
   const [x, y] = [of(a) ?? null, of(b) ?? null];
   const shown = (value: number | null): string => (value === null ? 'not measured' : text(value));
   const isAbsent = x === null && y === null;
@@ -166,17 +166,10 @@ function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Rep
   }
   const isAbove = (high: number, low: number, times = timesMin): boolean =>
     high - low >= changeMin && high >= times * low;
-  const judged = { ...shared, change: `${text(x)} before, ${text(y)} after`, why: '', isMinor: false };
+  const judged = { ...shared, change: `${text(x)} before, ${text(y)} after` };
   if (cause !== undefined && isAbove(y, x))
     return { ...judged, verdict: 'worse', cause: typeof cause === 'string' ? cause : cause(b) };
   if (isAbove(y, x, doubtfulTimesMin))
     return { ...judged, verdict: 'unknown', hasRisen: true, why: `It rose from ${text(x)} to ${text(y)}.` };
   return { ...judged, verdict: cause !== undefined && isAbove(x, y) ? 'better' : 'same' };
-}
-
-function medianOf(histogram: ReportHistogram): number | null {
-  return (
-    quantile({ ...histogram, buckets: histogram.buckets.map(([bucket, many]) => [bucket, many]) }, 0.5) ??
-    null
-  );
 }

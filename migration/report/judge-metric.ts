@@ -1,5 +1,5 @@
 import { count } from '../../compat/text/format.ts';
-import { quantile, type Histogram } from './evidence/histogram.ts';
+import { quantile } from './evidence/histogram.ts';
 import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { ReportHistogram } from './model.ts';
 import { hitsText, msText, probabilityText } from './number-text.ts';
@@ -28,36 +28,37 @@ export type Metric = {
   readonly isMinor: boolean;
 };
 
-/** The judgement of a metric, without its name. */
-export type Judgement = Omit<Metric, 'name' | 'title' | 'isMinor'> & { readonly isMinor?: boolean };
+/** What a judge says of a metric. Left out: `why` is empty, and the metric is neither absent nor minor. */
+export type Judged = Omit<Metric, 'why' | 'isAbsent' | 'isMinor'> & Partial<Metric>;
+export type Judgement = Omit<Judged, 'name' | 'title'>;
 
-export interface Effect {
+export interface RateRules {
   /** A smaller change of a rate does not count. */
   readonly changeMin: number;
-  /** A rate is the same where its change is known as exactly as this. */
-  readonly sameMax: number;
+  /** A rate is the same where its change is known as exactly as this. Left out: `changeMin`. */
+  readonly sameMax?: number;
+  /** It is judged by its share of bad operations, and shown as that of the good ones. */
+  readonly showsGood?: boolean;
 }
 
 /** `widen`: by how much intervals are wider where many metrics are judged at once. */
 export function judgeRate(
   a: RateInterval,
   b: RateInterval,
-  { changeMin, sameMax }: Effect,
+  { changeMin, sameMax = changeMin, showsGood = false }: RateRules,
   limits: DiffLimits,
   widen: number,
-  { shown, sign }: Wording,
 ): Judgement {
+  const shown = showsGood ? shareShown : rateShown;
   const sides = { a: shown(a), b: shown(b), isAbsent: a.of === 0 && b.of === 0 };
   // A comparison of all entries (method `none`) that found no entries is a result.
   const isMissing = a.of === 0 || b.of === 0;
-  if (isMissing && (sides.isAbsent || a.method !== 'none'))
-    return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
+  if (isMissing && (sides.isAbsent || a.method !== 'none')) return unmeasured(sides);
   const change = b.rate - a.rate;
   const [low, high] = differenceInterval(a, b);
   const side = ({ hits, of }: RateInterval): string =>
-    `${count(sign === 1 ? hits : of - hits)} of ${count(of)}`;
-  const text = `${side(a)} before, ${side(b)} after`;
-  const judged = { ...sides, change: text, why: '' };
+    `${count(showsGood ? of - hits : hits)} of ${count(of)}`;
+  const judged = { ...sides, change: `${side(a)} before, ${side(b)} after` };
   // The interval that holds for all metrics together.
   const [lowest, highest] = [change - (change - low) * widen, change + (high - change) * widen];
   if (lowest > 0 && change >= changeMin) return { ...judged, verdict: 'worse' };
@@ -74,18 +75,14 @@ export function judgeRate(
   return { ...judged, verdict: 'unknown', why };
 }
 
-function unknown(sides: Pick<Judgement, 'a' | 'b' | 'isAbsent'>, why: string): Judgement {
-  return { ...sides, verdict: 'unknown', change: '', why };
+function unmeasured(sides: Pick<Metric, 'a' | 'b' | 'isAbsent'>): Judgement {
+  return {
+    ...sides,
+    verdict: 'unknown',
+    change: '',
+    why: sides.isAbsent ? 'Not measured.' : 'Measured in one only.',
+  };
 }
-
-export type Wording = {
-  readonly shown: (rate: RateInterval) => string;
-  /** −1 for a share of good operations: it is judged by the share of bad ones, and changes the other way. */
-  readonly sign: 1 | -1;
-};
-
-export const differing: Wording = { shown: rateShown, sign: 1 };
-export const agreeing: Wording = { shown: shareShown, sign: -1 };
 
 function rateShown(rate: RateInterval): string {
   if (rate.of === 0 && rate.method === 'none' && rate.high === 0) return 'none there';
@@ -102,8 +99,8 @@ function shareShown(bad: RateInterval): string {
 const beyondMin = 20;
 
 export function judgeQuantile(
-  a: Histogram | ReportHistogram | undefined,
-  b: Histogram | ReportHistogram | undefined,
+  a: ReportHistogram | undefined,
+  b: ReportHistogram | undefined,
   q: number,
   limits: DiffLimits,
   widen: number,
@@ -114,10 +111,9 @@ export function judgeQuantile(
       ? 'not measured'
       : `${msText(range.at)} (${msText(range.low)} to ${msText(range.high)})`;
   const sides = { a: shown(x), b: shown(y), isAbsent: x === undefined && y === undefined };
-  if (x === undefined || y === undefined)
-    return unknown(sides, sides.isAbsent ? 'Not measured.' : 'Measured in one only.');
+  if (x === undefined || y === undefined) return unmeasured(sides);
   const change = y.at - x.at;
-  const judged = { ...sides, change: `${msText(x.at)} before, ${msText(y.at)} after`, why: '' };
+  const judged = { ...sides, change: `${msText(x.at)} before, ${msText(y.at)} after` };
   if (Math.min(x.n, y.n) * (1 - q) < beyondMin)
     return { ...judged, verdict: 'unknown', why: `Fewer than ${beyondMin} values beyond it.` };
   const isNear =
@@ -134,11 +130,7 @@ type QuantileRange = { at: number; low: number; high: number; n: number } | unde
 /** A quantile with its 95 % interval, by the quantiles that its rank may be confused with. */
 function quantileRange(histogram: ReportHistogram | undefined, q: number, widen: number): QuantileRange {
   if (histogram === undefined || histogram.count === 0) return undefined;
-  const held: Histogram = {
-    ...histogram,
-    buckets: histogram.buckets.map(([bucket, many]) => [bucket, many]),
-  };
-  const reach = 1.96 * widen * Math.sqrt((q * (1 - q)) / held.count);
-  const at = (share: number): number => quantile(held, Math.min(1, Math.max(0, share))) ?? 0;
-  return { at: at(q), low: at(q - reach), high: at(q + reach), n: held.count };
+  const reach = 1.96 * widen * Math.sqrt((q * (1 - q)) / histogram.count);
+  const at = (share: number): number => quantile(histogram, Math.min(1, Math.max(0, share))) ?? 0;
+  return { at: at(q), low: at(q - reach), high: at(q + reach), n: histogram.count };
 }

@@ -33,6 +33,16 @@ export function msText(value: number): string {
   return hours % 24 === 0 ? `${hours / 24} d` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
+/** A time as a report stores it. */
+export function iso(ms: number): string {
+  return new Date(ms).toISOString();
+}
+
+/** `2026-03-02 14:02:11`, of a time in a report. */
+export function timeText(at: string): string {
+  return at.slice(0, 19).replace('T', ' ');
+}
+
 /** `14:02:11 UTC`, of a time in a report. */
 export function clockText(at: string): string {
   return `${at.slice(11, 19)} UTC`;

@@ -2,6 +2,7 @@ import type { EvidencePart, TimeBucket } from './evidence/snapshot.ts';
 import { ruleText } from '../../src/state/migration/commands.ts';
 import type { Report } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
+import { addCounters } from './evidence/counters.ts';
 import { groupBy } from './counts.ts';
 
 type Row = NonNullable<Report['timeline']>[number];
@@ -12,7 +13,7 @@ export function countsOverTime(parts: readonly EvidencePart[]): readonly Row[] {
   return groupBy(buckets, ({ of, prefix, phase, atMs, widthMs }) =>
     JSON.stringify([of, prefix, phase, atMs, widthMs]),
   )
-    .map((same) => same.map(rowOf).reduce(addRows))
+    .map((same) => same.map(rowOf).reduce(addCounters))
     .toSorted((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : 0));
 }
 
@@ -23,21 +24,6 @@ function rowOf(bucket: TimeBucket): Row {
     kind: of,
     at: new Date(atMs).toISOString(),
     violations: readYourWrites + monotonicReads + indexRegressions,
-  };
-}
-
-function addRows(a: Row, b: Row): Row {
-  return {
-    ...a,
-    compared: a.compared + b.compared,
-    differed: a.differed + b.differed,
-    transient: a.transient + b.transient,
-    persistent: a.persistent + b.persistent,
-    indeterminate: a.indeterminate + b.indeterminate,
-    dropped: a.dropped + b.dropped,
-    errors: a.errors + b.errors,
-    violations: a.violations + b.violations,
-    stalenessMsMax: Math.max(a.stalenessMsMax, b.stalenessMsMax),
   };
 }
 

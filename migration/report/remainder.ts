@@ -1,7 +1,6 @@
 import { wilson95 } from './evidence/intervals.ts';
-import { quantilesOf, rateOf } from './counts.ts';
-import type { Counted, Guarantee, Report, ReportHistogram } from './model.ts';
-import { areAlike } from '../../compat/wire/response-counts.ts';
+import { rateOf } from './counts.ts';
+import type { Counted, Report, ReportHistogram, ReportRate } from './model.ts';
 import { subjectsLess } from './subjects/sum-subjects.ts';
 
 // Two reports that were fetched one after the other share their beginning: the later one contains the earlier one. Comparing
@@ -26,7 +25,7 @@ export function contains(outer: Report, inner: Report): boolean {
       )) &&
     gatewaysOf(inner).every((id) => gatewaysOf(outer).includes(id)) &&
     inner.prefixes.every((row) => {
-      const same = outer.prefixes.find((each) => isSameRow(each, row));
+      const same = sameRow(outer.prefixes, row);
       return same !== undefined && same.compared >= row.compared && same.persistent >= row.persistent;
     })
   );
@@ -34,27 +33,22 @@ export function contains(outer: Report, inner: Report): boolean {
 
 /** What `outer` counted beyond `inner`, in the fields that a comparison reads. The others stay those of `outer`. */
 export function remainder(outer: Report, inner: Report): Report {
-  const totals = countedLess(outer.totals, inner.totals);
-  const { persistent, transient, open = 0, compared } = totals;
-  const startedAt = outer.run.startedAt === inner.run.startedAt ? inner.run.finishedAt : outer.run.startedAt;
+  const [all, part] = [outer.run, inner.run];
+  const startedAt = all.startedAt === part.startedAt ? part.finishedAt : all.startedAt;
   const finishedAt =
-    startedAt === outer.run.startedAt && outer.run.finishedAt >= inner.run.finishedAt
-      ? endOf(outer, inner)
-      : outer.run.finishedAt;
-  const durationMs = outer.run.durationMs - inner.run.durationMs;
+    startedAt === all.startedAt && all.finishedAt === part.finishedAt ? part.startedAt : all.finishedAt;
+  const durationMs = all.durationMs - part.durationMs;
   const perSecond = (of: 'reads' | 'writes'): number =>
     (less(outer.coverage[of], inner.coverage[of]) * 1000) / durationMs;
   const isLater = (at: string | undefined): boolean =>
-    at === undefined || at > inner.run.finishedAt || at < inner.run.startedAt;
+    at === undefined || at > part.finishedAt || at < part.startedAt;
+  const rest = <Name extends keyof Report>(name: Name): Report[Name] =>
+    countersLess(outer[name], inner[name]);
+  const totals = countedLess(outer.totals, inner.totals);
+  const load = { readsPerSecond: perSecond('reads'), writesPerSecond: perSecond('writes') };
   return {
     ...outer,
-    run: {
-      ...outer.run,
-      startedAt,
-      finishedAt,
-      durationMs,
-      load: { readsPerSecond: perSecond('reads'), writesPerSecond: perSecond('writes') },
-    },
+    run: { ...all, startedAt, finishedAt, durationMs, load },
     coverage: {
       ...outer.coverage,
       failed: outer.coverage.failed && less(outer.coverage.failed, inner.coverage.failed),
@@ -62,37 +56,21 @@ export function remainder(outer: Report, inner: Report): Report {
     },
     totals: {
       ...totals,
-      rate: rateOf(persistent + open, compared),
-      firstLook: rateOf(persistent + transient + open, compared),
+      firstLook: rateOf(totals.persistent + totals.transient + (totals.open ?? 0), totals.compared),
     },
-    prefixes: outer.prefixes.map((row) => {
-      const rest = countedLess(
-        row,
-        inner.prefixes.find((each) => isSameRow(each, row)),
-      );
-      return { ...rest, rate: rateOf(rest.persistent + (rest.open ?? 0), rest.compared) };
-    }),
-    endpoints: outer.endpoints?.map((row) => {
-      const [wake, before] = [
-        row.wake,
-        inner.endpoints?.find(({ endpoint }) => endpoint === row.endpoint)?.wake,
-      ];
-      if (wake === undefined || before === undefined) return row;
-      const woken = (of: 'later' | 'earlier') => ({ ...wake[of], n: less(wake[of].n, before[of].n) });
-      return {
-        ...row,
-        wake: {
-          ...wake,
-          later: woken('later'),
-          earlier: woken('earlier'),
-          missed: less(wake.missed, before.missed),
-        },
-      };
-    }),
-    responses: responsesLess(outer, inner),
+    prefixes: outer.prefixes.map((row) => countedLess(row, sameRow(inner.prefixes, row))),
+    endpoints: rest('endpoints'),
+    responses: rest('responses')?.filter(({ count }) => count > 0),
     subjects: subjectsLess(outer.subjects, inner.subjects),
-    ...freshnessLess(outer, inner),
-    ...guaranteesLess(outer, inner),
+    histograms: inner.histograms && rest('histograms'),
+    tvis: rest('tvis')?.map(({ n, ...bin }) => {
+      const fresh = Math.min(n, bin.fresh);
+      return { ...bin, n, fresh, probability: n === 0 ? null : fresh / n, wilson95: wilson95(fresh, n) };
+    }),
+    sessions: rest('sessions'),
+    phi: rest('phi'),
+    lin: rest('lin'),
+    gamma: rest('gamma'),
     samples: outer.samples.filter(({ at }) => isLater(at)),
     differences: outer.differences?.filter(
       ({ beganAt, lastSeenAt }) => isLater(beganAt) || isLater(lastSeenAt),
@@ -100,107 +78,36 @@ export function remainder(outer: Report, inner: Report): Report {
   };
 }
 
-function responsesLess(outer: Report, inner: Report): Report['responses'] {
-  return outer.responses?.flatMap((row) => {
-    const before = inner.responses?.find((each) => each.gateway === row.gateway && areAlike(each, row));
-    const count = less(row.count, before?.count);
-    return count === 0 ? [] : { ...row, count };
+/** The fields that only grow with time. Quantiles, maxima and open differences do not. */
+const counters = new Set(
+  'count compared matched transient persistent indeterminate source target checked violations asked agreed n fresh unknown missed'.split(
+    ' ',
+  ),
+);
+/** The fields by which a row of a list is found in the other report. */
+const labels = ['gateway', 'kind', 'prefix', 'phase', 'endpoint', 'outcome', 'by', 'fromMs', 'where', 'tMs'];
+
+/** Subtracts the counters, histograms and rates at any depth. */
+function countersLess<T>(all: T, part: T | undefined): T {
+  if (typeof all !== 'object' || all === null || part === undefined || part === null) return all;
+  if (Array.isArray(all))
+    return all.map((row: object) => countersLess(row, sameRow(part as object[], row))) as T;
+  if ('buckets' in all) return histogramLess(all as T & ReportHistogram, part as T & ReportHistogram) as T;
+  const [x, y] = [all, part] as [Partial<ReportRate>, Partial<ReportRate>];
+  if (x.hits !== undefined) return rateOf(less(x.hits, y.hits), less(x.of, y.of)) as T;
+  const fields = Object.entries(all).map(([name, value]: [string, unknown]) => {
+    const taken = (part as Record<string, unknown>)[name];
+    const isCounter = typeof value === 'number' && counters.has(name);
+    return [name, isCounter ? less(value, taken as number | undefined) : countersLess(value, taken)];
   });
-}
-
-/** Where the rest ends if it begins with `outer`. */
-function endOf(outer: Report, inner: Report): string {
-  return outer.run.finishedAt > inner.run.finishedAt ? outer.run.finishedAt : inner.run.startedAt;
-}
-
-function freshnessLess(outer: Report, inner: Report): Pick<Report, 'histograms' | 'staleness' | 'tvis'> {
-  const [a, b] = [outer.histograms, inner.histograms];
-  const histograms = a &&
-    b && {
-      staleness: {
-        ...a.staleness,
-        low: histogramLess(a.staleness.low, b.staleness.low),
-        high: histogramLess(a.staleness.high, b.staleness.high),
-      },
-      latency: {
-        source: histogramLess(a.latency.source, b.latency.source),
-        target: histogramLess(a.latency.target, b.latency.target),
-      },
-      open: histogramLess(a.open, b.open),
-      wakeLater: histogramLess(a.wakeLater, b.wakeLater),
-      wakeEarlier: histogramLess(a.wakeEarlier, b.wakeEarlier),
-    };
-  return {
-    histograms,
-    staleness: histograms && {
-      low: quantilesOf(histograms.staleness.low),
-      high: quantilesOf(histograms.staleness.high),
-    },
-    tvis: outer.tvis?.map((bin) => {
-      const before = inner.tvis?.find(({ where, tMs }) => where === bin.where && tMs === bin.tMs);
-      const n = less(bin.n, before?.n);
-      const fresh = Math.min(n, less(bin.fresh, before?.fresh));
-      return {
-        ...bin,
-        n,
-        fresh,
-        unknown: less(bin.unknown, before?.unknown),
-        probability: n === 0 ? null : fresh / n,
-        wilson95: wilson95(fresh, n),
-      };
-    }),
-  };
-}
-
-function guaranteesLess(outer: Report, inner: Report): Pick<Report, 'sessions' | 'phi' | 'lin' | 'gamma'> {
-  const { sessions, phi, lin, gamma } = outer;
-  const guarantee = (of: Guarantee, before: Guarantee | undefined): Guarantee => {
-    const [checked, violations] = [
-      less(of.checked, before?.checked),
-      less(of.violations, before?.violations),
-    ];
-    return { ...of, checked, violations, rate: rateOf(violations, checked) };
-  };
-  const agreement = (of: NonNullable<Report['phi']>['all'], before: typeof of | undefined): typeof of => ({
-    ...of,
-    asked: less(of.asked, before?.asked),
-    agreed: less(of.agreed, before?.agreed),
-  });
-  return {
-    sessions: sessions && {
-      ...sessions,
-      readYourWrites: guarantee(sessions.readYourWrites, inner.sessions?.readYourWrites),
-      monotonicReads: guarantee(sessions.monotonicReads, inner.sessions?.monotonicReads),
-      indexRegressions: guarantee(sessions.indexRegressions, inner.sessions?.indexRegressions),
-      acrossGateways: sessions.acrossGateways && {
-        reads: guarantee(sessions.acrossGateways.reads, inner.sessions?.acrossGateways?.reads),
-        cas: guarantee(sessions.acrossGateways.cas, inner.sessions?.acrossGateways?.cas),
-      },
-    },
-    phi: phi && { zone: agreement(phi.zone, inner.phi?.zone), all: agreement(phi.all, inner.phi?.all) },
-    lin: lin && { ...lin, rate: rateOf(less(lin.no, inner.lin?.no), less(lin.rate.of, inner.lin?.rate.of)) },
-    gamma: gamma && {
-      ...gamma,
-      rate: rateOf(less(gamma.violations, inner.gamma?.violations), less(gamma.writes, inner.gamma?.writes)),
-    },
-  };
+  return Object.fromEntries(fields) as T;
 }
 
 /** Differences that were open in `before` have their outcome in the rest, and those open in `row` are all of the rest. */
-function countedLess<T extends Counted>(row: T, before: Counted | undefined): T {
-  if (before === undefined) return row;
-  return {
-    ...row,
-    compared: less(row.compared, before.compared),
-    matched: less(row.matched, before.matched),
-    transient: less(row.transient, before.transient + (before.open ?? 0)),
-    persistent: less(row.persistent, before.persistent),
-    indeterminate: less(row.indeterminate, before.indeterminate),
-    errors: {
-      source: less(row.errors?.source, before.errors?.source),
-      target: less(row.errors?.target, before.errors?.target),
-    },
-  };
+function countedLess<T extends Counted>(row: T, before: T | undefined): T & { readonly rate: ReportRate } {
+  const rest = countersLess(row, before);
+  const rate = rateOf(rest.persistent + (rest.open ?? 0), rest.compared);
+  return { ...rest, transient: less(rest.transient, before?.open), rate };
 }
 
 function histogramLess(all: ReportHistogram, part: ReportHistogram): ReportHistogram {
@@ -209,13 +116,8 @@ function histogramLess(all: ReportHistogram, part: ReportHistogram): ReportHisto
     .map(([bucket, many]) => [bucket, less(many, taken.get(bucket))] as const)
     .filter(([, many]) => many > 0);
   const zero = less(all.zero, part.zero);
-  return {
-    ...all,
-    count: buckets.reduce((sum, [, many]) => sum + many, zero),
-    sum: less(all.sum, part.sum),
-    zero,
-    buckets,
-  };
+  const count = buckets.reduce((sum, [, many]) => sum + many, zero);
+  return { ...all, count, sum: less(all.sum, part.sum), zero, buckets };
 }
 
 /** Never negative: a gateway that crashed has lost its last seconds, which an earlier report may have. */
@@ -223,6 +125,6 @@ function less(all = 0, part = 0): number {
   return Math.max(0, all - part);
 }
 
-function isSameRow(a: Report['prefixes'][number], b: Report['prefixes'][number]): boolean {
-  return a.kind === b.kind && a.prefix === b.prefix && a.phase === b.phase;
+function sameRow<T extends object>(rows: readonly T[], row: T): T | undefined {
+  return rows.find((each) => labels.every((name) => each[name as keyof T] === row[name as keyof T]));
 }

@@ -1,10 +1,9 @@
-import { isRefusal } from '../../compat/wire/response-counts.ts';
 import { count } from '../../compat/text/format.ts';
-import { timeClassesMs } from '../../compat/wire/response-counts.ts';
+import { isRefusal, timeClassesMs } from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import { wilson95 } from './evidence/intervals.ts';
-import { isByFewerOthers, differenceInterval, type RateInterval } from './evidence/statistics.ts';
-import type { Metric } from './judge-metric.ts';
+import { chanceOfRise, isByFewerOthers, shareOf, type Share } from './evidence/statistics.ts';
+import type { Judged } from './judge-metric.ts';
 import type { Report } from './model.ts';
 import { msText } from './number-text.ts';
 import {
@@ -42,8 +41,8 @@ interface Harm {
 
 /** Fewer requests without a hit do not say what is usual. */
 const baselineMin = 30;
-/** Many rates are judged at once, so their intervals are widened to three standard deviations. */
-const widen = 1.5;
+/** A rise counts if chance would explain it less often. A harm that never occurred before needs less proof. */
+const [chanceMax, chanceOfNewMax] = [0.01, 0.05];
 const shareRiseMin = 0.05;
 
 const failureCauses = new Map([
@@ -58,7 +57,8 @@ function failures({ rateEffectMin }: DiffLimits): Harm {
     riseMin: rateEffectMin,
     // Consul also responds with 500 to a client's mistake, such as an ended session.
     isClear: (hits, rows) =>
-      rateIn(rows, isFailure).low > 0.01 && (total(hits) >= 3 || hits.some(({ by }) => by !== 'consul')),
+      wilson95(total(hits), total(rows))[0] > 0.01 &&
+      (total(hits) >= 3 || hits.some(({ by }) => by !== 'consul')),
     text: gotText,
     cause: (by) =>
       failureCauses.get(by) ??
@@ -75,6 +75,7 @@ const refusals: Harm = {
   cause: () => 'a token lacks a permission, or a setting forbids these requests',
 };
 
+/** For reports of releases that count no subjects. */
 const unknownNames: Harm = {
   name: 'unknown-names',
   isHit: isUnknownName,
@@ -101,11 +102,13 @@ const delays = timeClassesMs
         : 'the gateways are busy, or wait for Consul or for each other',
   }));
 
-export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Metric[] {
+export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Judged[] {
   const [a, b] = [withoutEnded(first), withoutEnded(second)];
+  // Subjects know whether a name was found before.
+  const hasSubjects = a.subjects !== undefined && b.subjects !== undefined;
   const ofKinds = valuesOf(b.responses ?? [], 'kind').flatMap((kind) => {
-    const judged = (harm: Harm): Metric => judgeHarm(harm, kind, a, b);
-    const others = [[refusals], [unknownNames], delays].flatMap(
+    const judged = (harm: Harm): Judged => judgeHarm(harm, kind, a, b);
+    const others = [[refusals], hasSubjects ? [] : [unknownNames], delays].flatMap(
       (harms) => harms.map(judged).find(({ verdict }) => verdict === 'worse') ?? [],
     );
     return [judged(failures(limits)), ...others];
@@ -113,16 +116,15 @@ export function responseMetricsOf(first: Report, second: Report, limits: DiffLim
   return [...interruptions(a, b), ...ofKinds];
 }
 
-/** Leaves out the 403 of tokens that were logged out, and the NXDOMAIN of services that were deregistered. */
+/** Leaves out the 403 of tokens that were logged out. */
 function withoutEnded(report: Report): Report {
   const left = new Map<string, number>();
   for (const { type, name, counts } of report.subjects?.rows ?? [])
     if (type === 'gateway')
       for (const [key, many] of Object.entries(counts)) left.set(`${name} ${key}`, many);
   const responses = report.responses?.flatMap((row) => {
-    const end = row.outcome === '403' ? 'logged-out' : isUnknownName(row) ? 'unregistered' : undefined;
-    if (end === undefined) return row;
-    const key = `${row.gateway} ${row.kind}:${end}`;
+    if (row.outcome !== '403') return row;
+    const key = `${row.gateway} ${row.kind}:logged-out`;
     const excused = Math.min(row.count, left.get(key) ?? 0);
     left.set(key, (left.get(key) ?? 0) - excused);
     return excused === row.count ? [] : { ...row, count: row.count - excused };
@@ -131,26 +133,23 @@ function withoutEnded(report: Report): Report {
 }
 
 /** A gateway that is away counts nothing, while its clients fail. One that is still away has a metric of its own. */
-function interruptions(a: Report, b: Report): readonly Metric[] {
+function interruptions(a: Report, b: Report): readonly Judged[] {
   const before = interruptedGateways(a);
   const after = interruptedGateways(b, a).filter((name) => b.coverage.absent?.includes(name) !== true);
   if (after.length === 0) return [];
   const names = after.join(', ');
+  const sides = { a: before.join(', ') || 'none', b: names, change: names };
   const shared = {
     name: 'interrupted-gateways',
     title: 'gateways that were restarted or unreachable',
-    a: before.join(', ') || 'none',
-    b: names,
-    change: names,
-    isAbsent: false,
-    isMinor: false,
+    ...sides,
   };
   return a.responses !== undefined && after.length > before.length
-    ? [{ ...shared, verdict: 'worse', why: '', cause: `a gateway was restarted or unreachable (${names})` }]
+    ? [{ ...shared, verdict: 'worse', cause: `a gateway was restarted or unreachable (${names})` }]
     : [{ ...shared, verdict: 'unknown', why: `Requests to ${names} may have failed uncounted.` }];
 }
 
-function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
+function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
   const { isHit, wasHit = isHit, among = () => true, riseMin } = harm;
   const rowsOf = ({ responses = [] }: Report): Responses =>
     responses.filter((row) => row.kind === kind && among(row));
@@ -162,16 +161,7 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
   const is =
     y.hits === 0 ? `0 of ${count(y.of)} ${harm.name}` : hitsSentence(b, after, hits, harm.text(hits));
   const change = `${is}. Before: ${was}`;
-  const metric = {
-    name: `responses:${kind}:${harm.name}`,
-    title: kindTitle(kind),
-    a: was,
-    b: is,
-    change,
-    why: '',
-    isAbsent: false,
-    isMinor: false,
-  };
+  const metric = { name: `responses:${kind}:${harm.name}`, title: kindTitle(kind), a: was, b: is, change };
 
   const hasRisenAt = (isThere: IsHit): boolean =>
     hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
@@ -189,20 +179,16 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Metric {
   const isDiluted = isHit === isRefusal && isByFewerOthers(x.hits, y, b.run.durationMs / a.run.durationMs);
   if (isNew && isWorse && !isDiluted)
     return { ...metric, verdict: 'worse', cause: harm.cause(valuesOf(hits, 'by')[0] ?? '') };
-  if (y.rate > 2 * x.rate && y.rate - x.rate >= riseMin)
+  if (shareOf(y) > 2 * shareOf(x) && shareOf(y) - shareOf(x) >= riseMin)
     return { ...metric, verdict: 'unknown', why: `${change}.` };
   return { ...metric, verdict: hasRisen(y, x, riseMin) ? 'better' : 'same' };
 }
 
-function hasRisen(x: RateInterval, y: RateInterval, riseMin: number): boolean {
-  const rise = y.rate - x.rate;
-  if (x.of === 0 || y.hits < 3 || rise < riseMin) return false;
-  const [low] = differenceInterval(x, y);
-  return rise > (rise - low) * (x.hits === 0 ? 1 : widen);
+function hasRisen(x: Share, y: Share, riseMin: number): boolean {
+  if (x.of === 0 || y.hits < 3 || shareOf(y) - shareOf(x) < riseMin) return false;
+  return chanceOfRise(x, y) < (x.hits === 0 ? chanceOfNewMax : chanceMax);
 }
 
-function rateIn(rows: Responses, isHit: IsHit): RateInterval {
-  const [hits, of] = [total(rows.filter(isHit)), total(rows)];
-  const [low, high] = wilson95(hits, of);
-  return { hits, of, rate: of === 0 ? 0 : hits / of, low, high, method: 'wilson' };
+function rateIn(rows: Responses, isHit: IsHit): Share {
+  return { hits: total(rows.filter(isHit)), of: total(rows) };
 }

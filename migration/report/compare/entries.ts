@@ -30,8 +30,7 @@ export type SideEntry = {
   readonly text: string | null;
 };
 
-export const mismatchKinds = ['missing', 'extra', 'value', 'flags', 'session', 'status'] as const;
-export type MismatchKind = (typeof mismatchKinds)[number];
+export type MismatchKind = 'missing' | 'extra' | 'value' | 'flags' | 'session' | 'status';
 
 export function kvSide(entry: KvEntry, reveal: boolean): SideEntry {
   return {

@@ -6,7 +6,7 @@ import { resetsMax } from '../rules/recheck.ts';
 import type { Redactor } from '../rules/redactor.ts';
 import { namesOfDifference, rowOf, type MismatchKind, type SideEntry } from './entries.ts';
 import type { SideCounts, SweepResult } from './sweep.ts';
-import type { RowCounts, Sample } from './tally.ts';
+import type { Sample, Totals } from './tally.ts';
 
 /** A report of `migrate compare`, which always has these blocks. */
 export type SweepReport = Report & {
@@ -85,7 +85,7 @@ export function sweepReport(run: SweepRun): SweepReport {
 }
 
 /** The verdict is never `equal` if some entries could not be decided or seen. */
-function verdictOf(run: SweepRun, totals: RowCounts): Report['verdict'] {
+function verdictOf(run: SweepRun, totals: Totals): Report['verdict'] {
   const { filtered } = run.result;
   const reasons: string[] = [];
   if (totals.persistent > 0) reasons.push(`${totals.persistent} entries differ`);
@@ -97,10 +97,7 @@ function verdictOf(run: SweepRun, totals: RowCounts): Report['verdict'] {
   return { result: reasons.length > 0 ? 'unknown' : 'equal', reasons };
 }
 
-function notesOf(
-  run: SweepRun,
-  totals: RowCounts & { byKind: Record<MismatchKind, number> },
-): readonly string[] {
+function notesOf(run: SweepRun, totals: Totals): readonly string[] {
   const { result, redactor } = run;
   const notes: string[] = [];
   if (totals.compared > 0 && totals.persistent === 0) {

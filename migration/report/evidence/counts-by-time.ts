@@ -1,8 +1,10 @@
-import type { CellKey, TimeBucket } from './snapshot.ts';
+import { addCounters, zeroOf } from './counters.ts';
+import { bucketCounts, type CellKey, type TimeBucket } from './snapshot.ts';
 
 /** How wide spans are, from the newest to the oldest. */
 const widthsMs = [10_000, 60_000, 600_000, 3_600_000] as const;
 const bucketsMax = 4_096;
+const zeros = zeroOf(bucketCounts);
 
 /** Counts by time and rule. When there are too many spans, the older half is merged into wider ones. */
 export class CountsByTime {
@@ -55,33 +57,13 @@ export class CountsByTime {
   #addWider(bucket: TimeBucket): void {
     const there = this.#buckets.get(bucketId(bucket));
     if (there === undefined) this.#buckets.set(bucketId(bucket), bucket);
-    else addBucket(there, bucket);
+    else addCounters(there, bucket);
   }
 }
-
-const zeros = {
-  compared: 0,
-  differed: 0,
-  transient: 0,
-  persistent: 0,
-  indeterminate: 0,
-  dropped: 0,
-  errors: 0,
-  readYourWrites: 0,
-  monotonicReads: 0,
-  indexRegressions: 0,
-  stalenessMsMax: 0,
-};
 
 /** The span without its counts. It still shows that a gateway was ready to compare. */
 export function emptied(bucket: TimeBucket): TimeBucket {
   return { ...bucket, ...zeros };
-}
-
-function addBucket(into: TimeBucket, more: TimeBucket): void {
-  for (const name of Object.keys(zeros) as (keyof typeof zeros)[]) {
-    into[name] = name === 'stalenessMsMax' ? Math.max(into[name], more[name]) : into[name] + more[name];
-  }
 }
 
 function bucketId(key: Pick<TimeBucket, 'of' | 'prefix' | 'phase' | 'atMs' | 'widthMs'>): string {

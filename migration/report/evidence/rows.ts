@@ -1,6 +1,6 @@
-import { emptyCell, emptyScope } from './empty.ts';
 import type { CellKey, EvidenceCell, ScopeEvidence, ScopeKey } from './snapshot.ts';
-import { sumCells, sumScopes } from './sums.ts';
+import { addCounters } from './counters.ts';
+import { sumCells, sumScopes, type ScopeSum } from './sums.ts';
 import { ResponseCounts, type ResponseCount } from '../../../compat/wire/response-counts.ts';
 
 const cellsMax = 512;
@@ -26,15 +26,11 @@ export class Rows {
   /** Adds lists up. The result shares no object with them. */
   static sumOf(lists: readonly RowLists[]): Rows {
     const sum = new Rows();
-    const cells = new Map<EvidenceCell, EvidenceCell[]>();
-    const scopes = new Map<ScopeEvidence, ScopeEvidence[]>();
-    for (const list of lists) {
-      for (const each of list.responses ?? []) sum.sent.add(each);
-      for (const cell of list.cells) append(cells, sum.cell(cell), cell);
-      for (const scope of list.scopes) append(scopes, sum.scope(scope), scope);
-    }
-    for (const [into, same] of cells) trimClusters(Object.assign(into, sumCells(same)));
-    for (const [into, same] of scopes) Object.assign(into, sumScopes(same));
+    for (const each of lists.flatMap(({ responses = [] }) => responses)) sum.sent.add(each);
+    const [cells, scopes] = [lists.flatMap((list) => list.cells), lists.flatMap((list) => list.scopes)];
+    for (const [into, same] of Map.groupBy(cells, (cell) => sum.cell(cell)))
+      trimClusters(Object.assign(into, sumCells(same)));
+    for (const scope of scopes) addCounters<ScopeSum>(sum.scope(scope), scope);
     return sum;
   }
 
@@ -55,21 +51,23 @@ export class Rows {
   }
 
   cell(at: CellKey): EvidenceCell {
-    return heldOrNew(this.#cells, cellsMax, at, cellId, ({ of, prefix, phase, endpoint }) => ({
+    const { of, phase, endpoint } = at;
+    return heldOrNew(this.#cells, cellsMax, at, cellId, (prefix) => ({
       of,
       prefix,
       phase,
       endpoint,
-      ...emptyCell(),
+      ...sumCells([]),
     }));
   }
 
   scope(at: ScopeKey): ScopeEvidence {
-    return heldOrNew(this.#scopes, scopesMax, at, scopeId, ({ of, prefix, phase }) => ({
+    const { of, phase } = at;
+    return heldOrNew(this.#scopes, scopesMax, at, scopeId, (prefix) => ({
       of,
       prefix,
       phase,
-      ...emptyScope(),
+      ...sumScopes([]),
     }));
   }
 }
@@ -86,21 +84,17 @@ export function trimClusters(cell: EvidenceCell): void {
   }
 }
 
-function append<T>(groups: Map<T, T[]>, into: T, row: T): void {
-  groups.set(into, [...(groups.get(into) ?? []), row]);
-}
-
 function heldOrNew<K extends ScopeKey, T>(
   all: Map<string, T>,
   max: number,
   key: K,
   idOf: (key: K) => string,
-  make: (key: K) => T,
+  make: (prefix: string) => T,
 ): T {
   const known = all.get(idOf(key));
   if (known !== undefined) return known;
   const wanted = all.size < max ? key : { ...key, prefix: otherPrefixes };
-  const row = all.get(idOf(wanted)) ?? make(wanted);
+  const row = all.get(idOf(wanted)) ?? make(wanted.prefix);
   all.set(idOf(wanted), row);
   return row;
 }

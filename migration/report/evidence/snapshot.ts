@@ -124,10 +124,7 @@ const counts = z.object({
   hereErrors: count,
 });
 
-const cluster = z.object({ key: text, transient: count, persistent: count });
-
-const cell = z.object({
-  ...cellKey.shape,
+export const cellCounts = z.object({
   counts,
   /** Differences by kind. Each counts once it is known whether it was transient or persistent. */
   kinds: z.record(z.enum(differenceKinds), byOutcome),
@@ -145,15 +142,16 @@ const cell = z.object({
     kinds: z.partialRecord(z.enum(differenceKinds), count),
   }),
   /** Differences per key (HMAC), since intervals must respect that differences cluster by key. The largest are kept. */
-  clusters: z.array(cluster).max(1_000),
+  clusters: z.array(byOutcome.extend({ key: text })).max(1_000),
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
-  otherClusters: z.object({ keys: count, transient: count, persistent: count }),
+  otherClusters: byOutcome.extend({ keys: count }),
   latency: z.object({ source: histogram, here: histogram }),
   /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than Consul. */
   wake: z.object({ later: histogram, earlier: histogram, indexSteps: count, missedWakes: count }),
   /** Of `n` comparisons that are at least `ageMs` old, `open` still differed at that age. */
   ages: z.array(z.object({ ageMs: count, n: count, open: count })).length(ageTimesMs.length),
 });
+const cell = cellKey.extend(cellCounts.shape);
 /** What became of the comparisons of one rule, phase and endpoint. */
 export type EvidenceCell = z.infer<typeof cell>;
 
@@ -171,8 +169,7 @@ const sessions = z.object({
 export type SessionCounts = z.infer<typeof sessions>;
 export type GuaranteeName = 'readYourWrites' | 'monotonicReads' | 'indexRegressions';
 
-const scopeEvidence = z.object({
-  ...scope,
+export const scopeCounts = z.object({
   coverage: z.object({
     /** Reads and writes that clients made here, sampled or not. */
     reads: count,
@@ -204,14 +201,11 @@ const scopeEvidence = z.object({
   /** How often operations on recorded keys were out of order, and by how many milliseconds. */
   gamma: z.object({ writes: count, violations: count, badness: histogram }),
 });
+const scopeEvidence = z.object({ ...scope, ...scopeCounts.shape });
 /** What is counted by rule and phase, whatever the endpoint. */
 export type ScopeEvidence = z.infer<typeof scopeEvidence>;
 
-const bucket = z.object({
-  ...scope,
-  /** Wall clock of the gateway. */
-  atMs: count,
-  widthMs: count,
+export const bucketCounts = z.object({
   compared: count,
   /** Comparisons that differed at the first look. */
   differed: count,
@@ -226,7 +220,8 @@ const bucket = z.object({
   /** The greatest of the lower bounds of staleness, milliseconds. */
   stalenessMsMax: count,
 });
-/** Counts of one rule in a span of time. Old spans are wider, so that days fit. */
+const bucket = z.object({ ...scope, atMs: count, widthMs: count, ...bucketCounts.shape });
+/** Counts of one rule in a span of time, by the gateway's wall clock. Old spans are wider, so that days fit. */
 export type TimeBucket = z.infer<typeof bucket>;
 
 const side = z.object({

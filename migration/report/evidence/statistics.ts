@@ -22,9 +22,16 @@ export interface HitCluster {
   readonly keys: number;
 }
 
-export interface RateInterval {
+export interface Share {
   readonly hits: number;
   readonly of: number;
+}
+
+export function shareOf({ hits, of }: Share): number {
+  return of === 0 ? 0 : hits / of;
+}
+
+export interface RateInterval extends Share {
   /** 0 for an empty sample. */
   readonly rate: number;
   /** 95 %. */
@@ -51,17 +58,8 @@ export function rateInterval(
   const [low, high] = wilson95(hits, of);
   const [keyLow, keyHigh] = bootstrapByKey95(of, clusters, seed);
   const rate = hits / of;
-  if (keyHigh - keyLow > high - low) {
-    return {
-      hits,
-      of,
-      rate,
-      low: Math.min(keyLow, rate),
-      high: Math.max(keyHigh, rate),
-      method: 'bootstrap-by-key',
-    };
-  }
-  return { hits, of, rate, low, high, method: 'wilson' };
+  if (keyHigh - keyLow <= high - low) return { hits, of, rate, low, high, method: 'wilson' };
+  return { hits, of, rate, low: min(keyLow, rate), high: max(keyHigh, rate), method: 'bootstrap-by-key' };
 }
 
 /**
@@ -73,7 +71,6 @@ function bootstrapByKey95(
   clusters: readonly HitCluster[],
   seed: number,
 ): readonly [low: number, high: number] {
-  if (of === 0) return [0, 1];
   // Keys with equally many hits are drawn together: a sum of Poisson numbers is one.
   const keysByHits = new Map<number, number>();
   for (const { hits, keys } of clusters) {
@@ -119,22 +116,16 @@ export function differenceInterval(a: RateInterval, b: RateInterval): readonly [
  * An upper bound of the chance that two samples with the same rate differ as much as these (Chernoff's, from the likelihood
  * ratio). It holds for small samples too, where the normal approximation is too hopeful.
  */
-export function chanceOfRise(hitsBefore: number, before: number, hitsAfter: number, after: number): number {
-  const fit = (hits: number, of: number): number =>
-    [hits, of - hits].reduce((sum, many) => sum + (many === 0 ? 0 : many * Math.log(many / of)), 0);
-  return Math.exp(
-    fit(hitsBefore + hitsAfter, before + after) - fit(hitsBefore, before) - fit(hitsAfter, after),
-  );
+export function chanceOfRise(a: Share, b: Share): number {
+  const fit = ({ hits, of }: Share): number =>
+    [hits, of - hits].reduce((sum, many) => sum + (many === 0 ? 0 : many * log(many / of)), 0);
+  return exp(fit({ hits: a.hits + b.hits, of: a.of + b.of }) - fit(a) - fit(b));
 }
 
 /**
  * Whether a minor share has risen only because the other requests have become fewer: there are hardly more hits, in all and for
  * each second. `lengthRatio`: the second window's length by the first's.
  */
-export function isByFewerOthers(
-  hitsBefore: number,
-  after: { readonly hits: number; readonly of: number },
-  lengthRatio: number,
-): boolean {
+export function isByFewerOthers(hitsBefore: number, after: Share, lengthRatio: number): boolean {
   return after.hits < after.of / 2 && after.hits < 1.5 * hitsBefore * Math.min(1, lengthRatio);
 }

@@ -1,18 +1,5 @@
 import { z } from 'zod';
-import { count, partSchema, periodsSchema, text, type EvidencePart } from '../evidence/snapshot.ts';
-import type { SavedPeriod } from '../evidence/periods.ts';
-
-// Parts of evidence come from other gateways and from disk, so their shape is checked before they are added up.
-
-/** Throws a ZodError that says what is wrong. */
-export function parsePart(value: unknown): EvidencePart {
-  return partSchema.parse(value);
-}
-
-/** Throws a ZodError that says what is wrong. */
-export function parsePeriods(value: unknown): readonly SavedPeriod[] {
-  return periodsSchema.parse(value);
-}
+import { count, text } from '../evidence/snapshot.ts';
 
 export const restartSchema = z.object({
   rule: z.object({ of: text, prefix: text }).nullable(),

@@ -2,10 +2,9 @@ import { readFile } from 'node:fs/promises';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
-import type { EvidencePart } from '../evidence/snapshot.ts';
+import { partSchema, periodsSchema, type EvidencePart } from '../evidence/snapshot.ts';
 import { replaceFile } from '../files/replace-file.ts';
 import { type SavedSubjects, savedSubjectsSchema } from '../subjects/subject-model.ts';
-import { parsePart, parsePeriods } from './evidence-schema.ts';
 import type { DatedSecret } from './fleet-secret.ts';
 
 /** Where a gateway keeps its evidence while it is not running. */
@@ -51,8 +50,8 @@ export async function loadEvidence(
     >;
     const isSecret = typeof secret === 'string' && /^[0-9a-f]{64}$/.test(secret);
     return {
-      part: parsePart(part),
-      periods: periods === undefined ? undefined : parsePeriods(periods),
+      part: partSchema.parse(part),
+      periods: periodsSchema.optional().parse(periods),
       subjects: savedSubjectsSchema.optional().parse(subjects),
       secret: isSecret ? { secret, madeMs: typeof secretMadeMs === 'number' ? secretMadeMs : 0 } : undefined,
     };

@@ -3,9 +3,9 @@ import type { MigrationKind } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { HttpConsulReader } from '../../consul/read/http-consul-reader.ts';
 import type { NodeNames } from '../../consul/rules/gateway-names.ts';
-import { mismatchKinds } from '../compare/entries.ts';
 import { Sweep, type SweepResult } from '../compare/sweep.ts';
-import type { DifferenceKind, SweepEvidence } from '../evidence/snapshot.ts';
+import { Tally } from '../compare/tally.ts';
+import type { SweepEvidence } from '../evidence/snapshot.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
 import type { UntilScanned } from './scan-wait.ts';
 import { shadowLimits } from './limits.ts';
@@ -89,21 +89,12 @@ type SweepCounts = Omit<
 
 /** Zeros for a comparison that did not end. */
 export function countsOf(result: SweepResult | undefined): SweepCounts {
-  const total = result?.tally.total();
-  const kinds: Partial<Record<DifferenceKind, number>> = {};
-  for (const kind of mismatchKinds) {
-    const count = total?.byKind[kind] ?? 0;
-    if (count > 0) kinds[kind] = count;
-  }
+  const tally = result?.tally ?? new Tally();
+  const { byKind, ...total } = tally.total();
   return {
-    compared: total?.compared ?? 0,
-    matched: total?.matched ?? 0,
-    transient: total?.transient ?? 0,
-    persistent: total?.persistent ?? 0,
-    indeterminate: total?.indeterminate ?? 0,
-    unchecked: total?.unchecked ?? 0,
-    kinds,
-    longestOpenMs: result?.tally.longestOpenMs ?? 0,
+    ...total,
+    kinds: Object.fromEntries(Object.entries(byKind).filter(([, count]) => count > 0)),
+    longestOpenMs: tally.longestOpenMs,
     filtered: result !== undefined && (result.filtered.source || result.filtered.target),
   };
 }

@@ -1,5 +1,5 @@
 import { count } from '../../../compat/text/format.ts';
-import type { Metric } from '../judge-metric.ts';
+import type { Judged } from '../judge-metric.ts';
 import type { Report } from '../model.ts';
 import type { Health } from './health-model.ts';
 import type { SubjectChanges } from './subject-metrics.ts';
@@ -39,36 +39,23 @@ export function healthChangesOf(a: Report, b: Report): SubjectChanges {
   const failed = hosts.filter((each) => !each.isInMaintenance);
   const unplanned = instances.filter((each) => !each.isInMaintenance);
   const critical = unplanned.filter((each) => !isDeploy(each));
+  const downHost = "a host is down or cut off, or its agent has stopped (see that host's log)";
+  const failingCheck = 'a check fails (`/v1/health/state/critical` has its output)';
+  const inMaintenance = ({ isInMaintenance }: Host | Instance): boolean => isInMaintenance;
   return {
     metrics: [
-      ...metricsOf(
-        'hosts',
-        failed,
-        textOf,
-        "a host is down or cut off, or its agent has stopped (see that host's log)",
-      ),
-      ...metricsOf(
-        'instances',
-        critical,
-        instancesText,
-        'a check fails (`/v1/health/state/critical` has its output)',
-      ),
+      ...(failed.length === 0 ? [] : [worse('hosts', 'Failed hosts', textOf(failed), downHost)]),
+      ...(critical.length === 0
+        ? []
+        : [worse('instances', 'Critical instances', instancesText(critical), failingCheck)]),
     ],
     harmed: [...hostsOf(failed), ...servicesOf(critical.map(({ service }) => service))].map((each) => ({
       ...each,
       kind: 'health',
     })),
     listed: [
-      ...lines(
-        'In maintenance',
-        hosts.filter((each) => each.isInMaintenance),
-        textOf,
-      ),
-      ...lines(
-        'In maintenance',
-        instances.filter((each) => each.isInMaintenance),
-        instancesText,
-      ),
+      ...lines('In maintenance', hosts.filter(inMaintenance), textOf),
+      ...lines('In maintenance', instances.filter(inMaintenance), instancesText),
       ...lines('Just failed, as in a deploy', unplanned.filter(isDeploy), instancesText),
       ...(omitted === 0 ? [] : [`Not seen: ${count(omitted)} older failures of hosts and instances.`]),
     ],
@@ -83,16 +70,8 @@ function lines<T>(
   return rows.length === 0 ? [] : [`${title}: ${textOf(rows)}.`];
 }
 
-function metricsOf<T>(
-  what: 'hosts' | 'instances',
-  rows: readonly T[],
-  textOf: (rows: readonly T[]) => string,
-  cause: string,
-): readonly Metric[] {
-  if (rows.length === 0) return [];
-  const [title, change] = [what === 'hosts' ? 'Failed hosts' : 'Critical instances', textOf(rows)];
-  const sides = { a: 'healthy', b: change, isAbsent: false, isMinor: false };
-  return [{ name: `health:${what}`, title, verdict: 'worse', change, why: '', cause, ...sides }];
+function worse(name: string, title: string, change: string, cause: string): Judged {
+  return { name: `health:${name}`, title, verdict: 'worse', a: 'healthy', b: change, change, cause };
 }
 
 /** `host web-1, with service billing and the lock of locks/leader, since 2026-03-02 14:02:11 UTC`. */

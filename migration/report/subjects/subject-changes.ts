@@ -1,5 +1,5 @@
 import { groupBy } from '../counts.ts';
-import { chanceOfRise, isByFewerOthers } from '../evidence/statistics.ts';
+import { chanceOfRise, isByFewerOthers, shareOf as rateOf, type Share } from '../evidence/statistics.ts';
 import type { Report } from '../model.ts';
 import {
   addCounts,
@@ -12,7 +12,7 @@ import {
   type Tally,
 } from './outcomes.ts';
 import { rowsOf, type Subject, type Subjects } from './subject-model.ts';
-import { isAsAtConsul, type Finding, type Share } from './subject-text.ts';
+import { isAsAtConsul, type Finding } from './subject-text.ts';
 
 // The diff of subjects has one rule: a subject's share of an outcome has changed by more than chance, allowing for the number of
 // comparisons. This file finds every such change, and then says which of them are harm.
@@ -156,7 +156,7 @@ function hasRisen(from: Share, to: Share, each: Case): boolean {
   return (
     y > x + riseMinOf(each) &&
     y * (1 - x) >= oddsFactorMin * x * (1 - y) &&
-    chanceOfRise(from.hits, from.of, to.hits, to.of) * each.windows.comparisons < falseAlarmChance
+    chanceOfRise(from, to) * each.windows.comparisons < falseAlarmChance
   );
 }
 
@@ -214,7 +214,7 @@ function isOrdinary(each: Case): boolean {
   // A service without a healthy instance. Its clients are judged by themselves.
   if (subject.type === 'service' && classOf(outcome) === 'empty') return before === undefined;
   if (outcome !== 'absent') return outcome === 'never';
-  // A light agent filters by tag itself, so the gateway has no name for that miss. A typing error must not hide it.
+  // A light agent of release 0.7 filters by tag itself, so the gateway has no name for that miss. A typing error must not hide it.
   const isSuch = (miss: string): boolean => isNothingFound(miss) && (kind !== 'dns' || miss !== 'never');
   const hadSuch = (client: Pair): boolean => hitsOf(client.before.get(kind), isSuch) > 0;
   const hasToken = clientsOf(each).some(
@@ -246,10 +246,6 @@ function riseMinOf(each: Case): number {
 
 function shareOf({ of, outcomes }: Tally, outcome: string, also = ''): Share {
   return { hits: (outcomes.get(outcome) ?? 0) + (outcomes.get(also) ?? 0), of };
-}
-
-function rateOf({ hits, of }: Share): number {
-  return hits / of;
 }
 
 function sumOfRows(rows: readonly Subject[]): Pick<Subject, 'counts' | 'details'> {

@@ -1,5 +1,5 @@
 import { count } from '../../../compat/text/format.ts';
-import type { Metric } from '../judge-metric.ts';
+import type { Judged } from '../judge-metric.ts';
 import type { Report } from '../model.ts';
 import { classOf, sumOf } from './outcomes.ts';
 import { changesOf, type Change, type Verdict } from './subject-changes.ts';
@@ -19,7 +19,7 @@ const explanations = new Map([
 ]);
 
 export interface SubjectChanges {
-  readonly metrics: readonly Metric[];
+  readonly metrics: readonly Judged[];
   /** Every subject that the metrics are about. Their texts name only a few. */
   readonly harmed: readonly (Pick<Subject, 'type' | 'id' | 'name' | 'description'> & {
     readonly kind: string;
@@ -95,20 +95,11 @@ function lineOf(title: string, { who, what, before, also }: Harm): string {
   return `${title}. ${who}: ${what}. Before: ${before}${also}.`;
 }
 
-function metricOf(harm: Harm, verdict: 'worse' | 'better'): Metric {
+function metricOf(harm: Harm, verdict: 'worse' | 'better'): Judged {
   const { kind, outcome, who, what, before, also } = harm;
-  return {
-    name: `subjects:${kind}:${outcome}`,
-    title: who,
-    verdict,
-    a: before,
-    b: what,
-    change: `${what}. Before: ${before}${also}`,
-    why: '',
-    cause: verdict === 'worse' ? causeOf(harm) : undefined,
-    isAbsent: false,
-    isMinor: false,
-  };
+  const sides = { a: before, b: what, change: `${what}. Before: ${before}${also}` };
+  const cause = verdict === 'worse' ? causeOf(harm) : undefined;
+  return { name: `subjects:${kind}:${outcome}`, title: who, verdict, ...sides, cause };
 }
 
 const lostPermission =
@@ -155,22 +146,13 @@ function lostIn(hosts: readonly Subject[]): number {
 }
 
 /** One lost session costs its client a lock, while all its other requests are served. So sessions are counted, not their share. */
-function lostSessions(a: Report, b: Report): readonly Metric[] {
+function lostSessions(a: Report, b: Report): readonly Judged[] {
   const [before, after] = [losingHosts(a), losingHosts(b)];
   if (after.length === 0) return [];
   const isCounted = a.subjects?.uncounted.length === 0;
   const was = !isCounted ? 'not counted' : count(lostIn(before));
   const change = `${lostText(after)}: their renewals got 404. Before: ${was}`;
-  const metric = {
-    name: 'lost-sessions',
-    title: 'Lost sessions',
-    a: was,
-    b: count(lostIn(after)),
-    change,
-    why: '',
-    isAbsent: false,
-    isMinor: false,
-  };
+  const metric = { name: 'lost-sessions', title: 'Lost sessions', a: was, b: count(lostIn(after)), change };
   if (!isCounted) return [{ ...metric, verdict: 'unknown', why: `${change}.` }];
   const scale = Math.max(1, b.run.durationMs / Math.max(1, a.run.durationMs));
   // Where sessions are lost every day, the fleet or its worst host must lose clearly more.

@@ -1,17 +1,13 @@
 import { count, plural } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
+import type { Share } from '../evidence/statistics.ts';
 import type { Report } from '../model.ts';
-import { msText } from '../number-text.ts';
+import { msText, timeText } from '../number-text.ts';
 import { kindName } from '../../../compat/wire/response-counts.ts';
 import { classOf, isNothingFound, lateMs, slowMs, talliesOf } from './outcomes.ts';
 import { rowsOf, type Sighting, type Subject } from './subject-model.ts';
 
 // Sentences about subjects, and what one report says of them.
-
-export interface Share {
-  readonly hits: number;
-  readonly of: number;
-}
 
 /** How often a subject has got one outcome, among its requests of one kind. */
 export interface Finding {
@@ -178,7 +174,7 @@ function sinceOf({ first, run }: Sighting, { hits }: Share): string {
 function whenText(finding: Finding | undefined): string {
   if (finding?.seen === undefined) return '';
   const { seen, now } = finding;
-  const [since, last] = [sinceOf(seen, now), seen.last].map((at) => at.slice(0, 19).replace('T', ' '));
+  const [since, last] = [sinceOf(seen, now), seen.last].map(timeText);
   const when = seen.isOngoing
     ? `Since ${since} UTC, last at ${last?.slice(last.startsWith(since?.slice(0, 10) ?? '') ? 11 : 0)}`
     : `From ${since} to ${last} UTC`;

@@ -1,3 +1,4 @@
+import { iso } from '../number-text.ts';
 import { exampleText } from './examples.ts';
 import type { Sighting, ToldSighting } from './subject-model.ts';
 
@@ -28,8 +29,8 @@ function sumOfOne(all: readonly ToldSighting[], toMs: number, mayName: MayName):
   const isInside = latest.lastMs <= toMs;
   const answers = all.flatMap(({ isAsAtConsul }) => isAsAtConsul ?? []);
   return {
-    first: timeOf(Math.min(...all.map(({ firstMs }) => firstMs))),
-    last: timeOf(Math.min(toMs, latest.lastMs)),
+    first: iso(Math.min(...all.map(({ firstMs }) => firstMs))),
+    last: iso(Math.min(toMs, latest.lastMs)),
     isOngoing: isInside && latest.isOngoing,
     longestRun: all.reduce((total, { longest, hits }) => total + Math.max(longest, hits), 0),
     by,
@@ -38,15 +39,11 @@ function sumOfOne(all: readonly ToldSighting[], toMs: number, mayName: MayName):
     ...(example?.of && { about: example.of }),
     ...(isInside && {
       run: {
-        since: timeOf(Math.min(...run.map(({ runMs }) => runMs))),
+        since: iso(Math.min(...run.map(({ runMs }) => runMs))),
         hits: sum(({ hits }) => hits),
         of: sum(({ hits, from, to }) => Math.max(hits, to - from)),
         wasServed: earlier >= servedMin && sum(({ earlierHits }) => earlierHits) <= earlierShareMax * earlier,
       },
     }),
   };
-}
-
-function timeOf(ms: number): string {
-  return new Date(ms).toISOString();
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { Evidence } from '../../../../migration/report/evidence/evidence.ts';
 import { sumCells } from '../../../../migration/report/evidence/sums.ts';
 import { allTime, type EvidenceWindow } from '../../../../migration/report/evidence/window.ts';
-import { parsePeriods } from '../../../../migration/report/shadow/evidence-schema.ts';
+import { periodsSchema } from '../../../../migration/report/evidence/snapshot.ts';
 import { cellKey, evidenceOf, keyHmac } from './support.ts';
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
@@ -55,7 +55,7 @@ describe('40 days with one read every ten minutes', () => {
   });
 
   test('give the same windows after they were saved and loaded', () => {
-    const periods = parsePeriods(JSON.parse(JSON.stringify(evidence.periods(endMs))));
+    const periods = periodsSchema.parse(JSON.parse(JSON.stringify(evidence.periods(endMs))));
     const later = evidenceOf('a', endMs + 1000);
     later.resume(evidence.part(endMs), periods);
     expect(countsIn(later, endMs + 2000, { fromMs: endMs - dayMs }).compared).toBe(144);
