@@ -44,8 +44,10 @@ export interface Gate {
   readonly cause?: Cause;
   /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
   readonly keys?: readonly string[];
-  /** `detail` names nodes or services, in quotes. They are shown to a token that may read the whole catalog. */
+  /** `detail` names nodes or services. It is shown to a token that may read the whole catalog. */
   readonly namesCatalog?: true;
+  /** What other tokens are shown in its place. Releases up to 0.7 leave it out. */
+  readonly redacted?: string;
   /** The gate is green and blocks nothing, but the operator should read `detail`. */
   readonly warns?: true;
   /**

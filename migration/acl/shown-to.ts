@@ -11,6 +11,7 @@ import type { Verification } from '../operators/report/verification.ts';
 import type { Gate } from '../gates/gates.ts';
 import type { StepReport } from '../steps/step-coordinator.ts';
 import type { GatewayAnswer, HostCounts, RuleStatus, StatusBody } from '../status.ts';
+import { hidden } from '../ports/naming.ts';
 import { summaryOf, unknownCause, type Cause } from '../ports/problem.ts';
 import type { Report } from '../report/model.ts';
 
@@ -34,8 +35,6 @@ export function lacksForKeys(caller: Caller, keys: readonly string[]): string | 
   const lacking = keys.find((key) => !caller.rights.allows('key', key, 'write'));
   return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);
 }
-
-const hidden = '<hidden>';
 
 const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, caller: Caller) => unknown>> = {
   status: (body: Partial<StatusBody>, caller) => ({
@@ -141,20 +140,23 @@ function partShown(value: unknown, caller: Caller): unknown {
   );
 }
 
-function withoutNames(text: string): string {
-  return text.replaceAll(/"(?:[^"\\]|\\.)*"/g, hidden);
-}
+const untold =
+  'a gateway of an earlier release wrote this text, so it is hidden from a token that may not read all names';
 
-function planShown(plan: Plan, caller: Caller): Plan {
-  const shown = (line: string): string => (readsEverything(caller) ? line : withoutNames(line));
+function planShown({ redacted, ...plan }: Plan, caller: Caller): Plan {
   const { rights } = caller;
   const readsEntries =
     readsCatalog(caller) && rights.allowsEvery('query', 'read') && rights.allowsEvery('session', 'read');
   return {
     ...plan,
-    ...(plan.access && !rights.allowsPlain('acl', 'read') && { access: plan.access.map(withoutNames) }),
-    ...(plan.needs && { needs: plan.needs.map((need) => ({ ...need, what: shown(need.what) })) }),
-    ...(plan.leftBehind && !readsEntries && { leftBehind: plan.leftBehind.map(withoutNames) }),
+    ...(plan.access &&
+      !rights.allowsPlain('acl', 'read') && { access: redacted?.access ?? plan.access.map(() => untold) }),
+    ...(plan.needs &&
+      !readsEverything(caller) && {
+        needs: redacted?.needs ?? plan.needs.map(({ phase }) => ({ phase, what: untold })),
+      }),
+    ...(plan.leftBehind &&
+      !readsEntries && { leftBehind: redacted?.leftBehind ?? plan.leftBehind.map(() => untold) }),
     ...(plan.settings &&
       !readsAgents(caller) && {
         settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),
@@ -210,7 +212,7 @@ function statusShown(gateway: GatewayAnswer, caller: Caller): object {
 }
 
 function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
-  return gates.map(({ keys, namesCatalog, cause, ...gate }) => {
+  return gates.map(({ keys, namesCatalog, redacted = untold, cause, ...gate }) => {
     // Release 0.6, whose gates have no question, does not say which of them quote a problem.
     const isUntold = gate.state !== 'green' && gate.question === undefined && !keys && !namesCatalog;
     if (cause || isUntold) return { ...gate, detail: textShown(gate.detail, cause, caller) };
@@ -218,7 +220,7 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
       .filter((key) => !sees(caller, key))
       .reduce(
         (text, key) => text.replaceAll(JSON.stringify(key), hidden),
-        namesCatalog && !readsCatalog(caller) ? withoutNames(gate.detail) : gate.detail,
+        namesCatalog && !readsCatalog(caller) ? redacted : gate.detail,
       );
     return { ...gate, detail };
   });

@@ -14,6 +14,7 @@ import {
   serverMetricsOf,
 } from '../consul/rules/server-metrics.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog, type Mark } from '../ports/naming.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { readUnswapped } from './left-behind.ts';
 import { nsPerMs, parseGoDuration } from '../../compat/wire/go-duration.ts';
@@ -264,17 +265,19 @@ export async function askConsulClients(
 /** `nowMs`: the fleet's time. What cannot be read only warns, because `final` must be possible after Consul has died. */
 export function judgeConsulClients({ seen, unseen }: ConsulClients, nowMs: number): GateFinding {
   if (seen.length === 0) {
-    const found =
+    const found = (mark: Mark): string =>
       unseen.length === 0
         ? "Consul's servers have had no DNS queries or reads of discovery lately"
-        : `who still asks Consul could not be checked in full: ${unseen.join('; ')}`;
-    const detail = `${found}. Idle blocking queries and readers of keys cannot be seen: point them at a gateway before you turn Consul off`;
-    return { state: 'green', warns: true, namesCatalog: true, detail };
+        : `who still asks Consul could not be checked in full: ${mark(unseen.join('; '))}`;
+    const text = (mark: Mark): string =>
+      `${found(mark)}. Idle blocking queries and readers of keys cannot be seen: point them at a gateway before you turn Consul off`;
+    return { state: 'green', warns: true, ...namingCatalog(text) };
   }
-  const requests = seen.map(
-    ({ server, kind, count }) =>
-      `${JSON.stringify(server)} answered ${kind === dnsKind ? plural(count, 'DNS query', 'DNS queries') : `${plural(count, 'request')} for ${kind}`}`,
-  );
+  const requests = (mark: Mark): readonly string[] =>
+    seen.map(
+      ({ server, kind, count }) =>
+        `${mark(JSON.stringify(server))} answered ${kind === dnsKind ? plural(count, 'DNS query', 'DNS queries') : `${plural(count, 'request')} for ${kind}`}`,
+    );
   const lastAgoMs = Math.min(...seen.map(({ agoMs }) => agoMs));
   const passesAtMs = nowMs + Math.max(...seen.map(({ keptMs, agoMs }) => keptMs - agoMs));
   const why = seen.every(({ kind }) => kind === dnsKind)
@@ -283,10 +286,11 @@ export function judgeConsulClients({ seen, unseen }: ConsulClients, nowMs: numbe
   const hasStopped = lastAgoMs > metricsIntervalMs + 2 * marginMs;
   return {
     state: 'red',
-    namesCatalog: true,
-    detail:
-      `clients still ask Consul's servers: within ten seconds ${requests.join(', ')}. From final on they would get frozen answers. Point the ` +
-      `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(new Date(passesAtMs).toISOString())}, ${why}`,
+    ...namingCatalog(
+      (mark) =>
+        `clients still ask Consul's servers: within ten seconds ${requests(mark).join(', ')}. From final on they would get frozen answers. Point the ` +
+        `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(new Date(passesAtMs).toISOString())}, ${why}`,
+    ),
     ...(hasStopped && { passesAtMs }),
   };
 }

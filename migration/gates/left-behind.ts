@@ -10,6 +10,7 @@ import {
 } from '../consul/read/inventory.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog, type Mark } from '../ports/naming.ts';
 import { isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import type { RowView } from '../../src/state/store.ts';
@@ -62,30 +63,30 @@ export function isDnsTokenless({ phases, settings }: Pick<SourceContext, 'phases
 }
 
 const clean = (detail: string): GateFinding => ({ state: 'green', detail });
-const warning = (detail: string): GateFinding => ({
+const warning = (textOf: (mark: Mark) => string): GateFinding => ({
   state: 'green',
-  detail,
   warns: true,
-  namesCatalog: true,
+  ...namingCatalog(textOf),
 });
-const red = (detail: string): GateFinding => ({ state: 'red', detail, namesCatalog: true });
+const red = (textOf: (mark: Mark) => string): GateFinding => ({ state: 'red', ...namingCatalog(textOf) });
 const notChecked = (what: string, why: string): GateFinding =>
-  warning(`${what} could not be checked: ${why}`);
-const noSource = notChecked('Consul', 'this gateway has no migration.source');
+  warning((mark) => `${what} could not be checked: ${mark(why)}`);
+const noSource = warning(() => 'Consul could not be checked: this gateway has no migration.source');
 
-function listed(names: readonly string[]): string {
+function listed(names: readonly string[], mark: Mark): string {
   const more = names.length > namesShown ? ` and ${names.length - namesShown} more` : '';
   return (
     names
       .slice(0, namesShown)
-      .map((name) => JSON.stringify(name))
+      .map((name) => mark(JSON.stringify(name)))
       .join(', ') + more
   );
 }
 
 /** Undefined: the gateway that would know does not tell. */
 export function judgeUncopiedKeys(uncopied: UncopiedKeys | undefined): GateFinding {
-  if (uncopied === undefined) return notChecked('keys', 'no gateway of this release is replicating them');
+  if (uncopied === undefined)
+    return warning(() => 'keys could not be checked: no gateway of this release is replicating them');
   if (uncopied.count === 0) return clean('every key can be copied');
   const detail =
     `${uncopiedText(uncopied)}. Clients of the gateways cannot read such a key. Split, rename or delete it at Consul; ` +
@@ -100,16 +101,16 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
   const services = left.serverServices.ok ? left.serverServices.value : [];
   const frozen =
     "After the catalog's cutover the gateways receive no updates from them, so a service that fails there stays passing";
-  const problems = [
+  const problems = (mark: Mark): readonly (string | false)[] => [
     clients.length > 0 &&
-      `Consul's client agents on ${listed(clients)} still report to Consul. ${frozen}. Replace each with "grapevine swap" first`,
+      `Consul's client agents on ${listed(clients, mark)} still report to Consul. ${frozen}. Replace each with "grapevine swap" first`,
     services.length > 0 &&
-      `Services are registered at the agents of Consul's servers: ${listed(services)}. ${frozen}. ` +
+      `Services are registered at the agents of Consul's servers: ${listed(services, mark)}. ${frozen}. ` +
         (left.fitsInPlace === true
           ? 'Swap the servers, which keeps these services: "grapevine migrate init" prints the commands. For separate gateways, see "Services on Consul\'s servers" in docs/light-agents.md'
           : 'Start a light agent beside each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server'),
-  ].filter((text) => text !== false);
-  if (problems.length > 0) return red(problems.join('. '));
+  ];
+  if (clients.length + services.length > 0) return red((mark) => problems(mark).filter(Boolean).join('. '));
   return left.serverServices.ok
     ? clean('no client agent reports to Consul')
     : notChecked("services on Consul's servers", left.serverServices.error);
@@ -118,9 +119,11 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
 export function judgeServers(left: LeftBehind | undefined): GateFinding {
   if (left?.agents.ok === true && left.agents.value.servers.length === 0)
     return clean("Consul's servers are swapped");
-  const known = left?.agents.ok === true ? ` ${listed(left.agents.value.servers)}` : '';
+  const known = (mark: Mark): string =>
+    left?.agents.ok === true ? ` ${listed(left.agents.value.servers, mark)}` : '';
   return warning(
-    `Consul's servers${known} stay in the catalog as passing nodes until they are deregistered. ` +
+    (mark) =>
+      `Consul's servers${known(mark)} stay in the catalog as passing nodes until they are deregistered. ` +
       '`grapevine migrate finish` does that',
   );
 }
@@ -133,7 +136,8 @@ export function judgeMesh(left: LeftBehind | undefined): GateFinding {
       ? clean('Consul has no service mesh')
       : notChecked('the service mesh', unread.join('; '));
   return red(
-    `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names)})`).join(', ')}. The gateways have no service mesh: ` +
+    (mark) =>
+      `Consul has ${found.map(({ sort, names }) => `${sort} (${listed(names, mark)})`).join(', ')}. The gateways have no service mesh: ` +
       'sidecars get no configuration, and intentions are not enforced. Move these services off the mesh first, or keep Consul',
   );
 }
@@ -142,7 +146,8 @@ export function judgeMesh(left: LeftBehind | undefined): GateFinding {
 export function judgeDnsToken(tokenless: readonly string[]): GateFinding {
   if (tokenless.length === 0) return clean('DNS has a token, or needs none');
   return warning(
-    `Consul denies by default, and DNS has no token at ${listed(tokenless)}. Every name that the anonymous token may not ` +
+    (mark) =>
+      `Consul denies by default, and DNS has no token at ${listed(tokenless, mark)}. Every name that the anonymous token may not ` +
       'read is NXDOMAIN there. Set acl.tokens.dns, or run "grapevine acl set-agent-token dns TOKEN"',
   );
 }

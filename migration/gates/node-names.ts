@@ -5,6 +5,7 @@ import { decodeObject } from '../consul/read/decode.ts';
 import { hiddenServiceIds } from '../consul/rules/hidden-services.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog } from '../ports/naming.ts';
 import { isSharedNode, type OwnNodeFacts } from '../consul/rules/gateway-nodes.ts';
 
 /** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */
@@ -48,14 +49,15 @@ export function judgeNodeNames(hidden: HiddenServices | undefined): GateFinding 
     return {
       state: 'unknown',
       waitMs: 60_000,
-      detail: `the names of nodes could not be checked: ${hidden.error}`,
+      ...namingCatalog((mark) => `the names of nodes could not be checked: ${mark(hidden.error)}`),
     };
   if (hidden.value.length === 0) return { state: 'green', detail: "no gateway hides a service of Consul's" };
   return {
     state: 'red',
-    namesCatalog: true,
-    detail:
-      `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.map((name) => JSON.stringify(name)).join(', ')}. Restart that gateway with ` +
-      'another node_name, and remove its old name with "grapevine force-leave -prune". If the gateway replaces the agent of that node, register each service at the gateway instead',
+    ...namingCatalog(
+      (mark) =>
+        `a gateway has the name of a node at Consul, so clients would not find ${hidden.value.map((name) => mark(JSON.stringify(name))).join(', ')}. Restart that gateway with ` +
+        'another node_name, and remove its old name with "grapevine force-leave -prune". If the gateway replaces the agent of that node, register each service at the gateway instead',
+    ),
   };
 }

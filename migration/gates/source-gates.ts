@@ -6,6 +6,7 @@ import { unnamed } from '../acl/ask-servers.ts';
 import { closedPortsText, missingSettingsText } from '../status-troubles.ts';
 import type { SettingsStatus } from '../status.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog } from '../ports/naming.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 
 // Gates about Consul itself. They are red only for what is known: whether Consul responds is another gate's business, and a
@@ -86,10 +87,11 @@ export function judgeCatalogPermissions(unreadable: readonly string[] | undefine
   if (unreadable.length === 0) return { state: 'green', detail: 'Consul hides nothing without saying so' };
   return {
     state: 'red',
-    namesCatalog: true,
-    detail:
-      `the migration token may not read ${unreadable.slice(0, 5).join(', ')}, and this Consul does not say when it leaves ` +
-      'entries out, so the gateways may lack them: give the token read on all nodes and services',
+    ...namingCatalog(
+      (mark) =>
+        `the migration token may not read ${mark(unreadable.slice(0, 5).join(', '))}, and this Consul does not say when it leaves ` +
+        'entries out, so the gateways may lack them: give the token read on all nodes and services',
+    ),
   };
 }
 

@@ -3,6 +3,7 @@ import { calls } from '../calls/table.ts';
 import { isSharedNode } from '../consul/rules/gateway-nodes.ts';
 import type { PartContext } from '../ports/parts.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog, type Mark } from '../ports/naming.ts';
 
 export type SwappedServers = readonly Answer<ReplyOf<typeof calls.swappedServer>>[];
 
@@ -27,15 +28,16 @@ export function judgeSwappedServers(answers: SwappedServers = []): GateFinding |
     const detail = `Consul still has the client ports of ${left.join(', ')}: run "sudo grapevine swap -take-ports" on each, one at a time`;
     return { state: 'red', detail };
   }
-  const problems = answers.flatMap((each) => {
-    if (!each.ok) return each.why;
-    const ids = each.reply.differing.map((id) => JSON.stringify(id)).join(', ');
-    return ids === ''
-      ? []
-      : `on ${each.member.nodeName} only one of Consul and the gateway runs ${ids}: run "consul reload" there. The gateway's log names what it cannot run`;
-  });
-  if (problems.length === 0)
+  const problems = (mark: Mark): readonly string[] =>
+    answers.flatMap((each) => {
+      if (!each.ok) return each.why;
+      const ids = each.reply.differing.map((id) => JSON.stringify(id)).join(', ');
+      return ids === ''
+        ? []
+        : `on ${each.member.nodeName} only one of Consul and the gateway runs ${mark(ids)}: run "consul reload" there. The gateway's log names what it cannot run`;
+    });
+  if (problems(String).length === 0)
     return { state: 'green', detail: "the gateways have the ports, services and checks of Consul's servers" };
   const state = answers.every(({ ok }) => ok) ? 'red' : 'unknown';
-  return { state, detail: problems.join('; '), waitMs, namesCatalog: true };
+  return { state, waitMs, ...namingCatalog((mark) => problems(mark).join('; ')) };
 }

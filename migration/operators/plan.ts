@@ -35,7 +35,8 @@ import { isTrial, type SourceContext } from '../ports/parts.ts';
 import { readingForecast, type ConsulLink } from '../replication/forecast.ts';
 import { watchesAtBest } from '../consul/proxy/source-proxy.ts';
 import { closedPortsText } from '../status-troubles.ts';
-import { judgeRows } from '../gates/gates.ts';
+import { nameless, naming, type Naming } from '../ports/naming.ts';
+import { judgeRows, type Gate } from '../gates/gates.ts';
 
 /** A key with the session that holds its lock. The session's fields are empty where the token may not read it. */
 export interface PlannedLock {
@@ -71,6 +72,8 @@ export interface Plan {
   readonly settings?: readonly string[];
   /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
   readonly leftBehind?: readonly string[];
+  /** The same lines without names, for a token that may not read those. Releases up to 0.7 leave them out. */
+  readonly redacted?: Required<Pick<Plan, 'access' | 'needs' | 'leftBehind'>>;
   /** The other datacenters of Consul's federation and their state, a line each. Left out by earlier releases. */
   readonly datacenters?: readonly string[];
   /** Who uses which keys, and the zones that would suit them. The gateway that was asked adds it. */
@@ -89,6 +92,8 @@ export interface Plan {
   /** What the token may not see, and what could not be read. */
   readonly blind: readonly string[];
 }
+
+type Need = Naming & { readonly phase: Phase };
 
 /** What a response should come to, and the most keys in one. Guesses: a cluster in use can bear them, one after the other. */
 const bytesAim = 1024 * 1024;
@@ -225,9 +230,30 @@ export async function planMigration(
   ).filter(({ state, warns }) => state !== 'green' || warns);
   const unfit = gates.filter(({ passedBy }) => passedBy === 'nothing');
   const share = sample.keys === 0 ? 0 : keys / sample.keys;
+  const access = await tried('access control', () => describeAccess(context), []);
+  const needs = [
+    ...settingsNeeds(settings),
+    ...unfit.map((gate): Need => ({ phase: 'mirror', ...lineOf(gate) })),
+    ...(await needsOf(context, {
+      locks: locks.length,
+      prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
+      acl: self.aclsEnabled,
+    })),
+  ];
+  const left = [
+    ...gates.filter((gate) => !unfit.includes(gate)).map(lineOf),
+    ...(await uncopiedState(context.consul, context.settings.autopilot ?? autopilotDefaults)).map(nameless),
+    ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
+  ];
+  const lines = (form: keyof Naming): NonNullable<Plan['redacted']> => ({
+    access: [...new Set(access.map((line) => line[form]))],
+    needs: needs.map((need) => ({ phase: need.phase, what: need[form] })),
+    leftBehind: left.map((line) => line[form]),
+  });
   return {
     source: { address: reader.address, datacenter: self.datacenter, version: self.version },
-    access: await tried('access control', () => describeAccess(context), []),
+    ...lines('detail'),
+    redacted: lines('redacted'),
     keys,
     bytesEstimated: Math.round(sample.bytes * share),
     sample,
@@ -240,21 +266,7 @@ export async function planMigration(
     sessions: sessions.length,
     preparedQueries: queries.length,
     locks: { count: locks.length, some: await describeLocks(context, locks, sessions) },
-    needs: [
-      ...settingsNeeds(settings),
-      ...unfit.map(({ detail }) => ({ phase: 'mirror', what: detail }) as const),
-      ...(await needsOf(context, {
-        locks: locks.length,
-        prefixes: [...byPrefix.keys()].slice(0, prefixesShown),
-        acl: self.aclsEnabled,
-      })),
-    ],
     settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
-    leftBehind: [
-      ...gates.filter((gate) => !unfit.includes(gate)).map(({ detail }) => detail),
-      ...(await uncopiedState(context.consul, context.settings.autopilot ?? autopilotDefaults)),
-      ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
-    ],
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,
@@ -266,6 +278,10 @@ export async function planMigration(
     ),
     blind: blind.map(({ text }) => text),
   };
+}
+
+function lineOf({ detail, redacted = detail }: Gate): Naming {
+  return { detail, redacted };
 }
 
 /** `grapevine assess` has no gateway, and assumes the default limits. Consul speaks HTTP/2 on its HTTPS port. */
@@ -299,17 +315,14 @@ async function describeLocks(
 }
 
 /** Clients notice these as soon as they use a gateway. */
-function settingsNeeds(settings: ConsulSettings): NonNullable<Plan['needs']> {
+function settingsNeeds(settings: ConsulSettings): readonly Need[] {
   const phase = 'passthrough';
-  if (settings.kind !== 'read')
-    return [
-      {
-        phase,
-        what: `compare the settings of Consul's servers yourself, because they could not be read: ${settings.why}`,
-      },
-    ];
+  if (settings.kind !== 'read') {
+    const unread = "compare the settings of Consul's servers yourself, because they could not be read";
+    return [{ phase, ...naming((mark) => `${unread}: ${mark(settings.why)}`) }];
+  }
   if (!settings.hasDefaultToken) return [];
-  return [{ phase, what: `Consul's server has a default token. ${defaultTokenAdvice}` }];
+  return [{ phase, ...nameless(`Consul's server has a default token. ${defaultTokenAdvice}`) }];
 }
 
 /** The plan with only those settings that the gateways lack. */
@@ -317,11 +330,12 @@ export function withMissingSettings(
   plan: Plan,
   { missing, advised = [], unchecked, closedPorts }: SettingsStatus,
 ): Plan {
+  const ports = closedPorts ? [{ phase: 'local-reads', what: closedPortsText(closedPorts) } as const] : [];
+  const { needs = [], redacted } = plan;
   return {
     ...plan,
-    ...(closedPorts && {
-      needs: [...(plan.needs ?? []), { phase: 'local-reads', what: closedPortsText(closedPorts) }],
-    }),
+    needs: [...needs, ...ports],
+    ...(redacted && { redacted: { ...redacted, needs: [...redacted.needs, ...ports] } }),
     ...(unchecked.length === 0 && { settings: settingsBlock([...missing, ...advised]) }),
   };
 }
@@ -338,13 +352,13 @@ async function needsOf(
     prefixes,
     acl,
   }: { readonly locks: number; readonly prefixes: readonly string[]; readonly acl: boolean },
-): Promise<NonNullable<Plan['needs']>> {
+): Promise<readonly Need[]> {
   const { consul, phases } = context;
-  const needs: { readonly phase: Phase; readonly what: string }[] = [];
-  if (!isTrial(context)) needs.push({ phase: 'local-reads', what: balancerText });
+  const needs: Need[] = [];
+  if (!isTrial(context)) needs.push({ phase: 'local-reads', ...nameless(balancerText) });
   if (locks > 0) {
     const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, but a swap of the holder's host does not`;
-    needs.push({ phase: 'cutover', what });
+    needs.push({ phase: 'cutover', ...nameless(what) });
   }
   if (!acl || isTrial(context)) return needs;
   const lacking = new Set<string>();
@@ -358,7 +372,9 @@ async function needsOf(
   for (const rule of lacking) {
     needs.push({
       phase: 'cutover',
-      what: `a rollback needs ${rule} for the migration token, if those keys are migrated`,
+      ...naming(
+        (mark) => `a rollback needs ${mark(rule)} for the migration token, if those keys are migrated`,
+      ),
     });
   }
   return needs;
@@ -399,19 +415,20 @@ async function readQueries({ consul }: SourceContext, blind: BlindSpot[]): Promi
   return requests.decode(decodeObjects(bodyText(answer)), queriesPath);
 }
 
-async function describeAccess({ consul }: SourceContext): Promise<readonly string[]> {
+async function describeAccess({ consul }: SourceContext): Promise<readonly Naming[]> {
   const acl = await readSourceAcl(consul);
-  if (acl === 'off') return ['Consul has no ACLs: whoever reaches a gateway may read and write.'];
+  if (acl === 'off') return [nameless('Consul has no ACLs: whoever reaches a gateway may read and write.')];
   const enforced =
     `Consul has ACLs, and ${acl === 'deny' ? 'denies' : 'allows'} what no rule names. The gateways enforce them, ` +
     'also after a cutover.';
   if (await mayReadPolicies(consul)) {
     const warnings = await readAclWarnings(consul);
-    return [enforced, ...warnings.map((line) => `${line}.`)];
+    const redacted = `The plan has ${plural(warnings.length, 'warning')} about policies or logins, which a token with acl:read is shown.`;
+    return [nameless(enforced), ...warnings.map((line) => ({ detail: `${line}.`, redacted }))];
   }
   return [
     enforced,
     'The migration token lacks acl:read. Until it has that permission, Consul responds instead of the gateways, ' +
       'and services cannot be registered at them.',
-  ];
+  ].map(nameless);
 }

@@ -9,6 +9,7 @@ import { withoutDefaultPort, type CatalogKind } from '../consul/rules/canonical.
 import { isNodeNameMirrored, isPathSafe } from '../consul/rules/key-rules.ts';
 import { decodeSourceQuery, nameOfQuery } from '../consul/rules/prepared-query.ts';
 import { unkeptFields, unknownFields } from '../consul/rules/unkept-fields.ts';
+import { naming, type Naming } from '../ports/naming.ts';
 import { someAtOnce } from '../ports/some-at-once.ts';
 import { recordOf } from '../replication/catalog/catalog-entries.ts';
 
@@ -41,7 +42,7 @@ const notInUrls = 'cannot be copied, because no URL can have such a name. Rename
 export async function unkeptLines(
   reader: ConsulReader,
   { sessions, queries }: Readonly<Record<'sessions' | 'queries', readonly JsonObject[]>>,
-): Promise<readonly string[]> {
+): Promise<readonly Naming[]> {
   const services = (await reader.serviceNames()).names.filter((name) => name !== 'consul');
   const lists: readonly CatalogListName[] = [
     { kind: 'node' },
@@ -59,7 +60,9 @@ export async function unkeptLines(
   const read = async (list: CatalogListName): Promise<unknown> =>
     found.push((await reader.catalogList(list, (entry) => entryLosses(list.kind, entry))).entries.flat());
   await someAtOnce(lists, read, listsAtOnce);
-  return [...Map.groupBy(found.flat(), ({ kind, why }) => `${kind} ${why}`).values()].map(lineOf).toSorted();
+  return [...Map.groupBy(found.flat(), ({ kind, why }) => `${kind} ${why}`).values()]
+    .map(lineOf)
+    .toSorted((a, b) => (a.detail < b.detail ? -1 : 1));
 }
 
 function entryLosses(kind: CatalogKind, { node, id, raw }: ListedEntry): readonly Loss[] {
@@ -95,11 +98,14 @@ function fieldLosses(kind: string, name: string, fields: readonly string[]): rea
   }));
 }
 
-function lineOf(losses: readonly Loss[]): string {
+function lineOf(losses: readonly Loss[]): Naming {
   const { kind = '', why = '' } = losses[0] ?? {};
   const names = losses.slice(0, namesShown).map(({ name }) => JSON.stringify(name));
   const more = losses.length > namesShown ? ` and ${losses.length - namesShown} more` : '';
-  return `${plural(losses.length, kind, kind.endsWith('query') ? 'prepared queries' : undefined)} ${why} ${names.join(', ')}${more}`;
+  return naming(
+    (mark) =>
+      `${plural(losses.length, kind, kind.endsWith('query') ? 'prepared queries' : undefined)} ${why} ${names.map(mark).join(', ')}${more}`,
+  );
 }
 
 function objectOf(text: string): JsonObject {

@@ -2,6 +2,12 @@ import { expect, test } from '@jest/globals';
 import { callerWith, unrestricted, type Caller } from '../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
+import { judgeCatalogPermissions } from '../../../migration/gates/source-gates.ts';
+import { judgeConsulClients } from '../../../migration/gates/consul-clients.ts';
+import { judgeClientAgents, judgeMesh, judgeServers } from '../../../migration/gates/left-behind.ts';
+import { judgeNodeNames } from '../../../migration/gates/node-names.ts';
+import { judgeSwappedServers } from '../../../migration/gates/swapped-servers.ts';
+import { err, ok } from '../../../src/kernel/result.ts';
 import { lacksForKeys, shownTo } from '../../../migration/acl/shown-to.ts';
 
 function operatorWith(text: string): Caller {
@@ -134,4 +140,33 @@ test.each([
   const sees = (resources: readonly string[]): boolean =>
     JSON.stringify(shownTo(operatorWith(readRules(...resources)), 'plan', answer)).includes('secret');
   expect([sees(all.filter((of) => of !== needed)), sees(all)]).toEqual([false, true]);
+});
+
+const left = {
+  agents: ok({ servers: ['secret'], clients: ['secret'] }),
+  serverServices: ok(['secret']),
+  mesh: { found: [{ sort: 'sidecars', names: ['secret'] }], unread: [] },
+};
+const unread = err('GET /v1/catalog/node/secret: 500');
+const seen = { server: 'secret', kind: 'dns', count: 1, agoMs: 0, keptMs: 0 };
+const differing = { ok: true, member: { nodeName: 'g1' }, reply: { hasPorts: true, differing: ['secret'] } };
+
+test.each([
+  ['"grapevine swap"', judgeClientAgents(left)],
+  ['client agents could not be checked', judgeClientAgents({ ...left, agents: unread })],
+  ['stay in the catalog', judgeServers(left)],
+  ['no service mesh', judgeMesh(left)],
+  ['"grapevine force-leave -prune"', judgeNodeNames(ok(['secret']))],
+  ['could not be checked', judgeNodeNames(unread)],
+  ['give the token read', judgeCatalogPermissions(['node "secret"'])],
+  ['clients still ask', judgeConsulClients({ seen: [seen], watched: [], unseen: [] }, 0)],
+  ['checked in full', judgeConsulClients({ seen: [], watched: [], unseen: ['secret: 500'] }, 0)],
+  ['"consul reload"', judgeSwappedServers([differing as never])],
+  ['earlier release', { state: 'red', namesCatalog: true, detail: 'secret' }],
+])('a gate hides its names, quoted or not, and still says %s', (advice, finding) => {
+  const answer = { status: 200, body: { gates: [{ name: 'a', question: 'Why?', ...finding }] } };
+  const shown = (caller: Caller): string => JSON.stringify(shownTo(caller, 'step', answer));
+  expect(shown(ofApp)).not.toContain('secret');
+  expect(shown(ofApp)).toContain(JSON.stringify(advice).slice(1, -1));
+  expect(shown(operatorWith(readRules('node', 'service')))).toContain('secret');
 });

@@ -90,6 +90,15 @@ describeRealConsul('a plan of a migration', () => {
     ]);
   });
 
+  test('has its lines once more without names, for a token that may not read those', async () => {
+    const { access, needs = [], leftBehind = [], redacted } = await plan();
+    const names = new RegExp(`typo|service_prefix|${consul.nodeName}`, 'g');
+    expect(new Set(JSON.stringify([access, needs, leftBehind]).match(names)).size).toBe(3);
+    expect(JSON.stringify(redacted)).not.toMatch(names);
+    expect([redacted?.needs.length, redacted?.leftBehind.length]).toEqual([needs.length, leftBehind.length]);
+    expect(JSON.stringify(redacted)).toContain('grapevine migrate finish');
+  });
+
   test('says which rights the way back of keys and of the catalog lacks', async () => {
     const rules = ((await plan()).needs ?? []).map(({ what }) => what).join('\n');
     expect(rules).toContain('service_prefix "" { policy = "write" }');

@@ -22,7 +22,9 @@ async function linesWith(more: JsonObject): Promise<readonly string[]> {
   const ID = '11111111-aaaa-4bbb-8ccc-222222222222';
   const query = { ID, Name: 'q', Service: { Service: 'web' }, CreateIndex: 1, ModifyIndex: 1, ...more };
   return [
-    ...(await unkeptLines(reader, { sessions: [{ ID, Node: 'n', ...more }], queries: [query] })),
+    ...(await unkeptLines(reader, { sessions: [{ ID, Node: 'n', ...more }], queries: [query] })).map(
+      ({ detail }) => detail,
+    ),
     ...aclWarnings({
       Policies: [more],
       Roles: [more],
