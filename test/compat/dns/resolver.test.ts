@@ -399,3 +399,30 @@ test('dns_prefer_region gives the nearest region with matching instances, and in
   expect(addresses('b.db.service.consul', true)).toEqual(new Set(['10.0.0.1', '10.0.0.3']));
   expect(addresses('db.service.consul', false).size).toBe(4);
 });
+
+test('a light agent tells its gateway the tag, and reads all instances only after a miss', async () => {
+  const instance = {
+    Node: { Node: 'n', Address: '10.0.0.1' },
+    Service: { ID: 'db', Service: 'db', Tags: ['eu.primary'] },
+    Checks: [],
+  };
+  const lookUp = async (name: string): Promise<unknown> => {
+    const [reads, asked] = [new QuestionReads(new RemoteCatalogs(() => 0)), [] as string[]];
+    const catalog = reads.gatewayCatalog('dc1', (path) => {
+      asked.push(path.replace('/v1/health/service/', ''));
+      const isFound = !path.includes('tag=') || path.endsWith('tag=eu.primary');
+      return Promise.resolve({ status: 200, body: JSON.stringify(isFound ? [instance] : []) });
+    });
+    const answer = (): Resolution => resolverOf({}, { catalogOf: () => catalog })(name, RecordType.A);
+    for (answer(); reads.wants; answer()) await reads.fetchWanted();
+    const last = answer();
+    return [asked, dataOf(last), 'rcode' in last && last.rcode];
+  };
+  expect(await lookUp('eu.primary.db.service.consul')).toEqual([
+    ['db?stale&tag=eu.primary'],
+    ['10.0.0.1'],
+    0,
+  ]);
+  expect(await lookUp('primary.db.service.consul')).toEqual([['db?stale&tag=primary', 'db?stale'], [], 0]);
+  expect(await lookUp('typo.db.service.consul')).toEqual([['db?stale&tag=typo', 'db?stale'], [], 3]);
+});

@@ -168,6 +168,28 @@ test.each([
   },
 );
 
+test.each([
+  ['primary', 'worse'],
+  ['typo', 'same'],
+])('a swapped host that has found primary.web, and now misses %s.web, is judged %s', (tag, result) => {
+  const asks = (name: string, got: string, outcome: string) => (fleet: CountingFleet) => {
+    fleet.send({
+      ...billing,
+      path: `/v1/health/service/web?stale&tag=${name}`,
+      got,
+      isForDns: true,
+      gateway: 0,
+    });
+    must(fleet.gateways[0]).sink.add(
+      { kind: 'dns', outcome, by: 'agent', fromMs: 0, count: 60 },
+      { host: billing.host },
+    );
+  };
+  expect(diff(...reportsOf(asks('primary', '200', 'ok'), asks(tag, 'empty', 'NXDOMAIN'))).result).toBe(
+    result,
+  );
+});
+
 test('an explained change leaves the exit code 0, and neither the text nor the page says that nothing has changed', () => {
   const reports = reportsOf({}, (fleet) => {
     fleet.write('DELETE', 'kv/app/a');
