@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import { patientFlags } from '../../support/patience.ts';
+import { RunbookReports } from '../../migration/proof/runbook-reports.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { shortenBypassWindow } from '../../support/short-waits.ts';
@@ -28,16 +28,16 @@ export function describeUnderSystemd(subject: string, claim: string, tests: () =
   );
 }
 
-/** The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write. */
+/**
+ * The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write.
+ * It compares the reads of all keys, so that a diff soon has enough of them. No gate is skipped.
+ */
 export async function typeAsOperator(site: Machines, line: string): Promise<string> {
   report(`$ ${line}`);
-  const flags = line.includes('migrate run')
-    ? ['-yes', ...patientFlags]
-    : line.includes('migrate finish')
-      ? ['-yes']
-      : [];
+  const flags = /migrate (run|finish)/.test(line) ? ['-yes'] : [];
   const said = await site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
-  if (line.includes('migrate init')) shortenBypassWindow(must(site.servers[0]).system.path('root'));
+  if (line.includes('migrate init'))
+    shortenBypassWindow(must(site.servers[0]).system.path('root'), 'shadow = { percent = 100 }');
   return said;
 }
 
@@ -78,6 +78,9 @@ function steps(kind: SiteKind): void {
   let printed: readonly string[];
   let untouched: readonly string[];
   const type = (line: string): Promise<string> => typeAsOperator(site, line);
+  const reports = new RunbookReports(`in-place-${kind}`, () =>
+    site.type('grapevine migrate report -json -reveal 2>/dev/null'),
+  );
 
   /** The operator's files, and the process of a unit that requires Consul. */
   const fingerprints = (): Promise<readonly string[]> =>
@@ -89,10 +92,11 @@ function steps(kind: SiteKind): void {
   const pauses = (): string => programs.clients.map((each) => each.takePauseMs()).join(', ');
   const step = inSteps(
     async () => {
-      site = new Machines(kind);
+      site = new Machines(kind, kind === 'dedicated' ? 3 : 0);
       await site.start();
       programs = new Programs(site);
       await programs.start();
+      programs.startReaders();
       untouched = await fingerprints();
     },
     async () => {
@@ -101,7 +105,7 @@ function steps(kind: SiteKind): void {
     },
   );
 
-  step('the commands of `migrate init` lead to the cutover', async () => {
+  step('the commands of `migrate init` swap every machine', async () => {
     const said = await type('grapevine migrate init');
     printed = commandsIn(said);
     // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
@@ -114,15 +118,50 @@ function steps(kind: SiteKind): void {
         await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
       untouched = await fingerprints();
     }
-    for (const line of printed.slice(0, -1)) {
+    for (const line of printed.slice(0, -2)) {
       pauses();
       await type(line);
+      if (line.includes('-to local-reads')) await reports.save('before-swaps');
       if (line.includes('-take-ports'))
         report(`longest gap between two writes, 200 ms apart, on each machine: ${pauses()} ms`);
     }
     report(`${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`);
     await programs.expectUnharmed();
   });
+
+  step('the comparison before the cutover finds nothing worse', () =>
+    reports.expectNothingWorse('before-swaps', 'before-cutover'),
+  );
+
+  step('the comparison after the cutover finds nothing worse', async () => {
+    await type(must(printed.at(-2)));
+    await reports.expectNothingWorse('before-cutover', 'after-cutover');
+    await programs.expectUnharmed();
+  });
+
+  // The small site has no light agent. Patroni and Vault run on the first two hosts.
+  if (kind === 'dedicated')
+    step('the diff names a host whose light agent is killed, and no other', async () => {
+      const doomed = must(site.hosts.at(-1));
+      const { name, system } = doomed;
+      const dropIn = '/run/systemd/system/grapevine-agent.service.d';
+      const kill = (): Promise<string> =>
+        system.run(`mkdir -p ${dropIn}; printf '[Service]\\nRestart=no\\n' >${dropIn}/stay-down.conf; systemctl daemon-reload
+          kill -9 $(systemctl show -p MainPID --value grapevine-agent)`);
+      expect(await fingerprints()).toEqual(untouched);
+      await reports.expectNamesDeadHost(
+        { name, services: ['db'], locks: [`locks/${name}`], kill },
+        site.all.filter((each) => each !== doomed).map((each) => each.name),
+        must(site.servers[0]).api,
+      );
+      await system.run(
+        `rm -r ${dropIn}; systemctl daemon-reload; systemctl start grapevine-agent application`,
+      );
+      await must(programs.clients.at(-1)).start();
+      await programs.expectUnharmed();
+      // The application of that host may have stopped with its agent.
+      untouched = await fingerprints();
+    });
 
   step('after a rollback and an undo Consul has its ports again', async () => {
     await type('grapevine migrate run -to shadow');

@@ -11,7 +11,7 @@ import { isInstalled } from '../../migration/proof/day-tasks.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import type { Machines } from './machines.ts';
+import type { Machines, SiteMachine } from './machines.ts';
 
 /** The site's real programs. They run beside the containers, use the machines' addresses, and are configured once. */
 export class Programs {
@@ -104,6 +104,11 @@ export class Programs {
       );
   }
 
+  /** From now on an application on each machine reads its lock five times a second. A diff needs 1,000 compared reads. */
+  startReaders(): void {
+    for (const machine of this.#site.all) void this.#read(machine);
+  }
+
   outlastSessions(): Promise<void> {
     return this.#leaders.outlastSessions();
   }
@@ -133,6 +138,11 @@ export class Programs {
       () => true,
       () => false,
     );
+  }
+
+  /** The machine's agent is swapped and killed meanwhile. What its readers got is for the report to judge. */
+  async #read({ name, api }: SiteMachine): Promise<void> {
+    for (; !this.#isOver; await delay(200)) await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
   }
 
   async #lookUp(): Promise<void> {
