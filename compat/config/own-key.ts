@@ -6,7 +6,14 @@ import { nsPerMs, parseGoDuration } from '../wire/go-duration.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { showValue } from './problems.ts';
 import * as kinds from './schema-kinds.ts';
-import type { Settings } from './settings.ts';
+
+/** What a key needs of the `Settings` of settings.ts, whose own type is derived from the keys. */
+export interface KeySettings {
+  readonly set: object;
+  readonly devMode: boolean;
+  reject(key: string, message: string, allowed?: string): void;
+  durationMs(key: string, value: string | undefined, defaultMs: number): number;
+}
 
 interface About {
   /** What the key means, in whole sentences. The manual adds the range and the default. */
@@ -42,7 +49,7 @@ export interface OwnKey<Name extends string = string, Given = unknown, Value = u
   /** The value without the key, outside dev mode. */
   readonly defaultValue: Value;
   /** Reports an invalid value to `settings`, and then returns the default. */
-  readonly read: (settings: Settings) => Value;
+  readonly read: (settings: KeySettings) => Value;
 }
 
 /** Keys by the names of their fields in the program. */
@@ -53,7 +60,7 @@ export type ValuesOf<Table extends KeyTable> = {
 };
 
 /** What the files set for a key. The decoder has checked its type. */
-function givenFor({ set }: Settings, name: string): unknown {
+function givenFor({ set }: KeySettings, name: string): unknown {
   return name
     .split('.')
     .reduce<unknown>((block, part) => (block as Record<string, unknown> | undefined)?.[part], set);
@@ -72,7 +79,7 @@ export function plain<Name extends string, Given>(
 ): OwnKey<Name, Given, Given | undefined>;
 export function plain(name: string, schema: z.ZodMiniType, about: About & Defaults<unknown>): OwnKey {
   const { byDefault, inDev = byDefault } = about;
-  const read = (settings: Settings): unknown =>
+  const read = (settings: KeySettings): unknown =>
     givenFor(settings, name) ?? (settings.devMode ? inDev : byDefault);
   return { ...about, name, schema, defaultValue: byDefault, read };
 }
@@ -90,7 +97,7 @@ export function filled<Name extends string>(
 function ranged<Given>(
   schema: () => z.ZodMiniType<Given>,
   toNumber: (given: Given) => number,
-  check: (settings: Settings, name: string, given: Given) => boolean = () => true,
+  check: (settings: KeySettings, name: string, given: Given) => boolean = () => true,
 ) {
   return <Name extends string>(name: Name, about: Ranged<Given>): OwnKey<Name, Given, number> => {
     const { min, max, byDefault } = about;
@@ -98,7 +105,7 @@ function ranged<Given>(
     const range =
       min === undefined ? undefined : `${String(min)} ${max === undefined ? 'or more' : `to ${String(max)}`}`;
     const defaultValue = toNumber(byDefault);
-    const read = (settings: Settings): number => {
+    const read = (settings: KeySettings): number => {
       const given = key.read(settings);
       if (!check(settings, name, given)) return defaultValue;
       const value = toNumber(given);
@@ -141,7 +148,7 @@ function valuesOf<Table extends KeyTable>(
   return Object.fromEntries(entries) as ValuesOf<Table>;
 }
 
-export function readKeys<Table extends KeyTable>(table: Table, settings: Settings): ValuesOf<Table> {
+export function readKeys<Table extends KeyTable>(table: Table, settings: KeySettings): ValuesOf<Table> {
   return valuesOf(table, (key) => key.read(settings));
 }
 

@@ -157,7 +157,7 @@ export const sourceKeys = {
   }),
 };
 
-/** Fields of `MigrationSettings`, which every part of the migration has as `context.settings`. */
+/** Every part of the migration has these as `context.settings`, once `MigrationSettings` names them. */
 export const migrationKeys = {
   sourceId: filled('migration.source_id', {
     unset: 'made of its datacenter and the ids of its servers',

@@ -6,7 +6,7 @@ import type { GateFinding } from '../gate.ts';
 import type { GateFacts } from './facts.ts';
 import { judgeServers } from './left-behind.ts';
 import { unknownCause } from '../ports/problem.ts';
-import { lagAdvice } from '../ports/lag-cause.ts';
+import { lagAdvice } from '../terminal/lag-cause.ts';
 
 // The judges of table.ts that have no file of their own. They are pure.
 

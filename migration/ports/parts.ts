@@ -11,8 +11,6 @@ import type { ConsulIdentity } from '../consul/cluster/consul-identity.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import type { Cause } from './problem.ts';
 import type { SwappedServer } from './swapped-server.ts';
-import type { ValuesOf } from '../../compat/config/own-key.ts';
-import type { migrationKeys } from '../../compat/config/own-keys.ts';
 
 // What the parts of a migration share, and ask of each other.
 
@@ -33,13 +31,28 @@ export interface Phases {
   onChange(listener: () => void): () => void;
 }
 
-export interface MigrationSettings extends ValuesOf<typeof migrationKeys> {
+export interface MigrationSettings {
   /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would answer. */
   readonly source: SourceSettings | undefined;
   /** This gateway's. Left out: Consul's defaults. */
   readonly autopilot?: Autopilot;
+  /** The identity of Consul, in place of one that is made of its servers. */
+  readonly sourceId: string | undefined;
+  /** The longest write pause of a cutover or rollback. */
+  readonly writePauseMsMax: number;
+  /** How far replication may be behind Consul at a step. */
+  readonly lagMsMax: number;
+  /** How many keys may wait for reverse replication. With more, a rollback first needs a full comparison. */
+  readonly reverseKeysMax: number;
+  /** The share of keys whose reads are compared, 0 to 100. */
+  readonly shadowPercent: number;
+  readonly shadowRequestsPerSecondMax: number;
   /** How long the permissions of Consul's tokens are cached, and the default tokens. */
   readonly acl: AclSettings;
+  /** How much time the evidence for a cutover must cover. */
+  readonly reportWindowMs: number;
+  /** For how long a write that bypassed the gateways stops a cutover. */
+  readonly bypassWindowMs: number;
   /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
   readonly isSet: (key: string) => boolean;
   /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */

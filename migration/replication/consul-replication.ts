@@ -39,7 +39,7 @@ import type { PartsStatus } from '../status.ts';
 import { firstProblem } from '../ports/problem.ts';
 import { LagMeter } from './lag-meter.ts';
 import type { RequestTiming } from '../consul/consul.ts';
-import { eventLoopLoad } from '../report/shadow/load/adaptive-rate.ts';
+import { eventLoopLoad } from '../ports/event-loop-load.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, ReplicationControl {

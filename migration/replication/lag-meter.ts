@@ -1,5 +1,5 @@
 import type { RequestTiming } from '../consul/consul.ts';
-import type { LagCause } from '../ports/lag-cause.ts';
+import type { LagCause } from '../terminal/lag-cause.ts';
 
 /** A cause is judged by the last one or two periods of this length. */
 const periodMs = 5000;

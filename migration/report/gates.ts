@@ -6,7 +6,7 @@ import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
-import { lagAdvice } from '../ports/lag-cause.ts';
+import { lagAdvice } from '../terminal/lag-cause.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 

@@ -1,5 +1,3 @@
-import { performance } from 'node:perf_hooks';
-
 /** Guesses. */
 export interface AdaptiveRateLimits {
   /** The event loop is busy above this share of its time, and free below the other. */
@@ -84,15 +82,4 @@ export class AdaptiveRate {
   get #burst(): number {
     return Math.max(this.#limits.slowestPerSecond, this.#perSecond / 10);
   }
-}
-
-/** Measures the share of its time that this thread's event loop was at work, each time since the last call. */
-export function eventLoopLoad(): () => number {
-  let last = performance.eventLoopUtilization();
-  return () => {
-    const now = performance.eventLoopUtilization();
-    const { utilization } = performance.eventLoopUtilization(now, last);
-    last = now;
-    return utilization;
-  };
 }
