@@ -7,7 +7,7 @@ import { html, type Child, type Markup } from './markup.ts';
 import { page } from './page.ts';
 import { foldedSection, section } from './section.ts';
 import { differencesTable } from './summary-section.ts';
-import { chip, prose, table } from './tables.ts';
+import { figure, chip, prose, table } from './tables.ts';
 import { seriesOf } from './visibility-series.ts';
 
 const meanings = {
@@ -63,8 +63,8 @@ export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
         'What clients got',
         table(traffic, [
           { head: '', cell: ([what]) => what },
-          { head: 'before', isNumber: true, cell: ([, before]) => before },
-          { head: 'after', isNumber: true, cell: ([, , after]) => after },
+          figure('before', ([, before]) => before),
+          figure('after', ([, , after]) => after),
         ]),
       ),
     runs(comparison),
@@ -97,7 +97,7 @@ function runs(comparison: Comparison): Markup {
         { head: 'run', className: 'name-cell', cell: ({ run }) => html`<span class="mono">${run.id}</span>` },
         { head: 'from', cell: ({ run }) => run.startedAt },
         { head: 'to', cell: ({ run }) => run.finishedAt },
-        { head: 'comparisons', isNumber: true, cell: ({ run }) => count(run.compared) },
+        figure('comparisons', ({ run }) => count(run.compared)),
       ],
     ),
   );

@@ -5,7 +5,15 @@ import { cdfPlot, visibilityPlot } from './charts.ts';
 import { quantilesOf } from '../counts.ts';
 import { html, type Child } from './markup.ts';
 import { foldedSection } from './section.ts';
-import { boundText, comparedColumn, kindColumns, latencyColumns, quantileText, table } from './tables.ts';
+import {
+  figure,
+  boundText,
+  comparedColumn,
+  kindColumns,
+  latencyColumns,
+  quantileText,
+  table,
+} from './tables.ts';
 import { visibilitySeries } from './visibility-series.ts';
 
 // Sections on how soon writes are seen, how far answers are behind, and how fast they come.
@@ -72,29 +80,20 @@ export function ageOfAnswers(report: Report): Child {
                   head: 'versions',
                   cell: ({ at }) => (at === versionsBehind.length - 1 ? `${at} or more` : String(at)),
                 },
-                { head: 'reads', isNumber: true, cell: ({ many }) => count(many) },
-                {
-                  head: 'share',
-                  isNumber: true,
-                  cell: ({ many }) =>
-                    many * 2 > reads ? probabilityText(many / reads) : rateText(many / reads),
-                },
+                figure('reads', ({ many }) => count(many)),
+                figure('share', ({ many }) =>
+                  many * 2 > reads ? probabilityText(many / reads) : rateText(many / reads),
+                ),
               ])
         }
         <h3>Consistent within (nines by age)</h3>
         ${table(ages, [
           { head: 'age', cell: (age) => msText(age.ageMs) },
-          {
-            head: 'consistent',
-            isNumber: true,
-            cell: (age) => (age.consistent === null ? 'unknown' : probabilityText(age.consistent)),
-          },
-          {
-            head: 'at least (95 %)',
-            isNumber: true,
-            cell: (age) => (age.n === 0 ? 'unknown' : probabilityText(1 - age.upper95)),
-          },
-          { head: 'n', isNumber: true, cell: (age) => count(age.n) },
+          figure('consistent', (age) =>
+            age.consistent === null ? 'unknown' : probabilityText(age.consistent),
+          ),
+          figure('at least (95 %)', (age) => (age.n === 0 ? 'unknown' : probabilityText(1 - age.upper95))),
+          figure('n', (age) => count(age.n)),
         ])}
       </div>
     </div>`,
@@ -123,10 +122,10 @@ export function latency(report: Report): Child {
           ],
           [
             { head: 'of', cell: ([name]) => name },
-            { head: 'p50', isNumber: true, cell: ([, all]) => quantileText(all.p50) },
-            { head: 'p90', isNumber: true, cell: ([, all]) => quantileText(all.p90) },
-            { head: 'p99', isNumber: true, cell: ([, all]) => quantileText(all.p99) },
-            { head: 'p99.9', isNumber: true, cell: ([, all]) => quantileText(all.p999) },
+            figure('p50', ([, all]) => quantileText(all.p50)),
+            figure('p90', ([, all]) => quantileText(all.p90)),
+            figure('p99', ([, all]) => quantileText(all.p99)),
+            figure('p99.9', ([, all]) => quantileText(all.p999)),
           ],
         )}
         ${
@@ -134,13 +133,12 @@ export function latency(report: Report): Child {
           html`<h3>Blocking queries: who wakes first</h3>
             ${table(blocking, [
               { head: 'endpoint', className: 'name-cell', cell: (row) => html`<code>${row.endpoint}</code>` },
-              {
-                head: 'gateway later, p50 / p99',
-                isNumber: true,
-                cell: (row) => `${quantileText(row.wake?.later.p50)} / ${quantileText(row.wake?.later.p99)}`,
-              },
-              { head: 'earlier', isNumber: true, cell: (row) => count(row.wake?.earlier.n ?? 0) },
-              { head: 'missed', isNumber: true, cell: (row) => count(row.wake?.missed ?? 0) },
+              figure(
+                'gateway later, p50 / p99',
+                (row) => `${quantileText(row.wake?.later.p50)} / ${quantileText(row.wake?.later.p99)}`,
+              ),
+              figure('earlier', (row) => count(row.wake?.earlier.n ?? 0)),
+              figure('missed', (row) => count(row.wake?.missed ?? 0)),
             ])}`
         }
       </div>
@@ -150,7 +148,7 @@ export function latency(report: Report): Child {
         { head: 'endpoint', className: 'name-cell', cell: (row) => html`<code>${row.endpoint}</code>` },
         comparedColumn(),
         ...kindColumns(endpoints),
-        { head: 'stayed, 95 %', isNumber: true, cell: (row) => boundText(row.rate, row.compared) },
+        figure('stayed, 95 %', (row) => boundText(row.rate, row.compared)),
         ...latencyColumns<(typeof endpoints)[number]>(),
       ])}`,
   ]);

@@ -4,7 +4,7 @@ import type { Report } from '../model.ts';
 import { probabilityText, rateText } from '../number-text.ts';
 import { html, type Child } from './markup.ts';
 import { foldedSection } from './section.ts';
-import { quantileText, rateCell, table } from './tables.ts';
+import { figure, quantileText, rateCell, table } from './tables.ts';
 
 // What clients may rely on, and how often it was broken.
 
@@ -28,22 +28,14 @@ export function guarantees(report: Report): Child {
   return foldedSection('sessions', 'What each client may rely on', [
     table(rows, [
       { head: 'guarantee', cell: ({ name, what }) => html`${name}<br /><span class="hint">${what}</span>` },
-      { head: 'checked', isNumber: true, cell: ({ each }) => count(each.checked) },
-      { head: 'broken', isNumber: true, cell: ({ each }) => count(each.violations) },
-      {
-        head: 'per million',
-        isNumber: true,
-        cell: ({ each }) =>
-          each.perMillion === null ? 'unknown' : String(Number(each.perMillion.toPrecision(3))),
-      },
-      {
-        head: '95 %',
-        isNumber: true,
-        cell: ({ each }) =>
-          each.checked === 0
-            ? 'unknown'
-            : `${rateText(lowerOf(each.rate))} – ${rateText(upperOf(each.rate))}`,
-      },
+      figure('checked', ({ each }) => count(each.checked)),
+      figure('broken', ({ each }) => count(each.violations)),
+      figure('per million', ({ each }) =>
+        each.perMillion === null ? 'unknown' : String(Number(each.perMillion.toPrecision(3))),
+      ),
+      figure('95 %', ({ each }) =>
+        each.checked === 0 ? 'unknown' : `${rateText(lowerOf(each.rate))} – ${rateText(upperOf(each.rate))}`,
+      ),
     ]),
     html`<div class="columns">
       <div>

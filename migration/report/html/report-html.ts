@@ -12,6 +12,7 @@ import { samplesSection } from './samples-section.ts';
 import { foldedSection, section } from './section.ts';
 import { banner, bypassed, differences, findings, nextSteps, stamps, unserved } from './summary-section.ts';
 import {
+  figure,
   boundText,
   comparedColumn,
   gatesTable,
@@ -107,27 +108,14 @@ function prefixes(report: Report): Markup {
             html`${row.kind === 'kv' ? html`<code>${row.prefix === '' ? '(all keys)' : row.prefix}</code>` : row.kind}${row.phase !== undefined && html`<br /><span class="hint">${row.phase}</span>`}`,
         },
         comparedColumn(),
-        { head: 'keys', isNumber: true, cell: (row) => (row.keys === undefined ? '' : count(row.keys)) },
+        figure('keys', (row) => (row.keys === undefined ? '' : count(row.keys))),
         ...kindColumns(rows),
-        {
-          head: 'undecided',
-          isNumber: true,
-          cell: (row) => count(row.indeterminate + row.unchecked + (row.open ?? 0)),
-        },
-        {
-          head: 'lasting, 95 %',
-          isNumber: true,
-          cell: (row) =>
-            row.rate === undefined ? `≤ ${rateText(row.upper95)}` : boundText(row.rate, row.compared),
-        },
+        figure('undecided', (row) => count(row.indeterminate + row.unchecked + (row.open ?? 0))),
+        figure('lasting, 95 %', (row) =>
+          row.rate === undefined ? `≤ ${rateText(row.upper95)}` : boundText(row.rate, row.compared),
+        ),
         ...(rows.some((row) => row.staleness !== undefined)
-          ? [
-              {
-                head: 'staleness p99',
-                isNumber: true,
-                cell: (row: (typeof rows)[number]) => quantileText(row.staleness?.p99),
-              },
-            ]
+          ? [figure('staleness p99', (row: (typeof rows)[number]) => quantileText(row.staleness?.p99))]
           : []),
       ],
       { id: 'prefix-table', item: (row) => row.kind },
@@ -143,13 +131,9 @@ function prefixes(report: Report): Markup {
           },
           comparedColumn(),
           ...kindColumns(report.gateways ?? []),
-          { head: 'dropped', isNumber: true, cell: (row) => count(row.dropped ?? 0) },
-          {
-            head: html`errors`,
-            isNumber: true,
-            cell: (row) => `${count(row.errors?.source ?? 0)} / ${count(row.errors?.target ?? 0)}`,
-          },
-          { head: 'lasting, 95 %', isNumber: true, cell: (row) => boundText(row.rate, row.compared) },
+          figure('dropped', (row) => count(row.dropped ?? 0)),
+          figure('errors', (row) => `${count(row.errors?.source ?? 0)} / ${count(row.errors?.target ?? 0)}`),
+          figure('lasting, 95 %', (row) => boundText(row.rate, row.compared)),
           ...latencyColumns<NonNullable<Report['gateways']>[number]>(),
         ])}`,
   ]);

@@ -1,9 +1,16 @@
 import { count } from '../../../compat/text/format.ts';
+import type { RuleRef } from '../evidence/window.ts';
 import type { Report } from '../model.ts';
 import { msText } from '../number-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { foldedSection } from './section.ts';
-import { table } from './tables.ts';
+import { figure, table, type Column } from './tables.ts';
+
+const ruleColumn: Column<RuleRef> = {
+  head: 'rule',
+  className: 'name-cell',
+  cell: ({ of, prefix }) => (of === 'catalog' ? of : html`<code>${prefix || '(all keys)'}</code>`),
+};
 
 export function runSection(report: Report): Markup {
   const { run, coverage, totals } = report;
@@ -59,56 +66,34 @@ export function runSection(report: Report): Markup {
   return foldedSection(
     'run',
     'Run and coverage',
-    html`<dl>
-        ${facts
-          .filter(([, value]) => value !== null && value !== '')
-          .map(
-            ([name, value]) =>
-              html`<dt>${name}</dt>
-                <dd>${value}</dd>`,
-          )}
-      </dl>
-      ${
-        (run.phases ?? []).length > 0 &&
-        html`<h3>Rules</h3>
-          ${table(run.phases ?? [], [
-            {
-              head: 'rule',
-              className: 'name-cell',
-              cell: (rule) =>
-                rule.of === 'catalog'
-                  ? 'catalog'
-                  : html`<code>${rule.prefix === '' ? '(all keys)' : rule.prefix}</code>`,
-            },
-            { head: 'phase', cell: (rule) => rule.phase },
-            { head: 'step', isNumber: true, cell: (rule) => rule.step },
-            { head: 'term', isNumber: true, cell: (rule) => rule.term },
-            { head: 'since', className: 'nowrap', cell: (rule) => rule.since.slice(0, 16).replace('T', ' ') },
-            { head: 'reason', cell: (rule) => rule.reason },
-          ])}`
-      }${
-        sweeps.length > 0 &&
-        html`<h3>Full comparisons, both ways</h3>
-          ${table(sweeps, [
-            {
-              head: 'rule',
-              className: 'name-cell',
-              cell: (sweep) =>
-                sweep.of === 'catalog'
-                  ? 'catalog'
-                  : html`<code>${sweep.prefix === '' ? '(all keys)' : sweep.prefix}</code>`,
-            },
-            {
-              head: 'finished',
-              className: 'nowrap',
-              cell: (sweep) => sweep.finishedAt.slice(0, 16).replace('T', ' '),
-            },
-            { head: 'entries', isNumber: true, cell: (sweep) => count(sweep.compared) },
-            { head: 'stayed different', isNumber: true, cell: (sweep) => count(sweep.persistent) },
-            { head: 'up to index', isNumber: true, cell: (sweep) => String(sweep.throughIndex) },
-            { head: '', cell: (sweep) => sweep.failure || (sweep.filtered ? 'ACLs hid entries' : '') },
-          ])}`
-      }`,
+    html`${definitions(facts.filter(([, value]) => value !== null && value !== ''))}
+    ${
+      (run.phases ?? []).length > 0 &&
+      html`<h3>Rules</h3>
+        ${table(run.phases ?? [], [
+          ruleColumn,
+          { head: 'phase', cell: (rule) => rule.phase },
+          figure('step', (rule) => rule.step),
+          figure('term', (rule) => rule.term),
+          { head: 'since', className: 'nowrap', cell: (rule) => rule.since.slice(0, 16).replace('T', ' ') },
+          { head: 'reason', cell: (rule) => rule.reason },
+        ])}`
+    }${
+      sweeps.length > 0 &&
+      html`<h3>Full comparisons, both ways</h3>
+        ${table(sweeps, [
+          ruleColumn,
+          {
+            head: 'finished',
+            className: 'nowrap',
+            cell: (sweep) => sweep.finishedAt.slice(0, 16).replace('T', ' '),
+          },
+          figure('entries', (sweep) => count(sweep.compared)),
+          figure('stayed different', (sweep) => count(sweep.persistent)),
+          figure('up to index', (sweep) => String(sweep.throughIndex)),
+          { head: '', cell: (sweep) => sweep.failure || (sweep.filtered ? 'ACLs hid entries' : '') },
+        ])}`
+    }`,
   );
 }
 
@@ -145,15 +130,15 @@ const about: readonly (readonly [name: string, what: string])[] = [
 ];
 
 export function aboutSection(): Markup {
-  return foldedSection(
-    'about',
-    'How to read this',
-    html`<dl>
-      ${about.map(
-        ([name, what]) =>
-          html`<dt>${name}</dt>
-            <dd>${what}</dd>`,
-      )}
-    </dl>`,
-  );
+  return foldedSection('about', 'How to read this', definitions(about));
+}
+
+function definitions(rows: readonly (readonly [name: string, value: Child])[]): Markup {
+  return html`<dl>
+    ${rows.map(
+      ([name, value]) =>
+        html`<dt>${name}</dt>
+          <dd>${value}</dd>`,
+    )}
+  </dl>`;
 }

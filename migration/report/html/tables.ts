@@ -14,6 +14,10 @@ export type Column<T> = {
   readonly className?: string;
 };
 
+export function figure<T>(head: string, cell: Column<T>['cell']): Column<T> {
+  return { head, isNumber: true, cell };
+}
+
 export function table<T>(
   rows: readonly T[],
   columns: readonly Column<T>[],
@@ -141,5 +145,5 @@ export function latencyColumns<
 }
 
 export function comparedColumn<T extends { readonly compared: number }>(): Column<T> {
-  return { head: 'compared', isNumber: true, cell: (row) => shortCount(row.compared) };
+  return figure('compared', (row) => shortCount(row.compared));
 }
