@@ -112,9 +112,9 @@ export const ownGateFactsSchema = z.object({
       itemsTotal: maybe(z.number()),
       itemsPerSecond: z.number(),
       lagMs: z.number().or(z.literal(Infinity)),
-      lagCause: z.string().max(64).optional(),
+      lagCause: maybe(z.string().max(64)).optional(),
       /** Left out by a copier of release 0.5. */
-      auditAgeMs: z.number().optional(),
+      auditAgeMs: maybe(z.number()).optional(),
       etaMs: maybe(z.number()),
       throttledBy: z.array(text).max(100).readonly(),
       breaker: maybe(text),

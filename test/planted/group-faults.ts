@@ -335,7 +335,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'handover: a session goes to the group with an open intent',
     'src/node/sessions/session-handover.ts',
-    'if (isOwn && hasIntents(scope.view, id)) continue;',
+    'if (isOwn && hasIntents(replica.view, id)) continue;',
     '',
     handover('outcome is known'),
   ),
