@@ -279,19 +279,21 @@ export class RuleReverseReplication {
     this.touched(key);
   }
 
-  /** An operator decides that a contested key gets Consul's value, or is deleted as there. A lock here stays. */
+  /** An operator decides that a contested key gets Consul's value, or is deleted as there. A locked key is refused. */
   async keepConsuls(key: string): Promise<void> {
     const { consul, store, gateway } = this.#options;
     const shown = JSON.stringify(key);
     if (!store.isContested(key)) throw new Error(`${shown} is not contested`);
+    // Read first, so that a client's write during Consul's response fails the check below.
+    const row = getKv(gateway.view, key);
+    if (row !== undefined && kvEntry(row)?.session)
+      throw new Error(
+        `${shown} is locked here, and its value is its holder's: use -keep-here, or end that session first`,
+      );
     const read = await consul.reader.get(key);
     if (read.kind === 'denied') throw new Error(`the migration token may not read ${shown}`);
     const { entry } = read;
-    const row = getKv(gateway.view, key);
-    const isLocked = row !== undefined && Boolean(kvEntry(row)?.session);
-    if (entry === null && isLocked)
-      throw new Error(`${shown} is locked here, and deleting it would release that lock`);
-    if (entry?.session && !isLocked) throw new Error(`${shown} is locked at Consul: end that session first`);
+    if (entry?.session) throw new Error(`${shown} is locked at Consul: end that session first`);
     const index = BigInt(row?.modifyIndex ?? 0);
     const outcome = await gateway.propose(
       entry === null

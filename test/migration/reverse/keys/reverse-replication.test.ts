@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
@@ -275,6 +276,32 @@ describeRealConsul('after a cutover', () => {
       undefined,
     ]);
     expect(part.contested(prefix, '', 10)).toEqual([]);
+  });
+
+  test("Consul's value replaces neither a write during its reading, nor the value of a lock's holder", async () => {
+    const key = `${prefix}a`;
+    part.start();
+    await put('a', 'ours');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+    await putThere('a', 'theirs');
+    await put('a', 'ours again');
+    expect(await part.drained(prefix, 10_000)).toBe(true);
+
+    const keeping = part.keep([key], 'consul').catch(String);
+    await setImmediate();
+    await put('a', 'meanwhile');
+    expect(await keeping).toContain('it has just changed');
+
+    await putCatalog(gateway, '/v1/catalog/register', { Node: gateway.nodeName, Address: '127.0.0.1' });
+    const id = '00000000-0000-4000-8000-000000000001';
+    const session = { id, name: '', node: gateway.nodeName, lockDelayNs: 0, behavior: 'release' } as const;
+    await gateway.propose({
+      kind: 'session-create',
+      session: { ...session, ttl: '', nodeChecks: [], serviceChecks: null },
+    });
+    const mode = { kind: 'acquire', session: id } as const;
+    await gateway.propose({ kind: 'kv-put', key, value: Buffer.from('holder'), flags: 0n, mode });
+    await expect(part.keep([key], 'consul')).rejects.toThrow('is locked here');
   });
 
   test('a key that was written past the gateways is contested, too, while a gateway is open and nothing is copied', async () => {
