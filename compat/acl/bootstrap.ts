@@ -16,6 +16,8 @@ import { followOfAcls } from '../../src/state/sharing/settings.ts';
 
 interface BootstrapParts {
   readonly config: Pick<AgentConfig, 'fleetAcl' | 'dataDir' | 'stateInMemory'>;
+  /** In place of the configured token. It is asked once the datacenter is founded. */
+  readonly initialToken?: () => string | undefined;
   readonly store: Store;
   readonly newId: () => string;
   readonly log: Pick<Log, 'warn'>;
@@ -39,13 +41,13 @@ export function bootstrapProblem(store: Store, fleet: FleetPort): string | undef
 
 /** Makes the token of `acl.tokens.initial_management` once that is possible. */
 export async function makeInitialToken(
-  { config, store, newId, log }: BootstrapParts,
+  { config, initialToken, store, newId, log }: BootstrapParts,
   port: AclPort,
   isOn: () => boolean,
   pause: () => Promise<void>,
   stopped: AbortSignal,
 ): Promise<void> {
-  const secretId = config.fleetAcl.initialManagementToken;
+  const secretId = initialToken?.() || config.fleetAcl.initialManagementToken;
   // As in Consul, the setting has no effect in a secondary datacenter.
   const isMissing = (): boolean =>
     secretId !== '' && followOfAcls(store) === undefined && findAcl(store, 'token', secretId) === undefined;

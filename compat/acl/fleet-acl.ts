@@ -46,6 +46,8 @@ export interface AclParts {
     readonly migration: Pick<AgentConfig['migration'], 'sources'>;
     readonly gossip: Pick<AgentConfig['gossip'], 'encryptVerifyOutgoing'>;
   };
+  /** See `makeInitialToken`. */
+  readonly initialToken?: () => string | undefined;
   readonly gateway: GatewayFacts;
   readonly store: Store;
   readonly loop: Pick<DriveLoop, 'onCommit'>;

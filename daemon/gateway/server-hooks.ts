@@ -29,6 +29,8 @@ export interface ServerHooks extends SwappedServer {
   readonly consulAddress: string;
   /** What `grapevine status` is to say about the gateway's own file. */
   readonly accessProblem: string | undefined;
+  /** `acl.tokens.initial_management` of Consul's files. */
+  readonly consulsInitialToken: string;
   start(parts: ServerParts): Promise<void>;
   stop(): Promise<void>;
 }

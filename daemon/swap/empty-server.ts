@@ -1,6 +1,9 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { foundAgain, isAskedToFoundAgain, isFoundedAgain } from '../../compat/fleet/founding.ts';
 import { isFinished } from '../../migration/ports/is-over.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
+import { isUnitFinished } from '../../migration/swap/server/consul-units.ts';
 import type { ServerFiles } from '../../migration/swap/server/server-files.ts';
 import type { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import type { Log } from '../../src/io/host/logging.ts';
@@ -24,6 +27,14 @@ export type Admission =
 const hintEveryMs = 30_000;
 /** The data of an earlier attempt may be outdated. A new server gets no seat so soon. */
 const catchUpMs = 3000;
+
+/** Consul's data may be all that is left of an unfinished migration. A server that has it takes no part in a new datacenter. */
+export function foundingProblem(files: ServerFiles, record: SwapRecord): string | undefined {
+  const raft = join(files.consul.dataDir ?? '', 'raft');
+  return record.read() === undefined && !isUnitFinished() && existsSync(raft)
+    ? `${raft} has the data of a Consul server. If its migration is not finished, start Consul. Otherwise move that directory away`
+    : undefined;
+}
 
 export class EmptyServer {
   readonly #files: ServerFiles;
@@ -55,7 +66,11 @@ export class EmptyServer {
     if (this.#record.read() !== undefined) return { kind: 'serve' };
     if (!fleet.port.isComplete) return { kind: 'wait' };
     const phases = { rules: phaseRules(store), source: migrationSource(store) };
-    if (isFoundedAgain(fleet) || isFinished({ phases, gateway: { view: store } })) return { kind: 'serve' };
+    if (isFoundedAgain(fleet)) {
+      const why = foundingProblem(this.#files, this.#record);
+      return why === undefined ? { kind: 'serve' } : { kind: 'refuse', why };
+    }
+    if (isFinished({ phases, gateway: { view: store } })) return { kind: 'serve' };
     this.#unfinishedSinceMs ??= performance.now();
     if (performance.now() - this.#unfinishedSinceMs < catchUpMs) return { kind: 'wait' };
     return {
@@ -71,15 +86,18 @@ export class EmptyServer {
   #awaitFounding(parts: Pick<ServerParts, 'fleet' | 'store'>): void {
     if (this.#stopFounding !== undefined) return;
     const isAsked = this.#files.gateway.bootstrapExpect >= 2 && isAskedToFoundAgain(parts.fleet);
-    if (this.#record.asksToFound || isAsked) {
+    const problem = isAsked ? foundingProblem(this.#files, this.#record) : undefined;
+    if (problem === undefined && (this.#record.asksToFound || isAsked)) {
       this.#log.info({}, 'an operator has asked to found the datacenter again');
       this.#stopFounding = foundAgain(parts.fleet, parts.store, this.#files.gateway, this.#log);
     } else if (performance.now() - this.#hintedMs > hintEveryMs) {
       this.#hintedMs = performance.now();
       this.#log.warn(
         {},
-        'this server has no data, and Consul does not run on it. It serves once it has joined gateways whose migration is finished. ' +
-          'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/recovery.md)',
+        problem === undefined
+          ? 'this server has no data, and Consul does not run on it. It serves once it has joined gateways whose migration is finished. ' +
+              'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/recovery.md)'
+          : `this server does not found the datacenter with the others: ${problem}`,
       );
     }
   }

@@ -1,6 +1,3 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
-import { isUnitFinished } from '../../migration/swap/server/consul-units.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { socketOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
@@ -9,6 +6,7 @@ import { followsConsul } from '../../migration/ports/swapped-server.ts';
 import { interruptible } from '../../compat/client/interrupt.ts';
 import { until } from '../../src/kernel/clock.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
+import { foundingProblem } from './empty-server.ts';
 import { done } from './findings-text.ts';
 
 /** `swap -found`: asks the waiting gateway of this server to found the datacenter (empty-server.ts). @throws StartupError */
@@ -25,11 +23,8 @@ export async function askToFound(
       `This server has data${isMigrating ? ', and its migration is under way' : ''}. Nothing was founded.`,
     );
   }
-  const raft = join(files.consul.dataDir ?? '', 'raft');
-  if (record.read() === undefined && !isUnitFinished() && existsSync(raft))
-    throw new StartupError(
-      `${raft} has the data of a Consul server. If its migration is not finished, start Consul. Otherwise move that directory away`,
-    );
+  const problem = foundingProblem(files, record);
+  if (problem !== undefined) throw new StartupError(problem);
   if (dryRun) return done('This server waits for a datacenter, and can found one.');
   record.asksToFound = true;
   const isFounded = await interruptible(
@@ -39,6 +34,6 @@ export async function askToFound(
   if (isFounded)
     return done('The datacenter is founded, and has no data. Restore a snapshot next (docs/recovery.md).');
   throw new StartupError(
-    `the datacenter is not founded yet. That happens once ${files.gateway.bootstrapExpect || 1} empty servers have met: the gateway's log says what it waits for`,
+    `the datacenter is not founded yet. That happens once ${files.gateway.bootstrapExpect || 1} empty servers have met, none of which has Consul's raft/ directory. Their logs say what they wait for`,
   );
 }

@@ -88,6 +88,10 @@ export class ServerGateway implements ServerHooks {
     return urlOf(this.#files[this.#ports.consulIs]);
   }
 
+  get consulsInitialToken(): string {
+    return this.#files.consul.fleetAcl.initialManagementToken;
+  }
+
   /** Release 0.7 advised such files. Clients depend on the gateway, so it keeps running. */
   get accessProblem(): string | undefined {
     return openStoreProblem(this.#files, followsConsul(this.state));

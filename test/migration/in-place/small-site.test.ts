@@ -99,18 +99,14 @@ describeRealConsul('a migration in place of three servers that run the applicati
 
     expect((await second.swap('-found')).stderr).toContain('the data of a Consul server');
     rmSync(join(second.machine.dataDir, 'raft'), { recursive: true });
-    expect(await second.swap('-found')).toMatchObject({ code: 0, stderr: '' });
-    let token = '';
-    await eventually(
-      async () =>
-        Boolean(
-          (token = (await first.machine.client('').json<{ SecretID: string }>('/v1/acl/bootstrap', {}))
-            .SecretID),
-        ),
-      60_000,
-    );
-    await eventually(async () => (await site.command(['status', `-token=${token}`])).code === 0, 60_000);
-    await site.run(['snapshot', 'restore', `-token=${token}`, archive]);
+    // The other two still have Consul's data.
+    expect((await second.swap('-found', '-timeout=3s')).stderr).toContain('not founded yet');
+    for (const { machine } of site.servers)
+      rmSync(join(machine.dataDir, 'raft'), { recursive: true, force: true });
+    // The management token of Consul's files works, so nobody else can get the first one.
+    await eventually(async () => (await site.command(['status'])).code === 0, 60_000);
+    expect((await first.machine.client('').put('/v1/acl/bootstrap')).status).toBe(403);
+    await site.run(['snapshot', 'restore', archive]);
     for (const { clients } of site.servers) expect(await clients.lostWrites(first.api)).toEqual([]);
   });
 });

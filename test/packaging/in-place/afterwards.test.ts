@@ -199,7 +199,8 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
       await expect(first().api.get('/v1/kv/up')).rejects.toThrow(/ECONNREFUSED/);
       await first().system.run(manual('swap -found'));
       await eventually(async () => (await first().api.get('/v1/status/leader')).status === 200);
-      await asOperator(`unset CONSUL_HTTP_TOKEN; cd /root\n${commandsOf('recovery', 'acl bootstrap')}`);
+      // The site has a management token in Consul's files, which the manual puts in place of the first line.
+      await asOperator(commandsOf('recovery', 'acl bootstrap').replace(/^export .*/m, 'cd /root'));
       for (const each of [...clients.values(), ...gone])
         expect(await each.lostWrites(first().api)).toEqual([]);
       for (const { api } of site.all)
