@@ -25,9 +25,13 @@ export class MachineClients {
     await api.put('/v1/agent/service/register', JSON.stringify({ Name: 'db', Check: { TTL: '1h' } }));
     await api.put('/v1/agent/check/pass/service:db');
     const session = { Name: this.#name, Checks: ['serfHealth', 'service:db'], LockDelay: '1ms' };
-    await eventually(async () =>
-      Boolean((this.#session = (await api.json<{ ID: string }>('/v1/session/create', session)).ID)),
-    );
+    await eventually(async () => {
+      const { status, text } = await api.put('/v1/session/create', JSON.stringify(session));
+      if (status === 200) return Boolean((this.#session = (JSON.parse(text) as { ID: string }).ID));
+      // As Consul's own client, it waits before it tries again.
+      await delay(1000);
+      throw new Error(text);
+    });
     expect((await api.put(`/v1/kv/locks/${this.#name}?acquire=${this.#session}`)).text.trim()).toBe('true');
     this.#running ??= this.#write();
   }

@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { RunbookReports } from '../../migration/proof/runbook-reports.ts';
+import { patientFlags } from '../../support/patience.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { shortenBypassWindow } from '../../support/short-waits.ts';
@@ -30,11 +31,13 @@ export function describeUnderSystemd(subject: string, claim: string, tests: () =
 
 /**
  * The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write.
- * It compares the reads of all keys, so that a diff soon has enough of them. No gate is skipped.
+ * It compares the reads of all keys, so that a diff soon has enough of them. With `GRAPEVINE_DRILL=1`, as in the stage
+ * `in-place`, no gate is skipped.
  */
 export async function typeAsOperator(site: Machines, line: string): Promise<string> {
   report(`$ ${line}`);
   const flags = /migrate (run|finish)/.test(line) ? ['-yes'] : [];
+  if (line.includes('migrate run')) flags.push(...patientFlags);
   const said = await site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
   if (line.includes('migrate init'))
     shortenBypassWindow(must(site.servers[0]).system.path('root'), 'shadow = { percent = 100 }');
