@@ -35,7 +35,7 @@ Examples:
   $ grapevine migrate init
   $ grapevine migrate init -region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3
 
-Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 usage.`,
+Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 usage; 3 they are, but this server's dry run was refused.`,
     )
     .action(
       async (
@@ -54,11 +54,17 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
           const { init } = await import('../../migration/init/init.ts');
           const say = (line: string): void =>
             console[flags.json === true ? 'error' : 'log'](terminalText(line));
-          const made = await init(options, say).catch((error: unknown) => {
+          const { isRefused, ...made } = await init(options, say).catch((error: unknown) => {
             throw new CommandFailure(`Error: ${errorText(error)}`);
           });
           if (flags.json === true) console.log(JSON.stringify(made, null, 2));
           else for (const line of stepLines(made.steps)) say(line);
+          if (isRefused)
+            throw new CommandFailure(
+              "Error: this server's dry run was refused, so the steps would fail. Fix what it names first. A loss, but no error, can be accepted: " +
+                'set SWAP_FLAGS="-keep-node -force" in /etc/default/grapevine-agent, and add -force to "grapevine swap".',
+              3,
+            );
         });
       },
     );

@@ -1,14 +1,47 @@
 import { shellWord } from '../../compat/text/format.ts';
+import { restartText } from './in-place.ts';
 import type { ThisServer } from './this-server.ts';
 import type { Step } from './way.ts';
 
-// The steps of a migration in place where no systemd runs Consul, and so no unit can take its user and flags.
+// The steps of a migration where Consul does not run as consul.service, and so no unit can take its user and flags.
 
 const ownFile = '/etc/grapevine-agent.hcl';
 
-export function withoutSystemd(
+const has = ({ commands }: Step, text: string): boolean => commands.some((command) => command.includes(text));
+
+/** Replaces the step that swaps the hosts by a text. */
+function withHostsText(steps: readonly Step[], text: string): readonly Step[] {
+  return steps.map((step) =>
+    step.text.includes('Swap the hosts')
+      ? { ...step, text: step.text.replace(/Swap the hosts.*/s, () => text), commands: [] }
+      : step,
+  );
+}
+
+/** `hostsFile`: the file that names separate gateways. */
+export function hostsUnder(supervisor: string, steps: readonly Step[], hostsFile?: string): readonly Step[] {
+  const more = hostsFile === undefined ? '' : `, and -config-file for a copy of ${hostsFile}`;
+  return withHostsText(
+    steps,
+    `Swap the hosts. On each, keep ${supervisor} from starting Consul again${supervisor === 'runsv' ? ' ("sv once", and a file named down)' : ''}. ` +
+      `Then add a service that runs "grapevine swap" as Consul's user, with the flags of Consul's agent${more}. Try it with -dry-run first, and from then ` +
+      `on send reloads to that service. The swap ends the host's sessions: see "A plain swap" in docs/light-agents.md.`,
+  );
+}
+
+export function hostsInContainers(steps: readonly Step[], hostsFile: string): readonly Step[] {
+  return withHostsText(
+    steps,
+    `Replace the hosts' agents, one at a time. Stop Consul's container, and start Grapevine's image with the same files and command, and with ${hostsFile} ` +
+      `in /consul/config. That ends the host's sessions, and its programs must register again. For Kubernetes, see "Migrate on Kubernetes" in ` +
+      'docs/install.md. For a host with consul.service, see "With systemd" in docs/light-agents.md.',
+  );
+}
+
+export function inPlaceUnder(
+  supervisor: string,
   steps: readonly Step[],
-  { supervisor, uid, flags }: ThisServer,
+  { user, flags }: ThisServer,
 ): readonly Step[] {
   const words = flags.map((word, at) =>
     /^--?(encrypt|hcl)$/.test(flags[at - 1] ?? '')
@@ -16,32 +49,34 @@ export function withoutSystemd(
       : word.replace(/^(--?(?:encrypt|hcl)=).*/s, '$1VALUE'),
   );
   const swap = ['grapevine swap', ...words.map(shellWord), `-config-file=${ownFile}`].join(' ');
-  const asConsul = `as Consul's user (${uid})`;
-  return steps.map((step) => {
-    const has = (text: string): boolean => step.commands.some((command) => command.includes(text));
-    if (has(ownFile))
+  return hostsUnder(supervisor, steps).map((step) => {
+    if (has(step, ownFile))
       return {
         ...step,
-        text: `${step.text} Consul runs under ${supervisor}, so after the copy give each server a service there that runs this ${asConsul}: ${swap}`,
-        commands: step.commands.flatMap((command) =>
-          command.includes(ownFile) ? command.replace('install -D', `install -o ${uid} -D`) : [],
-        ),
+        text:
+          `${step.text} Consul runs under ${supervisor}. The commands have its flags on this server: change those that differ on the others. ` +
+          `After the copy, give each server a service that runs this as ${user}, in Consul's working directory: ${swap}`,
+        commands: step.commands
+          .filter((command) => command.includes(ownFile))
+          .map((command) => command.replace('install -D', () => `install -o ${shellWord(user)} -D`)),
       };
-    if (has('swap -take-ports'))
+    if (has(step, 'swap -take-ports'))
       return {
         ...step,
-        text: `${step.text} Each command prints a flag for Consul's service, and how to restart it.`,
+        text:
+          step.text.replace(restartText, '') +
+          " Each command prints a flag for Consul's service, and how to restart it. Until the finish, send reloads to the gateway's service, which also reloads Consul.",
         commands: step.commands.map((command) =>
-          command.replace(/sudo grapevine swap.*/, () => shellWord(`sudo -u '#${uid}' ${swap} -take-ports`)),
+          command.replace(/sudo grapevine swap.*/, () =>
+            shellWord(`sudo -u ${shellWord(user)} ${swap} -take-ports`),
+          ),
         ),
       };
-    if (!has('systemctl start')) return step;
-    return {
-      ...step,
-      text:
-        `Swap the hosts. On each, keep ${supervisor} from restarting Consul, and add a service that runs "grapevine swap" with the flags of ` +
-        `Consul's agent, ${asConsul}. That ends the host's sessions: see "A plain swap" in docs/light-agents.md.`,
-      commands: [],
-    };
+    return has(step, 'migrate finish')
+      ? {
+          ...step,
+          text: `${step.text} Those are for systemd. In their place, stop Consul's service on each server, and keep ${supervisor} from starting it again.`,
+        }
+      : step;
   });
 }

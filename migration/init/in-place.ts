@@ -132,13 +132,17 @@ function portsOf(servers: readonly Member[]): string {
   ].join(', ');
 }
 
+export const restartText =
+  ' From then on, systemd refuses "systemctl restart consul" on a swapped machine until the last step: let your automation run "systemctl reload consul".';
+
 function takePortsStep({ servers }: Site): Step {
   return {
     text:
       'Give the client ports to the gateways, one server at a time. Consul restarts on loopback, and "grapevine swap -undo" reverses that.' +
       (servers.length === 1
         ? ' With one server, Consul then has no leader for about 10 s, so the command asks for -force.'
-        : ''),
+        : '') +
+      restartText,
     commands: servers.map(({ address }) => asRoot(address, 'grapevine swap -take-ports')),
   };
 }

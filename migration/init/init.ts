@@ -8,6 +8,7 @@ import { z } from 'zod';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { plural, shellWord } from '../../compat/text/format.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
@@ -15,8 +16,8 @@ import { agentApi, readerOf } from '../swap/agent-api.ts';
 import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
 import { meshFederationFindings, readSite, readWan, type Site } from '../swap/server/site.ts';
 import { blocks } from '../swap/findings.ts';
-import { withoutSystemd } from './by-hand.ts';
-import { dryRunLines, findThisServer } from './this-server.ts';
+import { hostsInContainers, hostsUnder, inPlaceUnder } from './by-hand.ts';
+import { checkThisServer, containerText, findThisServer } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
 import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
@@ -35,6 +36,8 @@ export interface InitOptions extends ClientFlags {
 interface Made {
   readonly files: readonly string[];
   readonly steps: readonly Step[];
+  /** By the dry run on this server. */
+  readonly isRefused?: boolean;
 }
 
 const regionExample = '-region eu=10.0.0.1,10.0.0.2,10.0.0.3 -region us=10.1.0.1,10.1.0.2,10.1.0.3';
@@ -67,7 +70,8 @@ export async function init(options: InitOptions, say: (line: string) => void): P
       `only a server knows the other datacenters' servers: point -http-addr at one, such as ${site.servers[0]?.address}`,
     );
   const here = 'grapevine' in body.Stats ? undefined : await findThisServer(self);
-  const ofMachine = here?.isInContainer === true ? [blocks('Consul runs in a container')] : [];
+  const container = containerText(self, here);
+  const ofMachine = container === undefined ? [] : [blocks(container)];
   const against = [...site.findings, ...meshFederationFindings(self.fields), ...ofMachine]
     .filter(({ level }) => level !== 'note')
     .map(({ text }) => text);
@@ -80,10 +84,6 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   if (farPlaces === undefined) say(unknownDistances);
   for (const place of farPlaces ?? [])
     say(`Far from the servers: ${placeText(place)}. They need gateways of their own to work during a cut.`);
-  if (against.length === 0)
-    say(
-      "It can be migrated in place: the gateways take the servers' machines, addresses and files, and no client changes.",
-    );
   for (const text of against) say(`It cannot be migrated in place: ${text}.`);
   if (against.length > 0 && regions.length === 0)
     throw new StartupError(
@@ -160,14 +160,19 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
-  if (reached) return result;
+  const supervisor = here?.supervisor;
+  if (reached) {
+    const hostsFile = must(result.files.find((path) => basename(path) === 'hosts.hcl'));
+    if (container !== undefined) return { ...result, steps: hostsInContainers(result.steps, hostsFile) };
+    return supervisor ? { ...result, steps: hostsUnder(supervisor, result.steps, hostsFile) } : result;
+  }
   const file = result.files.find(
     (path) => result.files.length === 1 || basename(dirname(path)) === datacenter,
   );
-  const unchecked =
-    "No server's files were checked. For that, run this command on one of Consul's servers before its swap.";
-  for (const line of here && file !== undefined ? dryRunLines(here, file) : [unchecked]) say(line);
-  return here?.supervisor === undefined ? result : { ...result, steps: withoutSystemd(result.steps, here) };
+  const { isRefused, lines } = await checkThisServer(here, file);
+  for (const line of lines) say(line);
+  const steps = here && supervisor ? inPlaceUnder(supervisor, result.steps, here) : result.steps;
+  return { ...result, steps, isRefused };
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */

@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process';
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { chownSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,18 +6,22 @@ import { inNetworks } from '../../compat/config/ip-address.ts';
 import { shellWord } from '../../compat/text/format.ts';
 import type { AgentSelf } from '../consul/rules/agent-settings.ts';
 import { findConsulProcess, supervisionOf, supervisors } from '../swap/consul-process.ts';
-import { argumentsOf, statusOf, textOf } from '../swap/processes.ts';
+import { argumentsOf, outputOf, statusOf, textOf } from '../swap/processes.ts';
+import { hasUnits, inspectUnits } from '../swap/server/consul-units.ts';
 
 // What `migrate init` can check if it runs on the server that it asks.
 
 export interface ThisServer {
   readonly pid: number;
   readonly uid: number;
+  /** Its name, because the number may differ between machines. */
+  readonly user: string;
   /** The words after `agent`. They may have secrets. */
   readonly flags: readonly string[];
   readonly isInContainer: boolean;
-  /** What runs Consul in the place of systemd, such as `runsv`. */
+  /** What runs Consul in the place of consul.service, such as `runsv` or another unit. */
   readonly supervisor: string | undefined;
+  readonly hasUsualUnit: boolean;
 }
 
 /** Undefined: the agent is no server, runs on another machine, or is hidden. */
@@ -31,27 +35,93 @@ export async function findThisServer({ isServer, fields }: AgentSelf): Promise<T
   const found = findConsulProcess({ bindAddr: advertiseAddr, advertiseAddr, ports, given: {} });
   if (!found.ok) return undefined;
   const { pid, uid } = found.value;
-  const { restarter = '' } = await supervisionOf(pid);
+  const { restarter = '', unit } = await supervisionOf(pid);
+  const hasUsualUnit = unit?.name === 'consul.service';
+  const user = await outputOf('id', '-un', String(uid));
   const words = argumentsOf(pid);
   return {
     pid,
     uid,
+    user: user.ok ? user.value.trim() : String(uid),
     flags: words.slice(words.indexOf('agent') + 1),
     // Inside a container, its first process is Consul or the entry point that has started it.
     isInContainer: restarter === 'its container runtime' || argumentsOf(1).includes('agent'),
-    supervisor: supervisors.has(restarter) ? restarter : undefined,
+    supervisor: supervisors.has(restarter) ? restarter : hasUsualUnit ? undefined : unit?.name,
+    hasUsualUnit,
+  };
+}
+
+/** Why Consul counts as run by a container. From outside, only the data directory of its image tells. */
+export function containerText({ fields }: AgentSelf, here: ThisServer | undefined): string | undefined {
+  if (here !== undefined) return here.isInContainer ? 'Consul runs in a container' : undefined;
+  return fields('DataDir') === '/consul/data'
+    ? 'Consul has the data directory of its container image (if it runs in no container, repeat this command on a server)'
+    : undefined;
+}
+
+export interface Verdict {
+  readonly isRefused: boolean;
+  /** For the operator. */
+  readonly lines: readonly string[];
+}
+
+/** `file`: the gateway's. */
+export async function checkThisServer(
+  here: ThisServer | undefined,
+  file: string | undefined,
+): Promise<Verdict> {
+  if (here === undefined || file === undefined)
+    return unchecked(
+      "run this command on one of Consul's servers before its swap. The steps assume that Consul runs as consul.service",
+    );
+  if (hasUnits())
+    return unchecked('use "grapevine swap -take-ports -dry-run", since a gateway has joined here already');
+  const own = process.getuid?.();
+  if (own !== 0 && (own !== here.uid || here.hasUsualUnit)) return unchecked('repeat this command as root');
+  const { status, stderr, error } = dryRun(here, file);
+  if (error !== undefined)
+    return unchecked(`repeat this command, whose dry run has failed (${error.message})`);
+  const ofUnit = here.hasUsualUnit ? (await inspectUnits()).findings : [];
+  const findings = [...stderr.split('\n'), ...ofUnit.map(({ text }) => `Error: ${text}`)]
+    .filter((line) => line !== '' && !line.startsWith('Nothing was changed'))
+    .map((line) => `# ${line}`);
+  if (status !== 0 || ofUnit.length > 0)
+    return {
+      isRefused: true,
+      lines: [
+        'It cannot be migrated in place as it is: a dry run on this server was refused. Fix this on every server, and repeat this command:',
+        ...findings,
+      ],
+    };
+  return {
+    isRefused: false,
+    lines: [
+      "It can be migrated in place: the gateways take the servers' machines, addresses and files, and no client changes.",
+      'A dry run on this server has found nothing against its swap. Each other machine is checked when its swap starts.',
+      ...findings,
+      ...(here.hasUsualUnit || here.supervisor !== undefined
+        ? []
+        : [
+            'Warning: the steps assume that Consul runs as consul.service, and here it does not: see "Without systemd" in docs/light-agents.md.',
+          ]),
+    ],
+  };
+}
+
+function unchecked(remedy: string): Verdict {
+  return {
+    isRefused: false,
+    lines: [
+      `Consul's API shows nothing against a migration in place, but no server's files were checked. For that, ${remedy}.`,
+    ],
   };
 }
 
 const dryRunMsMax = 120_000;
 
-/** Makes the server's dry run with the gateway's file, as Consul's user. Returns lines for the operator. */
-export function dryRunLines({ pid, uid, flags }: ThisServer, file: string): readonly string[] {
+/** Makes the server's dry run with the gateway's file, as Consul's user. */
+function dryRun({ pid, uid, flags }: ThisServer, file: string): SpawnSyncReturns<string> {
   const own = process.getuid?.();
-  if (own !== 0 && own !== uid)
-    return [
-      "This server's files were not checked. For that, repeat this command as root or as Consul's user.",
-    ];
   const place = mkdtempSync(join(tmpdir(), 'grapevine-init-'));
   try {
     const [copy, gid] = [join(place, 'grapevine-agent.hcl'), statusOf(pid, 'Gid')];
@@ -84,7 +154,7 @@ export function dryRunLines({ pid, uid, flags }: ThisServer, file: string): read
       ],
       ...['swap', '-dry-run', ...flags, `-config-file=${copy}`],
     ];
-    const { status, stderr, error } = spawnSync(program, words, {
+    return spawnSync(program, words, {
       cwd: `/proc/${pid}/cwd`,
       // They are set only after the change of the user, and appear on no command line.
       input: variables.map((each) => `export ${shellWord(each)}\n`).join(''),
@@ -92,18 +162,6 @@ export function dryRunLines({ pid, uid, flags }: ThisServer, file: string): read
       encoding: 'utf8',
       timeout: dryRunMsMax,
     });
-    if (error !== undefined) return [`This server's files were not checked: ${error.message}.`];
-    const findings = stderr
-      .split('\n')
-      .filter((line) => line !== '' && !line.startsWith('Nothing was changed'));
-    return status === 0
-      ? [
-          'A dry run on this server has found nothing against its swap. Each other machine is checked when its unit starts.',
-        ]
-      : [
-          'A dry run on this server was refused. Fix this on every server before step 1:',
-          ...findings.map((line) => `# ${line}`),
-        ];
   } finally {
     rmSync(place, { recursive: true, force: true });
   }

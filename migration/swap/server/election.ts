@@ -14,7 +14,8 @@ export async function lacksTransfer(consul: Api): Promise<boolean> {
 export function slowElectionText(multiplier = 5): string | undefined {
   return multiplier > 2
     ? "Consul's leader cannot hand over before its restart, and the election can take so long that Vault and other clients give up their locks. " +
-        'To shorten it, first set "performance { raft_multiplier = 2 }" in the files of each server. Do not restart Consul for that. ' +
+        'To shorten it, first set "performance { raft_multiplier = 2 }" in the files of each server, right before its "grapevine swap -take-ports". ' +
+        'Do not restart Consul for that, and do not reload it in between: a newer Consul refuses this change in a reload. ' +
         'Remove it after "migrate finish", because the gateways read it too, and their default is quicker'
     : undefined;
 }

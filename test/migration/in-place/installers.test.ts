@@ -147,3 +147,30 @@ describeRealConsul('a site with auto_encrypt, node identities, and the habits of
     await server.run('migrate', 'run', '-to=cutover', '-evidence=2s', '-yes', ...patientFlags);
   });
 });
+
+describeRealConsul(
+  "a server of Nomad's reference set-up, whose files have a service and no agent token",
+  () => {
+    const root = randomUUID();
+    const server = new LoneServer(root);
+    const finding = (label: string): unknown =>
+      expect.stringContaining(`${label}: these files give no agent token`);
+
+    beforeAll(() =>
+      server.start({
+        acl: { enabled: true, default_policy: 'deny', tokens: { master: root } },
+        service: { name: 'consul' },
+      }),
+    );
+    afterAll(() => server.stop());
+
+    test('has nothing to lose, until an agent token is set by API', async () => {
+      expect(await server.command('migrate', 'init')).toMatchObject({ code: 0, stdout: finding('Warning') });
+      const api = new FleetClient(server.url, { token: root });
+      await api.put('/v1/agent/token/agent', JSON.stringify({ Token: root }));
+      await eventually(async () => (await api.json<[]>('/v1/coordinate/nodes')).length > 0);
+      api.close();
+      expect(await server.command('migrate', 'init')).toMatchObject({ code: 3, stdout: finding('Loss') });
+    });
+  },
+);

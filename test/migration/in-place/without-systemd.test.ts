@@ -1,25 +1,38 @@
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
+import { agentSelfOf } from '../../../migration/consul/rules/agent-settings.ts';
+import { containerText } from '../../../migration/init/this-server.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
+import { patientFlags } from '../../support/patience.ts';
 import { consulBinary, describeRealConsul, withoutGrpc } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import { loopbackSite } from '../../support/reference/site.ts';
+import { loopbackSite, type Site } from '../../support/reference/site.ts';
 import { describeAsRoot } from '../../support/tools.ts';
 
 const key = randomBytes(32).toString('base64');
 const ends: (() => unknown)[] = [];
 let [cwd, address] = ['', ''];
+let site: Site;
+
+/** Starts a line of the shell, in which `grapevine` is the built program. */
+function behind(line: string): ChildProcess {
+  const child = spawn('sh', ['-c', `exec ${line}`], { cwd, env: env(), stdio: 'ignore' });
+  ends.unshift(() => child.kill('SIGKILL') && once(child, 'exit'));
+  return child;
+}
+
+const env = (): Record<string, string> => ({ PATH: `${cwd}:${process.env['PATH']}` });
 
 /** Starts a server of Consul as the child of these words. */
 async function start(parent: readonly [string, ...string[]], keys: object = {}): Promise<number> {
-  const site = await loopbackSite();
+  site = await loopbackSite();
   ({ address } = await site.add('server'));
   cwd = mkdtempSync(join(tmpdir(), 'grapevine-supervised-'));
   const server = {
@@ -33,6 +46,9 @@ async function start(parent: readonly [string, ...string[]], keys: object = {}):
   writeFileSync(join(cwd, 'consul.json'), JSON.stringify({ ...server, ...quick, ...keys }));
   // A supervisor is known by its name alone.
   writeFileSync(join(cwd, 'runsv'), '"$@"\nexit\n');
+  writeFileSync(join(cwd, 'grapevine'), `#!/bin/sh\nexec ${gatewayCommand().join(' ')} "$@"\n`, {
+    mode: 0o755,
+  });
   const [program, ...words] = [
     ...parent,
     consulBinary(),
@@ -53,11 +69,11 @@ async function start(parent: readonly [string, ...string[]], keys: object = {}):
   return must(child.pid);
 }
 
-function init(...before: readonly string[]): Promise<CommandResult> {
+function init(before: readonly string[] = [], ...flags: readonly string[]): Promise<CommandResult> {
   const [program = '', ...words] = [...before, ...gatewayCommand()];
   return runCommand(
     program,
-    [...words, 'migrate', 'init', `-http-addr=${address}:8500`, `-out=${cwd}/files`],
+    [...words, 'migrate', 'init', `-http-addr=${address}:8500`, `-out=${cwd}/files`, ...flags],
     { cwd },
   );
 }
@@ -67,31 +83,87 @@ describeRealConsul('`migrate init` on a server without systemd', () => {
     for (const end of ends.splice(0)) await end();
   });
 
-  test("names all problems of the server's dry run, and under runit prints Consul's flags in place of units", async () => {
+  test("fails with all problems of the server's dry run, and under runit prints Consul's flags in place of units", async () => {
     await start(['sh', 'runsv'], {
       disable_remote_exec: false,
       telemetry: { dogstatsd_addr: 'unix:///run/statsd' },
     });
     const { code, stdout } = await init();
     expect([code, stdout]).toEqual([
-      0,
+      3,
       expect.stringMatching(/was refused.*# Loss: DogStatsD.*# Loss: "consul exec"/s),
     ]);
     expect(stdout).toContain(
       'grapevine swap -config-file consul.json -encrypt=VALUE -config-file=/etc/grapevine-agent.hcl',
     );
-    expect(stdout).not.toContain('systemctl');
+    expect(stdout).not.toMatch(/systemctl|It can be migrated/);
     expect(stdout).not.toContain(key);
   });
 
   describeAsRoot('in a container', () => {
-    test('says that the site needs separate gateways', async () => {
+    test('says that the site needs separate gateways, and its steps lead to the cutover', async () => {
       const pid = await start(['unshare', '--pid', '--mount-proc', '--fork']);
       const inside = ['nsenter', `--pid=/proc/${pid}/ns/pid_for_children`, `--mount=/proc/${pid}/ns/mnt`];
-      expect(await init(...inside)).toMatchObject({
+      const [{ address: host }, { address: gateway }] = [await site.add('host'), await site.add('gateway')];
+      const ofHost = {
+        node_name: 'host',
+        bind_addr: host,
+        client_addr: host,
+        retry_join: [address],
+        encrypt: key,
+      };
+      mkdirSync(join(cwd, 'config'));
+      writeFileSync(
+        join(cwd, 'config/host.json'),
+        JSON.stringify({ ...ofHost, data_dir: 'host', disable_update_check: true, service: { name: 'web' } }),
+      );
+      const agent = behind(`${consulBinary()} agent -config-dir=config`);
+      const showsWeb = (at: string): Promise<void> =>
+        eventually(async () => {
+          const response = await fetch(`http://${at}:8500/v1/health/service/web?passing`);
+          return ((await response.json()) as []).length > 0;
+        });
+      await showsWeb(address);
+      expect(await init(inside)).toMatchObject({
         code: 1,
         stdout: expect.stringContaining('It cannot be migrated in place: Consul runs in a container'),
       });
+
+      const { stdout } = await init(inside, `-region=eu=${gateway}`);
+      expect(stdout).not.toContain(`ssh ${host}`);
+      behind(`grapevine agent -config-file=files/dc1/${gateway}.hcl -data-dir=gateway`);
+      const type = async (first: string, ...more: readonly string[]): Promise<void> => {
+        const [line] = must(new RegExp(`^ {2}${first}.*`, 'm').exec(stdout));
+        const words = [line.replace('-evidence 30m', '-evidence 2s'), ...more].join(' ');
+        expect(await runCommand('sh', ['-c', words], { cwd, env: env() })).toMatchObject({ code: 0 });
+      };
+      await type('until');
+      await type('grapevine migrate run -to local-reads', '-yes', ...patientFlags);
+      agent.kill();
+      await once(agent, 'exit');
+      copyFileSync(
+        must(/image with .* with (\S+) in \/consul\/config/.exec(stdout)?.[1]),
+        join(cwd, 'config/hosts.hcl'),
+      );
+      behind(`env CONSUL_CONFIG_DIR=config ${resolve('bin/docker-entrypoint.sh')} agent`);
+      await showsWeb(host);
+      await showsWeb(address);
+      await type('grapevine migrate run -to cutover', '-yes', ...patientFlags);
+      await showsWeb(host);
     });
   });
+});
+
+test("from another machine, the data directory of Consul's image tells that it runs in a container", () => {
+  const of = (DataDir: string): unknown =>
+    containerText(
+      must(
+        agentSelfOf(JSON.stringify({ Config: { NodeName: 'one', Server: true }, DebugConfig: { DataDir } })),
+      ),
+      undefined,
+    );
+  expect([of('/consul/data'), of('/opt/consul')]).toEqual([
+    expect.stringContaining('container image'),
+    undefined,
+  ]);
 });
