@@ -1,0 +1,219 @@
+import { rmSync } from 'node:fs';
+import { afterAll, beforeAll, expect } from '@jest/globals';
+import { patientFlags } from '../../support/patience.ts';
+import { describeRealConsul } from '../../support/real-consul.ts';
+import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
+import { InstalledSite, packPrograms, type Machine } from './installed-site.ts';
+import { restart, type Installer } from './sites.ts';
+
+export const siteMsMax = 900_000;
+
+export const commandsIn = (printed: string): readonly string[] =>
+  printed.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
+
+type Drill = (
+  installer: Installer,
+  servers: number,
+  work: (operator: Operator) => Promise<void>,
+) => Promise<void>;
+
+/** `drill` builds a site, lets the operator work on it, and removes it. */
+export function describeSites(title: string, tests: (drill: Drill) => void): void {
+  let programs = '';
+  const drill: Drill = async (installer, servers, work) => {
+    const site = new InstalledSite(installer, servers, programs);
+    const operator = new Operator(site);
+    try {
+      await site.start();
+      await operator.begin();
+      await work(operator);
+    } catch (error) {
+      operator.report(`failed: ${String(error)}\n${await site.journals()}`);
+      throw error;
+    } finally {
+      await site.close();
+    }
+  };
+  describeAsRoot(title, () =>
+    describeWithTool('systemd-nspawn', 'in containers', () =>
+      describeRealConsul('with real Consul', () => {
+        beforeAll(() => void (programs = packPrograms()));
+        afterAll(() => rmSync(programs, { recursive: true, force: true }));
+        tests(drill);
+      }),
+    ),
+  );
+}
+
+/** Types the printed commands at a site, and checks it after each. */
+export class Operator {
+  readonly site: InstalledSite;
+  /** How a machine applies a new service, where that is no longer the installer's way. */
+  readonly reloads = new Map<Machine, string>();
+  readonly #startMs = performance.now();
+  readonly #services: string[] = [];
+  #before: ReadonlySet<string> = new Set();
+  #session: string | undefined;
+
+  constructor(site: InstalledSite) {
+    this.site = site;
+  }
+
+  report(line: string): void {
+    process.stderr.write(`${Math.round((performance.now() - this.#startMs) / 1000)} s: ${line}\n`);
+  }
+
+  /** Learns what Consul allows. */
+  async begin(): Promise<void> {
+    const { acl } = this.site.installer;
+    this.report(`${expect.getState().currentTestName}: Consul runs`);
+    await this.#reload();
+    const allowed = await this.site.survey();
+    this.#before = new Set(allowed.map(({ what }) => what));
+    const atRpc = allowed.filter(({ port }) => port === 8300).map(({ what }) => what);
+    expect(atRpc.includes('anybody may write a key at server-1')).toBe(acl === undefined);
+    expect(this.#before).toContain(`${acl ? 'a host' : 'anybody'} may see a service at server-1`);
+  }
+
+  /** Returns the output of a line that must succeed. The test has no time for evidence, and answers questions with yes. */
+  async type(printed: string, mayRestart = true): Promise<string> {
+    const flags = [
+      ...(/migrate (run|finish)/.test(printed) ? ['-yes'] : []),
+      ...(printed.includes('migrate run') ? patientFlags : []),
+    ];
+    const line = [printed.replace('-evidence 30m', '-evidence 2s'), ...flags].join(' ');
+    this.report(`$ ${line}`);
+    const { code, stdout, stderr } = await this.site.type(line);
+    if (code === 0) return stdout + stderr;
+    // The report counts the refused requests of the survey. This is the remedy that the gate prints.
+    const gates = (stdout + stderr).match(/(?<=^ {2})[a-z-]+(?=: )/gm) ?? [];
+    if (mayRestart && String([...new Set(gates)]) === 'report-responses') {
+      expect(stdout + stderr).toMatch(/mostly fail.*`grapevine migrate report -restart -reason TEXT`/s);
+      await this.type('grapevine migrate report -restart -reason survey');
+      return this.type(printed, false);
+    }
+    if (
+      code !== 3 ||
+      !line.includes('-take-ports') ||
+      line.endsWith('-force') ||
+      this.site.servers.length > 1
+    )
+      throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}`);
+    // As `migrate init` has said. The restart of the only server is all that -force may accept.
+    const others = stderr.match(
+      /^(Loss|Error): (?!this is Consul's only server|Consul's leader has no recent).*/gm,
+    );
+    expect(others).toBeNull();
+    return this.type(`${line} -force`);
+  }
+
+  /** Types a step, and checks the site. `migrate run` stops at each phase on its way. */
+  async step(line: string): Promise<string> {
+    if (line.includes('-to local-reads'))
+      for (const phase of ['mirror', 'dual', 'shadow']) await this.step(line.replace('local-reads', phase));
+    const printed = await this.type(line);
+    if (!line.includes(' install ')) await this.check();
+    return printed;
+  }
+
+  /** A reload applies a new service, the host has its lock, and nobody may do more than at Consul. */
+  async check(): Promise<void> {
+    const { site } = this;
+    await this.#reload();
+    if (this.#session !== undefined)
+      expect(await site.api(site.host, 'GET /v1/kv/lock')).toMatchObject([{ Session: this.#session }]);
+    const allowed = await site.survey();
+    expect(allowed.filter(({ what }) => !this.#before.has(what))).toEqual([]);
+    // A survey that reaches nothing would pass too.
+    expect(allowed.map(({ what }) => what).join()).toContain('may see a service at server-1');
+  }
+
+  /** The host takes a lock, which it must hold until the next reboot. */
+  async lock(): Promise<void> {
+    const { site } = this;
+    const { ID } = await site.api<{ ID: string }>(site.host, 'PUT /v1/session/create', { LockDelay: '1ms' });
+    await site.api(site.host, 'DELETE /v1/kv/lock');
+    expect(await site.api(site.host, `PUT /v1/kv/lock?acquire=${ID}`)).toBe(true);
+    this.#session = ID;
+  }
+
+  /** All machines at once, as after a power cut that was announced. */
+  async reboot(): Promise<void> {
+    this.report('reboot');
+    this.#session = undefined;
+    await Promise.all(this.site.all.map(({ system }) => system.boot()));
+    await this.#expectServices();
+    await this.check();
+  }
+
+  async #reload(): Promise<void> {
+    const { site } = this;
+    const name = `service-${this.#services.length}`;
+    const apply = async (machine: Machine): Promise<void> => {
+      const service = { name, ...(site.rootToken !== '' && { token: site.rootToken }) };
+      machine.system.write(`${site.installer.services}/${name}.json`, JSON.stringify({ service }));
+      const reload = this.reloads.get(machine) ?? site.installer.reload;
+      let { code, stderr } = await site.shell(machine, reload);
+      // `migrate init` names this exception, which lasts until `swap -finish`.
+      if (reload === restart && stderr.includes('may be requested by dependency only')) {
+        await machine.system.run('test ! -e /etc/grapevine-finished');
+        ({ code, stderr } = await site.shell(machine, 'systemctl reload consul'));
+      }
+      if (code !== 0) throw new Error(`"${reload}" failed on ${machine.name}: ${stderr}`);
+      // Consul's agent would wait 30 s if its server were still starting.
+      if (reload === restart)
+        await site.until('a leader', async () => (await site.api(machine, 'GET /v1/status/leader')) !== '');
+    };
+    if (site.installer.reload === restart) for (const machine of site.all) await apply(machine);
+    else await Promise.all(site.all.map(apply));
+    this.#services.push(name);
+    await this.#expectServices();
+  }
+
+  /** Each machine has all services so far, and sees the newest one passing on all machines. */
+  async #expectServices(): Promise<void> {
+    const { site } = this;
+    const path = `GET /v1/health/service/${this.#services.at(-1)}?passing`;
+    const at = (machine: Machine): Promise<void> =>
+      site.until(`the services at ${machine.name}`, async () => {
+        expect(await site.api(machine, path)).toHaveLength(site.all.length);
+        const own = await site.api<object>(machine, 'GET /v1/agent/services');
+        expect(Object.keys(own)).toEqual(expect.arrayContaining(this.#services));
+        return true;
+      });
+    await Promise.all(site.all.map(at));
+  }
+}
+
+/** From `migrate init` to the last command that `migrate finish` prints. `inCutover` follows the first of two reboots. */
+export async function migrate(operator: Operator, inCutover?: () => Promise<void>): Promise<void> {
+  const { site } = operator;
+  // Consul's own restart ends the sessions of its host.
+  if (site.installer.reload !== restart) await operator.lock();
+  const said = await operator.type('grapevine migrate init');
+  expect(said).toContain('A dry run on this server has found nothing');
+  // The only line that is written by hand, for an old or lone server.
+  const election = /first set "(.*)" in the files of each server, right before/.exec(said)?.[1];
+  expect(said).toContain('let your automation run "systemctl reload consul"');
+  await operator.check();
+
+  let printed = '';
+  for (const line of commandsIn(said)) {
+    const moved = site.servers.find(
+      ({ address }) => line === `ssh ${address} sudo grapevine swap -take-ports`,
+    );
+    if (election !== undefined)
+      moved?.system.write(`${site.installer.services}/election.hcl`, `${election}\n`);
+    printed = await operator.step(line);
+    if (!line.includes('-to cutover')) continue;
+    await operator.reboot();
+    await inCutover?.();
+    await operator.lock();
+  }
+  expect(printed).toContain('Do it on one server at a time, and on each host');
+  const last = commandsIn(printed);
+  for (const line of [...last, String(last.at(-1)).replace(/ \S+/, ` ${site.host.address}`)])
+    await operator.step(line);
+  await operator.reboot();
+  for (const { system } of site.all) await system.run('! grep -qx consul /proc/[0-9]*/comm');
+}
