@@ -3,7 +3,7 @@ import { availableParallelism } from 'node:os';
 
 // `npm run check`: runs all checks, one on each core, and prints the output of those that fail.
 
-const generatedPages = ['compatibility', 'configuration', 'metrics', 'gates', 'report-schema'];
+const generatedPages = ['compatibility', 'configuration', 'metrics', 'gates', 'commands', 'report-schema'];
 
 /** The longest first. */
 const checks = [

@@ -6,7 +6,7 @@ import { eventually } from '../../test/support/reference/fleet.ts';
 import { followManual, rebuild } from '../../test/support/reference/recovery.ts';
 import type { Drill } from './drill.ts';
 
-// Human mistakes, and the recipes of docs/recovery.md.
+// Human mistakes, and the recipes of docs/backup-and-restore.md.
 
 const value = 'x'.repeat(200_000);
 

@@ -31,4 +31,4 @@ export function withGateway(
 
 export const rejoinsText =
   'Warning: a lost server rejoins by itself once it is reachable, even if it was pruned. A takeover on either side then applies to ' +
-  'both. To keep it out, empty its data_dir. For a test copy, see docs/recovery.md.';
+  'both. To keep it out, empty its data_dir. For a test copy, see docs/backup-and-restore.md.';

@@ -58,7 +58,7 @@ export const combinedKeys = {
     listOf(block({ prefix: text(), max_bytes: text('a size such as "1GiB"') })),
     {
       byDefault: [],
-      text: '[Limits for the keys below a prefix](recovery.md#a-client-writes-without-end): `{ prefix = "us/" max_bytes = "1GiB" }`. Give all servers the same list.',
+      text: '[Limits for the keys below a prefix](incidents.md#a-client-writes-without-end): `{ prefix = "us/" max_bytes = "1GiB" }`. Give all servers the same list.',
     },
   ),
   zones: plain(

@@ -96,7 +96,7 @@ export class EmptyServer {
         {},
         problem === undefined
           ? 'this server has no data, and Consul does not run on it. It serves once it has joined gateways whose migration is finished. ' +
-              'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/recovery.md)'
+              'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/backup-and-restore.md)'
           : `this server does not found the datacenter with the others: ${problem}`,
       );
     }

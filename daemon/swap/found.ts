@@ -32,7 +32,9 @@ export async function askToFound(
     () => until(systemClock, () => !record.isWaiting, timeoutMs),
   );
   if (isFounded)
-    return done('The datacenter is founded, and has no data. Restore a snapshot next (docs/recovery.md).');
+    return done(
+      'The datacenter is founded, and has no data. Restore a snapshot next (docs/backup-and-restore.md).',
+    );
   throw new StartupError(
     `the datacenter is not founded yet. That happens once ${files.gateway.bootstrapExpect || 1} empty servers have met, none of which has Consul's raft/ directory. Their logs say what they wait for`,
   );

@@ -1,5 +1,5 @@
 # Every server, once all run 0.5 or later. A job that writes without end then fills only its own prefix. Keep the sum well below
-# the smallest disk: see docs/recovery.md.
+# the smallest disk: see docs/incidents.md.
 
 grapevine {
   quotas = [

@@ -55,7 +55,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The disk of {{ $labels.node }} is nearly full'
-          description: 'Stop the client that fills it and delete its keys, or free space (docs/recovery.md).'
+          description: 'Stop the client that fills it and delete its keys, or free space (docs/incidents.md).'
       - alert: GrapevineQuotaNearlyUsed
         expr: max by (prefix) (grapevine_quota_used) >= 0.8
         labels: { severity: warning }

@@ -112,6 +112,18 @@ describeNeeding(['git'], 'in a clone', () => {
     expect(named.problems).toEqual([]);
   });
 
+  test('every refusal that the page of the swap quotes is in its code', () => {
+    const folders = ['migration/swap', 'daemon/swap', 'bin/consul-unit.sh'];
+    const code = execFileSync('git', ['grep', '-h', '', '--', ...folders], { cwd: root, encoding: 'utf8' });
+    const rows = problems(
+      /^\| `(.+)` \| (?:error|loss) \|/gm,
+      ([, quotes = '']) => quotes.split(/`, `| … /).find((quote) => !code.includes(quote)),
+      pages.filter(({ name }) => name === 'docs/swap-refusals.md'),
+    );
+    expect(rows.found).toBeGreaterThan(50);
+    expect(rows.problems).toEqual([]);
+  });
+
   test('every environment variable that the documents name is read somewhere', () => {
     const code = execFileSync(
       'git',

@@ -20,8 +20,8 @@ test('the commands of the manual work in a shell, on the fleet of the first step
     ${block('security', 'keyring install')}
     curl -s -X PUT 'http://127.0.0.3:8500/v1/kv/app/[0-1000]' > /dev/null
     ${block('limits', 'limit=1000')}
-    ${block('recovery', 'snapshot save')}
-    ${block('recovery', 'snapshot restore')}`;
+    ${block('backup-and-restore', 'snapshot save')}
+    ${block('backup-and-restore', 'snapshot restore')}`;
   const stdout = await inShell(script, { cwd }).finally(() => rmSync(cwd, { recursive: true }));
   expect(stdout).toMatch(/^hello$.*Nothing needs attention.*truefalse.*rel="next".*Restored/ms);
 });

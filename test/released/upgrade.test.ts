@@ -191,7 +191,7 @@ describeDowngrade('a group that is downgraded to 0.3 as the manual says', () => 
     for (const gateway of fleet.gateways) {
       const { dataDir, url } = gateway.agent;
       const follow = (text: string): Promise<string> =>
-        inShell(commandsOf('operations', text).replaceAll('/var/lib/grapevine', dataDir), {
+        inShell(commandsOf('upgrade', text).replaceAll('/var/lib/grapevine', dataDir), {
           cwd: fleet.place,
           env: { CONSUL_HTTP_ADDR: url },
           signal: AbortSignal.timeout(120_000),

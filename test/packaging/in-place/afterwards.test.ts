@@ -8,7 +8,8 @@ import { commandsIn, describeUnderSystemd, inSteps, typeAsOperator } from './dri
 import { Machines, type SiteMachine } from './machines.ts';
 
 const ownFile = '/etc/grapevine-agent.hcl';
-const manual = (text: string): string => commandsOf('after-the-migration', text).replaceAll('sudo ', '');
+const manual = (text: string, page = 'after-the-migration'): string =>
+  commandsOf(page, text).replaceAll('sudo ', '');
 const isReady = async ({ api }: SiteMachine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status === 200;
 
@@ -174,7 +175,7 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
     for (const name of ['server-5', 'server-6'])
       await (await add(name)).system.run(manual('enable --now consul'));
     await expectUnharmed();
-    await asOperator(manual('group resize').replace('GROUP', (await group()).Name));
+    await asOperator(manual('group resize', 'replace-a-server').replace('GROUP', (await group()).Name));
     await eventually(async () => (await group()).FailureTolerance === 2);
     await expectUnharmed();
   });
@@ -184,7 +185,7 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
     async () => {
       await Promise.all([...clients.values()].map((each) => each.stop()));
       await first().system.run(`echo CONSUL_HTTP_TOKEN=${site.tokens.root} >/etc/grapevine.d/snapshot.env
-      ${manual('grapevine-snapshot.timer')}
+      ${manual('grapevine-snapshot.timer', 'backup-and-restore')}
       systemctl start grapevine-snapshot; cp /var/lib/grapevine-snapshots/$(ls /var/lib/grapevine-snapshots | tail -n 1) /root/grapevine.tgz`);
       for (const { system } of site.servers.splice(3)) await system.crash();
       await Promise.all(
@@ -197,10 +198,10 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
         (await first().system.run('journalctl -u consul -n 20')).includes('swap -found'),
       );
       await expect(first().api.get('/v1/kv/up')).rejects.toThrow(/ECONNREFUSED/);
-      await first().system.run(manual('swap -found'));
+      await first().system.run(manual('swap -found', 'backup-and-restore'));
       await eventually(async () => (await first().api.get('/v1/status/leader')).status === 200);
       // The site has a management token in Consul's files, which the manual puts in place of the first line.
-      await asOperator(commandsOf('recovery', 'acl bootstrap').replace(/^export .*/m, 'cd /root'));
+      await asOperator(commandsOf('backup-and-restore', 'acl bootstrap').replace(/^export .*/m, 'cd /root'));
       for (const each of [...clients.values(), ...gone])
         expect(await each.lostWrites(first().api)).toEqual([]);
       for (const { api } of site.all)

@@ -3,10 +3,10 @@ import { dirname, join } from 'node:path';
 import { commandsOf, inShell } from '../manual.ts';
 import { eventually, type ReferenceFleet } from './fleet.ts';
 
-/** Runs the commands of docs/recovery.md that have this text, and answers their question with yes. */
+/** Runs the commands of docs/backup-and-restore.md that have this text, and answers their question with yes. */
 export function followManual(fleet: ReferenceFleet, text: string, at = 'eu-1'): Promise<string> {
   const { url, directory } = fleet.machine(at);
-  return inShell(commandsOf('recovery', text), {
+  return inShell(commandsOf('backup-and-restore', text), {
     cwd: dirname(directory),
     env: { CONSUL_HTTP_ADDR: url, CONSUL_HTTP_TOKEN: fleet.tokens.root, CONSUL_CACERT: fleet.caFile },
     stdin: 'y\n',
