@@ -1,0 +1,38 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { AgentConfig } from '../../../compat/config/agent-config.ts';
+import { hostPortOffset } from '../../../compat/config/resolve-host-listener.ts';
+import { findGateways } from '../../../migration/swap/find-gateways.ts';
+import { load } from '../../compat/config/loading.ts';
+import { startGateway, type GatewayProcess } from '../../support/gateway-process.ts';
+
+const data_dir = mkdtempSync(join(tmpdir(), 'grapevine-new-host-'));
+let gateway: GatewayProcess;
+beforeAll(async () => void (gateway = await startGateway()), 60_000);
+afterAll(async () => {
+  await gateway.stop();
+  rmSync(data_dir, { recursive: true });
+});
+
+/** The gateway's API stands where a server's listener for hosts would be, which is tried first. */
+function hostWith(entry: string): Promise<AgentConfig> {
+  const ports = { server: Number(new URL(gateway.url).port) - hostPortOffset };
+  return load({ flags: { data_dir, bind_addr: '127.0.0.1', retry_join: [entry], ports } });
+}
+
+test.each(['127.0.0.1', '127.0.0.1:8301', 'exec=/bin/echo 127.0.0.1:8301'])(
+  'a new host finds the gateway by retry_join = ["%s"]',
+  async (entry) => {
+    expect(await findGateways(await hostWith(entry), undefined)).toMatchObject({
+      value: { gateways: [gateway.url] },
+    });
+  },
+);
+
+test('a discovery that fails is named', async () => {
+  expect(await findGateways(await hostWith('exec=/bin/false'), undefined)).toMatchObject({
+    error: expect.stringContaining('exec=/bin/false: exit status 1'),
+  });
+});
