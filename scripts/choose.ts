@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 
 // Behind `npm run sim`, `chaos` and `bench`. A first argument such as `agents` chooses the program, and the other arguments
 // go to that program: `npm run sim -- agents --seeds 5`. Without one, the program under '' runs.
@@ -49,4 +50,9 @@ if (name === '' && args.includes('--help')) {
 }
 // tsx wraps the creation of every closure, which slows the simulator down.
 const loader = script === 'sim' ? [] : ['--import=tsx'];
-process.exit(spawnSync(process.execPath, [...loader, file, ...args], { stdio: 'inherit' }).status ?? 1);
+// Gateways inherit this, and so are measured with the settings for memory that the unit ships.
+const shipped =
+  /^Environment=(.*)/m.exec(readFileSync('deploy/systemd/grapevine.service', 'utf8'))?.[1] ?? '';
+const settings = [...shipped.matchAll(/(\w+)=(\S+)/g)].map(([, key = '', value]) => [key, value] as const);
+const env = { ...(script === 'bench' && Object.fromEntries(settings)), ...process.env };
+process.exit(spawnSync(process.execPath, [...loader, file, ...args], { stdio: 'inherit', env }).status ?? 1);
