@@ -8,6 +8,8 @@
 // F5. A result is as old as its oldest scope. A scope for which an owner or leader has just vouched has the age 0.
 // F6. Nothing is decided from the copy before the check, not even a 404. So the dispatcher checks before it calls a route's
 //     handler (`Route.reads`), and so does a migration when it serves a read by itself.
+// F7. A default read shows no client its own lock from an old copy of another region's zone, since that region may have given the
+//     lock to a successor. Patroni would promote a second primary. For such a lock the read is as with `?max_stale=10s`.
 //
 // During a migration Consul may be ahead of all gateways. migration/routing/newer-at-consul.ts decides that first.
 
@@ -23,7 +25,12 @@ export interface FreshnessPort {
   readonly confirm?: (scope: ReadScope) => Promise<Confirmation>;
   /** See `LeaderCatchUp.of`. Left out: there are no groups. */
   readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<CatchUpResult> | undefined;
+  /** See `FarLocks.in`. Left out: there are no other regions. */
+  readonly farLocks?: (scope: ReadScope) => readonly ReadScope[];
 }
+
+/** A session ends two TTLs after its last renewal, and a TTL is at least this long by default. */
+const lockAgeMsMax = 10_000;
 
 export function freshnessCheck(port: FreshnessPort): FreshnessCheck {
   return {
@@ -38,10 +45,11 @@ function beforeRead(
   demand: Demand,
 ): Fresh | Promise<Fresh | NotFresh> {
   if (demand.consistency === 'default') {
-    const word = demand.cached ? undefined : port.catchUp?.(scopes);
-    if (word === undefined) return oldest(port, scopes, demand);
+    if (demand.cached) return oldest(port, scopes, demand);
+    const word = port.catchUp?.(scopes);
+    if (word === undefined) return withLocksConfirmed(port, scopes, demand);
     return word.then((said) =>
-      typeof said === 'object' ? refusal(said) : oldest(port, said ? [] : scopes, demand),
+      typeof said === 'object' ? refusal(said) : withLocksConfirmed(port, said ? [] : scopes, demand),
     );
   }
   const { consistency, maxStaleMs = 0 } = demand;
@@ -62,6 +70,24 @@ function beforeRead(
     return consistency === 'stale' && doubted.length === scopes.length
       ? { ...others, level: 'leader' }
       : others;
+  });
+}
+
+/** F7. */
+function withLocksConfirmed(
+  port: FreshnessPort,
+  scopes: readonly ReadScope[],
+  demand: Demand,
+): Fresh | Promise<Fresh | NotFresh> {
+  const fresh = oldest(port, scopes, demand);
+  if (fresh.lastContactMs <= lockAgeMsMax) return fresh;
+  const asked = scopes
+    .flatMap((scope) => port.farLocks?.(scope) ?? [])
+    .flatMap((lock) => (port.freshness(lock).lastContactMs > lockAgeMsMax && port.confirm?.(lock)) || []);
+  if (asked.length === 0) return fresh;
+  return Promise.all(asked).then((answers) => {
+    const problem = answers.find((answer) => answer.kind === 'unconfirmed');
+    return problem === undefined ? oldest(port, scopes, demand) : refusal(problem);
   });
 }
 

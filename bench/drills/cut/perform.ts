@@ -131,7 +131,11 @@ async function perform(): Promise<void> {
     500,
     'a write to the root zone, which status has named',
   );
-  if (spread !== undefined) assert.equal(await spread.leader(), 1, 'the standby in eu has taken over');
+  if (spread !== undefined) {
+    assert.equal(await spread.leader(), 1, 'the standby in eu has taken over');
+    const { status } = await first.api.get(`/v1/kv/${spread.lockKey}`);
+    assert.equal(status, 500, 'a read of its lock by the primary in us, which has lost it');
+  }
   console.log(
     `No leader of a program that runs only in us has changed, and none of these failed: ${[...counts].map(([name, count]) => `${name} (${count})`).join(', ')}.`,
   );
