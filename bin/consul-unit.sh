@@ -73,8 +73,8 @@ site_lines() {
   flatten $(unit_file consul.service) $(for name in $names; do unit_file "consul.service.d/$name" || true; done)
 }
 site_settings() { site_lines | sed -n '/^\[/h; G; s/^\([A-Za-z]*=.*\)\n\[Service\].*/\1/p'; }
-# Such as the mount of the data directory.
-site_order() { site_lines | grep -E '^(After|RequiresMountsFor)=.' || true; }
+# What Consul's unit starts and waits for, such as the mount of the data directory.
+site_order() { site_lines | grep -E '^(After|Wants|Requires|RequiresMountsFor)=.' || true; }
 
 # The section [Service] of Consul's unit, if that runs "PROGRAM agent" as a fixed user. Without a unit, the copy of the swap.
 service_settings() {

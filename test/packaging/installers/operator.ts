@@ -86,9 +86,7 @@ export class Operator {
     const { code, stdout, stderr } = await this.site.type(line);
     if (code === 0) return stdout + stderr;
     // The report counts the refused requests of the survey. This is the remedy that the gate prints.
-    const gates = (stdout + stderr).match(/(?<=^ {2})[a-z-]+(?=: )/gm) ?? [];
-    if (mayRestart && String([...new Set(gates)]) === 'report-responses') {
-      expect(stdout + stderr).toMatch(/mostly fail.*`grapevine migrate report -restart -reason TEXT`/s);
+    if (mayRestart && /report-responses: .* mostly fail.*\n.*migrate report -restart/.test(stdout + stderr)) {
       await this.type('grapevine migrate report -restart -reason survey');
       return this.type(printed, false);
     }
@@ -185,8 +183,8 @@ export class Operator {
   }
 }
 
-/** From `migrate init` to the last command that `migrate finish` prints. `inCutover` follows the first of two reboots. */
-export async function migrate(operator: Operator, inCutover?: () => Promise<void>): Promise<void> {
+/** From `migrate init` to the last command that `migrate finish` prints. All machines reboot in the cutover, and at the end. */
+export async function migrate(operator: Operator): Promise<void> {
   const { site } = operator;
   // Consul's own restart ends the sessions of its host.
   if (site.installer.reload !== restart) await operator.lock();
@@ -207,7 +205,6 @@ export async function migrate(operator: Operator, inCutover?: () => Promise<void
     printed = await operator.step(line);
     if (!line.includes('-to cutover')) continue;
     await operator.reboot();
-    await inCutover?.();
     await operator.lock();
   }
   expect(printed).toContain('Do it on one server at a time, and on each host');
