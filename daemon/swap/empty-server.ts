@@ -25,8 +25,6 @@ export type Admission =
   | { readonly kind: 'inspect' | 'refuse'; readonly why: string };
 
 const hintEveryMs = 30_000;
-/** The data of an earlier attempt may be outdated. A new server gets no seat so soon. */
-const catchUpMs = 3000;
 
 /** Consul's data may be all that is left of an unfinished migration. A server that has it takes no part in a new datacenter. */
 export function foundingProblem(files: ServerFiles, record: SwapRecord): string | undefined {
@@ -41,7 +39,6 @@ export class EmptyServer {
   readonly #record: SwapRecord;
   readonly #log: Log;
   #hintedMs = -Infinity;
-  #unfinishedSinceMs: number | undefined;
   #stopFounding: (() => void) | undefined;
 
   constructor(files: ServerFiles, record: SwapRecord, log: Log) {
@@ -65,14 +62,23 @@ export class EmptyServer {
     this.#record.asksToFound = false;
     if (this.#record.read() !== undefined) return { kind: 'serve' };
     if (!fleet.port.isComplete) return { kind: 'wait' };
-    const phases = { rules: phaseRules(store), source: migrationSource(store) };
     if (isFoundedAgain(fleet)) {
       const why = foundingProblem(this.#files, this.#record);
       return why === undefined ? { kind: 'serve' } : { kind: 'refuse', why };
     }
-    if (isFinished({ phases, gateway: { view: store } })) return { kind: 'serve' };
-    this.#unfinishedSinceMs ??= performance.now();
-    if (performance.now() - this.#unfinishedSinceMs < catchUpMs) return { kind: 'wait' };
+    const isOver = (): boolean =>
+      isFinished({
+        phases: { rules: phaseRules(store), source: migrationSource(store) },
+        gateway: { view: store },
+      });
+    if (isOver()) return { kind: 'serve' };
+    // The data of an earlier attempt may be outdated.
+    const current = await fleet.port.confirm({ kind: 'prefix', prefix: '' });
+    if (isOver()) return { kind: 'serve' };
+    if (current.kind === 'unconfirmed') {
+      this.#hint(`this server waits to hear whether the migration is finished: ${current.reason}`);
+      return { kind: 'wait' };
+    }
     return {
       kind: 'refuse',
       why: 'the migration is not finished, so Consul must run on this server. Start Consul, or run "grapevine migrate finish" on another server first',
@@ -90,15 +96,18 @@ export class EmptyServer {
     if (problem === undefined && (this.#record.asksToFound || isAsked)) {
       this.#log.info({}, 'an operator has asked to found the datacenter again');
       this.#stopFounding = foundAgain(parts.fleet, parts.store, this.#files.gateway, this.#log);
-    } else if (performance.now() - this.#hintedMs > hintEveryMs) {
-      this.#hintedMs = performance.now();
-      this.#log.warn(
-        {},
-        problem === undefined
-          ? 'this server has no data, and Consul does not run on it. It serves once it has joined gateways whose migration is finished. ' +
-              'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/backup-and-restore.md)'
-          : `this server does not found the datacenter with the others: ${problem}`,
+    } else if (problem !== undefined)
+      this.#hint(`this server does not found the datacenter with the others: ${problem}`);
+    else
+      this.#hint(
+        'this server has no data, and Consul does not run on it. It serves once it has joined gateways whose migration is finished. ' +
+          'Before that end, start Consul. If all servers have lost their data, run "sudo grapevine swap -found" on one of them (docs/backup-and-restore.md)',
       );
-    }
+  }
+
+  #hint(text: string): void {
+    if (performance.now() - this.#hintedMs <= hintEveryMs) return;
+    this.#hintedMs = performance.now();
+    this.#log.warn({}, text);
   }
 }

@@ -179,7 +179,15 @@ export class Machines {
     packNative(join(this.place, 'tree'), process.arch as Arch, this.#package, settings);
   }
 
+  /** The machines' journals stay in `tmp/journals`. */
   async close(): Promise<void> {
+    mkdirSync('tmp/journals', { recursive: true });
+    for (const { name, system } of this.#made) {
+      const journal = await Promise.resolve()
+        .then(() => system.command('journalctl --output=cat'))
+        .catch(() => undefined);
+      writeFileSync(`tmp/journals/${name}.log`, journal?.stdout ?? '');
+    }
     for (const { api } of this.#made) api.close();
     await Promise.all(this.#made.map(({ system }) => system.crash().then(() => system.close())));
     await this.#network?.close();
