@@ -75,7 +75,7 @@ const refusals: Harm = {
   cause: () => 'a token lacks a permission, or a setting forbids these requests',
 };
 
-/** For reports of releases that count no subjects. */
+/** For reports of releases that count no subjects, or no details of them. */
 const unknownNames: Harm = {
   name: 'unknown-names',
   isHit: isUnknownName,
@@ -104,11 +104,11 @@ const delays = timeClassesMs
 
 export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Judged[] {
   const [a, b] = [withoutEnded(first), withoutEnded(second)];
-  // Subjects know whether a name was found before.
-  const hasSubjects = a.subjects !== undefined && b.subjects !== undefined;
+  // Detailed subjects know whether a name was found before.
+  const isDetailed = a.subjects?.isDetailed === true && b.subjects?.isDetailed === true;
   const ofKinds = valuesOf(b.responses ?? [], 'kind').flatMap((kind) => {
     const judged = (harm: Harm): Judged => judgeHarm(harm, kind, a, b);
-    const others = [[refusals], hasSubjects ? [] : [unknownNames], delays].flatMap(
+    const others = [[refusals], isDetailed ? [] : [unknownNames], delays].flatMap(
       (harms) => harms.map(judged).find(({ verdict }) => verdict === 'worse') ?? [],
     );
     return [judged(failures(limits)), ...others];
@@ -116,15 +116,16 @@ export function responseMetricsOf(first: Report, second: Report, limits: DiffLim
   return [...interruptions(a, b), ...ofKinds];
 }
 
-/** Leaves out the 403 of tokens that were logged out. */
+/** Leaves out the 403 of tokens that were logged out, and the NXDOMAIN of services that were deregistered. */
 function withoutEnded(report: Report): Report {
   const left = new Map<string, number>();
   for (const { type, name, counts } of report.subjects?.rows ?? [])
     if (type === 'gateway')
       for (const [key, many] of Object.entries(counts)) left.set(`${name} ${key}`, many);
   const responses = report.responses?.flatMap((row) => {
-    if (row.outcome !== '403') return row;
-    const key = `${row.gateway} ${row.kind}:logged-out`;
+    const end = row.outcome === '403' ? 'logged-out' : isUnknownName(row) ? 'unregistered' : undefined;
+    if (end === undefined) return row;
+    const key = `${row.gateway} ${row.kind}:${end}`;
     const excused = Math.min(row.count, left.get(key) ?? 0);
     left.set(key, (left.get(key) ?? 0) - excused);
     return excused === row.count ? [] : { ...row, count: row.count - excused };

@@ -4,6 +4,7 @@ import { compareReports, type Comparison } from '../../../../migration/report/di
 import { diffHtml } from '../../../../migration/report/html/diff-html.ts';
 import type { Report } from '../../../../migration/report/model.ts';
 import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
+import { responseMetricsOf } from '../../../../migration/report/response-metrics.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { CountingFleet, type Sent } from './rig.ts';
@@ -216,6 +217,25 @@ test('what release 0.6 did not count is not compared, and the diff says so', () 
       result: 'same',
       listed: [expect.stringContaining('release 0.6 does not count')],
     });
+});
+
+test.each([
+  ['web', 'worse'],
+  ['old', 'same'],
+])('without details, a rise of NXDOMAIN for the service %s is %s', (name, verdict) => {
+  const path = `${name}.service.consul`;
+  const reports = reportsOf({ path, got: 'ok' }, (fleet) => {
+    fleet.unregistered.add('old');
+    fleet.send({ ...billing, path, got: 'NXDOMAIN' }, 60);
+  });
+  const old = (report: Report): Report => ({
+    ...report,
+    subjects: { ...must(report.subjects), isDetailed: false },
+  });
+  const metrics = responseMetricsOf(old(reports[0]), old(reports[1]), defaultThresholds.diff);
+  expect(metrics.find((each) => each.name === 'responses:dns:unknown-names')?.verdict ?? 'same').toBe(
+    verdict,
+  );
 });
 
 test('an example has no secret, and only the first segment of a key that its reader may not see', () => {
