@@ -1,5 +1,6 @@
 import { plural } from '../../compat/text/format.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog, type Mark } from '../ports/naming.ts';
 import type { VerdictsFact } from './fleet-verdicts.ts';
 
 type Compared = Extract<VerdictsFact, { kind: 'compared' }>;
@@ -27,8 +28,11 @@ export function judgeVerdicts(fact: VerdictsFact | undefined): GateFinding {
     ];
     return {
       state: 'red',
-      detail: [shown.map(disagreementText).join('; '), ...remedies, ...notes(fact)].join('. '),
-      ...(shown.some(({ resource, name }) => resource !== 'key' && name !== '') && { namesCatalog: true }),
+      ...namingCatalog((mark) =>
+        [shown.map((each) => disagreementText(each, mark)).join('; '), ...remedies, ...notes(fact)].join(
+          '. ',
+        ),
+      ),
       keys: shown.filter(({ resource }) => resource === 'key').map(({ name }) => name),
       unchecked,
     };
@@ -48,12 +52,14 @@ function onePerToken(all: Compared['disagreements']): Compared['disagreements'] 
   return all.filter((each, i) => all.findIndex(({ accessorId }) => accessorId === each.accessorId) === i);
 }
 
-function disagreementText(found: Compared['disagreements'][number]): string {
+function disagreementText(found: Compared['disagreements'][number], markName: Mark): string {
   const { accessorId, isTokenless, resource, name, access, consulAllows, refusal, gateway } = found;
   const who = isTokenless ? `requests without a token (at Consul ${accessorId})` : `token ${accessorId}`;
-  const what = `${resource}:${access}${name === '' ? '' : ` on ${JSON.stringify(name)}`}`;
+  // Keys are hidden one by one, by the permissions of the reader.
+  const mark: Mark = resource === 'key' || name === '' ? (text) => text : markName;
+  const what = `${resource}:${access}${name === '' ? '' : ` on ${mark(JSON.stringify(name))}`}`;
   const verdicts = consulAllows ? `Consul allows, ${gateway} denies` : `Consul denies, ${gateway} allows`;
-  return `${who}, ${what}: ${verdicts}${refusal === '' ? '' : ` (${refusal})`}`;
+  return `${who}, ${what}: ${verdicts}${refusal === '' ? '' : ` (${mark(refusal)})`}`;
 }
 
 function notes({ unchecked, olderGateways, isPartial }: Compared): readonly string[] {

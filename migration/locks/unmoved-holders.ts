@@ -8,6 +8,7 @@ import type { Reading } from '../consul/read/inventory.ts';
 import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { keeperName } from '../consul/rules/keeper.ts';
 import type { GateFinding } from '../gate.ts';
+import { namingCatalog, type Mark } from '../ports/naming.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { type HeldLock, locksBelow, locksOfRule } from './held-locks.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
@@ -24,7 +25,7 @@ export interface UnmovedHolders {
   /** Held by a session on a server or an external node, whose renewals no gateway has forwarded. */
   readonly unrenewed: readonly Holder[];
   /** What cannot be known, in sentences. */
-  readonly doubts: readonly string[];
+  readonly doubts: readonly ((mark: Mark) => string)[];
   /** The keys that `doubts` names. */
   readonly doubted: readonly string[];
   /** Consul did not respond. */
@@ -79,7 +80,7 @@ export async function readUnmovedHolders(
     readHosts(),
   ]);
   if (list.kind === 'untrusted') {
-    const doubts = [`the holders of locks could not be checked: ${list.why}`];
+    const doubts = [(mark: Mark) => `the holders of locks could not be checked: ${mark(list.why)}`];
     return { ...none, doubts, ...(!list.isDenied && { isPending: true }) };
   }
   const byId = new Map(list.sessions.map((session) => [session.id, session]));
@@ -122,13 +123,16 @@ export async function readUnmovedHolders(
     .map(({ node }) => node);
   const check = 'Make sure that each holder uses a gateway, or it loses its lock';
   const doubts = [
-    !hosts.ok && `Consul's client agents could not be checked: ${hosts.error}`,
+    !hosts.ok && ((mark: Mark) => `Consul's client agents could not be checked: ${mark(hosts.error)}`),
     lasting.length > 0 &&
-      `the sessions that hold ${keysText(lasting)} have no TTL, so no gateway sees their clients. ${check}`,
+      (() =>
+        `the sessions that hold ${keysText(lasting)} have no TTL, so no gateway sees their clients. ${check}`),
     untold.length > 0 &&
-      `${older.join(', ')} run an earlier release, which does not report the renewals for ${keysText(untold)}. ${check}`,
+      (() =>
+        `${older.join(', ')} run an earlier release, which does not report the renewals for ${keysText(untold)}. ${check}`),
     standbys.length > 0 &&
-      `sessions on ${listed(standbys)} may belong to standbys, which cannot take over a lock until their hosts are swapped`,
+      ((mark: Mark) =>
+        `sessions on ${mark(listed(standbys))} may belong to standbys, which cannot take over a lock until their hosts are swapped`),
   ];
   return {
     sessions: none.sessions,
@@ -148,20 +152,24 @@ export function judgeUnmovedHolders({
   doubted,
   isPending,
 }: UnmovedHolders): GateFinding | undefined {
-  const problems = [
-    onHosts.length > 0 &&
-      `the holders of ${keysText(onHosts)} use Consul's agent on ${listed(onHosts.map(({ node }) => node))}, and would lose their locks. ` +
-        'Replace each of those agents with `grapevine swap` first',
-    unrenewed.length > 0 &&
-      `the holders of ${keysText(unrenewed)} have not renewed their sessions through a gateway, and would lose their locks. Point them ` +
-        'at a gateway. If they use a TCP load balancer, close its connections to Consul. If a holder uses a gateway and never renews, send `PUT /v1/session/renew/ID` to a gateway',
-  ].filter((problem) => problem !== false);
+  const problemsOf = (mark: Mark): readonly string[] =>
+    [
+      onHosts.length > 0 &&
+        `the holders of ${keysText(onHosts)} use Consul's agent on ${mark(listed(onHosts.map(({ node }) => node)))}, and would lose their locks. ` +
+          'Replace each of those agents with `grapevine swap` first',
+      unrenewed.length > 0 &&
+        `the holders of ${keysText(unrenewed)} have not renewed their sessions through a gateway, and would lose their locks. Point them ` +
+          'at a gateway. If they use a TCP load balancer, close its connections to Consul. If a holder uses a gateway and never renews, send `PUT /v1/session/renew/ID` to a gateway',
+    ].filter((problem) => problem !== false);
   const keys = [
     ...[...onHosts.slice(0, shownMax), ...unrenewed.slice(0, shownMax)].map(({ key }) => key),
     ...doubted,
   ];
-  const named = { detail: [...problems, ...doubts].join('. '), keys, namesCatalog: true } as const;
-  if (problems.length === 0) {
+  const named = {
+    ...namingCatalog((mark) => [...problemsOf(mark), ...doubts.map((doubt) => doubt(mark))].join('. ')),
+    keys,
+  };
+  if (onHosts.length + unrenewed.length === 0) {
     if (doubts.length === 0) return undefined;
     return isPending ? { state: 'unknown', ...named } : { state: 'green', warns: true, ...named };
   }
