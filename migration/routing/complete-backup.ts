@@ -1,3 +1,4 @@
+import type { Caller } from '../../compat/acl/access-control.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import { failure, type Reply } from '../../compat/wire/http.ts';
@@ -16,11 +17,15 @@ import type { PartContext } from '../ports/parts.ts';
 const waitMsMax = 10_000;
 const pollMs = 100;
 
-/** `pass` forwards the request to Consul. */
-export function completeBackup(context: PartContext, pass: () => ProxiedRequest | Reply): ProxiedRequest {
+/** `pass` forwards the request to Consul, which only then checks the token. */
+export function completeBackup(
+  context: PartContext,
+  caller: Caller,
+  pass: () => ProxiedRequest | Reply,
+): ProxiedRequest {
   const gone = new AbortController();
   const reply = untilReplicated(context, gone.signal).then((problem) => {
-    const passed = problem === undefined ? pass() : refusal(problem);
+    const passed = problem === undefined ? pass() : refusal(problem, caller);
     if (passed.kind === 'reply') return ownReply(passed);
     if (gone.signal.aborted) passed.cancel();
     else gone.signal.addEventListener('abort', passed.cancel, { once: true });
@@ -29,10 +34,11 @@ export function completeBackup(context: PartContext, pass: () => ProxiedRequest 
   return { kind: 'proxied', reply, cancel: () => gone.abort() };
 }
 
-function refusal(problem: string): Reply {
+function refusal(problem: string, { rights, refusal: unresolved }: Caller): Reply {
+  const maySave = unresolved === undefined && rights.allowsPlain('acl', 'write');
   return failure(
     500,
-    `Consul's snapshot may lack acknowledged writes, because ${problem}. "grapevine status" says why. Save the gateways' data with ` +
+    `Consul's snapshot may lack acknowledged writes${maySave ? `, because ${problem}` : ''}. "grapevine status" says why. Save the gateways' data with ` +
       '"grapevine snapshot save", or add -stale to save what Consul has',
   );
 }

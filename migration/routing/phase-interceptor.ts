@@ -297,7 +297,9 @@ export class PhaseInterceptor implements Interceptor {
       asked.context.acl?.isOn !== true && clientRules(phases.rules).every(({ phase }) => phase !== 'final');
     if (settings.server !== undefined && isConsulComplete && asked.request.method === 'GET') {
       const pass = (): ProxiedRequest | Reply => this.#source.pass(asked);
-      return asked.request.query.has('stale') ? pass() : completeBackup(this.#context, pass);
+      return asked.request.query.has('stale')
+        ? pass()
+        : completeBackup(this.#context, asked.request.caller, pass);
     }
     const authorities = new Set(
       clientRules(this.#context.phases.rules).map(({ phase }) => authorityOf(phase)),

@@ -57,6 +57,10 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
       code: 1,
       stderr: expect.stringMatching(/behind.*grapevine snapshot save.*-stale/),
     });
+    expect(await site.servers[0].machine.client('').get('/v1/snapshot')).toMatchObject({
+      status: 500,
+      text: expect.stringContaining('may lack acknowledged writes. "grapevine status"'),
+    });
     expect(await snapshot('save', 'stale', '-stale')).toMatchObject({ code: 0 });
     await api().json(path, { Name, Rules });
   });
