@@ -27,6 +27,7 @@ import { type GateFactParts, gatherGateFacts, readHolders, type RuleBefore } fro
 import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '../gates/gates.ts';
 import { actionsOf, orderProblem } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
+import { primaryImportRefusal } from './primary-import.ts';
 import { holdMsOf, type StepOrder } from './step-order.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
 import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
@@ -180,11 +181,21 @@ export class StepCoordinator {
       };
     this.#busy = `${what} to ${order.phase}`;
     try {
-      return await this.#make(order, before, isPassedOver);
+      return (
+        (await this.#rollbackRefusal(order, before.phase)) ?? (await this.#make(order, before, isPassedOver))
+      );
     } finally {
       this.#busy = undefined;
       this.#stage = undefined;
     }
+  }
+
+  async #rollbackRefusal(
+    { kind: of, prefix, phase }: StepOrder,
+    from: Phase,
+  ): ReturnType<typeof primaryImportRefusal> {
+    const isRollback = authorityOf(from) === 'here' && authorityOf(phase) === 'source';
+    return isRollback && !isRehearsalRule({ of, prefix }) ? primaryImportRefusal(this.#context) : undefined;
   }
 
   #before(of: MigrationKind, prefix: string): RuleBefore {
@@ -467,7 +478,10 @@ export class StepCoordinator {
             },
       sourceIndex: () => proxy?.highWater ?? 0,
       step: async (fences) => {
-        const proposed = await this.#propose(order, from.step, overridden, fences, leadership);
+        // The primary may have begun its import during the comparison.
+        const proposed =
+          (await this.#rollbackRefusal(order, from.phase)) ??
+          (await this.#propose(order, from.step, overridden, fences, leadership));
         return 'refused' in proposed
           ? proposed
           : { ...proposed, head: leadership?.head() ?? gateway.ownHead() };
