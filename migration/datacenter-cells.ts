@@ -22,6 +22,6 @@ export function datacenterCells({ name, state, problem }: DatacenterRow): readon
     lagMs === null ? '-' : duration(lagMs),
     hostsLeft === null ? '-' : String(hostsLeft),
     { own: 'yes', consul: 'no', off: '-' }[acls],
-    isFinished ? 'finished' : '',
+    isFinished ? `finished${problem && `, but ${problem}`}` : '',
   ];
 }

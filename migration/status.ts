@@ -41,7 +41,7 @@ export interface StatusBody {
 export interface DatacenterRow {
   readonly name: string;
   readonly state: DatacenterState | null;
-  /** Why `state` is null; '' otherwise. */
+  /** Why `state` is null, or what still needs Consul although the datacenter is finished; '' otherwise. */
   readonly problem: string;
 }
 

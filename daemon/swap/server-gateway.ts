@@ -10,9 +10,10 @@ import type { Results } from '../../migration/swap/host.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { openStoreProblem } from '../../migration/swap/server/access-findings.ts';
 import { ClientPorts, idleMs } from '../../migration/swap/server/client-ports.ts';
-import { persistedTokens } from '../../migration/swap/server/inspect-server.ts';
+import { apiOf, persistedTokens } from '../../migration/swap/server/inspect-server.ts';
 import { socketOf, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
+import { announceGateway } from '../../migration/swap/server/wan-findings.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -70,6 +71,7 @@ export class ServerGateway implements ServerHooks {
     this.#tasks = [
       this.#task(() => this.#awaitAdmission(), 'the gateway cannot tell whether it may serve clients'),
       this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
+      this.#task(() => this.#announce(), 'other datacenters cannot tell that this gateway has started'),
       this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
       this.#task(
         async () => this.#keepPidFile(),
@@ -158,6 +160,17 @@ export class ServerGateway implements ServerHooks {
     );
     // Also when Consul is off: the last runs of its own watches had outdated data.
     this.#started?.takeOverWatches();
+  }
+
+  recordUnneeded(isSo: boolean): void {
+    this.#record.isConsulUnneeded = isSo;
+  }
+
+  /** Repeats until Consul has the key. */
+  async #announce(): Promise<number> {
+    if (this.#files.gateway.join.retryJoinWan.length > 0 && this.state === 'joined')
+      await announceGateway(apiOf(this.#files, this.#ports.consulIs), this.#files.consul);
+    return Infinity;
   }
 
   async #openSocket(): Promise<void> {

@@ -169,9 +169,18 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    # Until the migration is finished, a rollback needs Consul.
-    - name: Check that the gateway no longer follows Consul
-      ansible.builtin.command: grep -qxE 'final|consul-off' /var/lib/grapevine-agent/swap-state
+    # The gateway writes swap-state-unneeded by the rule of "migrate finish". News of another datacenter takes up to 10 s.
+    - name: Check that no datacenter needs Consul, unless it is off already
+      ansible.builtin.shell: |
+        if grep -qxE 'final|consul-off' /var/lib/grapevine-agent/swap-state; then
+          [ -e /var/lib/grapevine-agent/swap-state-unneeded ] && exit 0
+          systemctl is-active --quiet grapevine-consul || systemctl is-enabled --quiet grapevine-consul || exit 0
+        fi
+        echo 'Consul may still be needed: run "grapevine migrate finish" in every datacenter. It says what is left'; exit 1
+      register: unneeded
+      until: unneeded.rc == 0
+      retries: 10
+      delay: 2
       changed_when: false
     - name: Stop Consul
       ansible.builtin.command:

@@ -9,7 +9,13 @@ import { migrationSource, sourceKey } from '../../src/state/migration/rules.ts';
 import { askAbroad, isOlderAbroad, serve } from '../calls/calls.ts';
 import { SharedValue } from '../calls/shared-value.ts';
 import { calls } from '../calls/table.ts';
-import { heardDatacenters, heardKey, type DatacenterProgress } from '../ports/heard-datacenters.ts';
+import {
+  heardDatacenters,
+  heardKey,
+  unconfirmedDatacenters,
+  type DatacenterProgress,
+} from '../ports/heard-datacenters.ts';
+import { isFinished, isFinishedWithSessions, lastingSkips } from '../ports/is-over.ts';
 import type { PartContext } from '../ports/parts.ts';
 
 /** How often the WAN pool is looked at, and how often a datacenter is called although nothing has changed here. */
@@ -31,6 +37,7 @@ export class OtherDatacenters {
   readonly #storing = new Slots(1);
   /** By the datacenters that were in the WAN pool at the last look: when to call each. */
   readonly #dueMs = new Map<string, number>();
+  #hasFinished = false;
   #stopWaking = (): void => undefined;
 
   constructor(context: PartContext) {
@@ -85,7 +92,14 @@ export class OtherDatacenters {
         stamp: view.get(Kind.migration, sourceKey)?.stamp ?? 0,
       },
       isGone: false,
+      isDone: rules.length === 0 ? this.#context.consul === undefined : this.#isDone,
     };
+  }
+
+  /** Whether `migrate finish` would succeed in this datacenter. The sessions are searched only until it first does. */
+  get #isDone(): boolean {
+    if (lastingSkips(this.#context.phases.rules).length > 0 || !isFinished(this.#context)) return false;
+    return (this.#hasFinished ||= isFinishedWithSessions(this.#context));
   }
 
   /** Exchanges the progress with a datacenter now. If that fails, what was heard last stands. */
@@ -119,8 +133,10 @@ export class OtherDatacenters {
 
   async #look(): Promise<number> {
     const { wan, view, clock } = this.#context.gateway;
-    if (wan === undefined || this.#context.phases.rules.length === 0) return Infinity;
-    const joined = wan.datacenters();
+    const { server } = this.#context.settings;
+    if ((wan ?? server) === undefined || this.#context.phases.rules.length === 0) return Infinity;
+    const joined = wan?.datacenters() ?? [];
+    server?.recordUnneeded(this.#isDone && unconfirmedDatacenters(view, joined).length === 0);
     for (const name of joined) {
       if (clock.monoMs() < (this.#dueMs.get(name) ?? 0)) continue;
       this.#dueMs.set(name, clock.monoMs() + callEveryMs);
@@ -165,5 +181,10 @@ function merged(
     cutover: told.cutover.stamp >= held.cutover.stamp ? told.cutover : held.cutover,
     acls: hasNewerAcls ? told.acls : held.acls,
     isGone: (held.isGone || told.isGone) && !joined.includes(held.name),
+    // The last session leaves Consul without a new stamp.
+    isDone: [held, told].some(
+      ({ isDone, cutover }) =>
+        isDone === true && cutover.stamp >= Math.max(held.cutover.stamp, told.cutover.stamp),
+    ),
   };
 }

@@ -37,8 +37,6 @@ export interface Row extends GateRow {
   readonly inCommand?: (facts: CommandFacts) => string | false | undefined;
   /** Its detail names no key, service or token, so a report may quote it. */
   readonly isPublic?: true;
-  /** What it names still needs Consul after `-skip`, so `finish` does not say that Consul can be turned off. */
-  readonly outlivesSkip?: true;
 }
 
 const upToCutover = (first: Phase): readonly Phase[] =>
@@ -141,7 +139,6 @@ export const gateTable: readonly Row[] = [
     passedBy: 'skip',
     judge: ({ from, progress, reverse }) =>
       judgeUncopiedKeys((from === 'cutover' ? reverse : progress)?.uncopied),
-    outlivesSkip: true,
     requires: 'No key is too large for the gateways, or has a name that they cannot store.',
     remedy: 'Rename, shrink or delete the keys that the gate names.',
   },
@@ -268,7 +265,6 @@ export const gateTable: readonly Row[] = [
     steps: ['cutover', 'final'],
     only: 'catalog',
     ...alsoInPlan(({ leftBehind }) => judgeClientAgents(leftBehind)),
-    outlivesSkip: true,
     requires:
       'No client agent of Consul is left, and no service is registered at a Consul server that is not swapped, because their health would be frozen.',
     remedy:
@@ -280,7 +276,6 @@ export const gateTable: readonly Row[] = [
     steps: ['cutover', 'final'],
     only: 'catalog',
     ...alsoInPlan(({ leftBehind }) => judgeMesh(leftBehind)),
-    outlivesSkip: true,
     requires: 'Consul has no sidecars, mesh gateways, intentions, config entries or peerings.',
     remedy: 'Remove them, or keep the catalog at Consul. The gateways have no service mesh.',
   },
@@ -290,7 +285,6 @@ export const gateTable: readonly Row[] = [
     steps: ['cutover', 'final', 'import'],
     ...alsoInPlan(({ federation, to }) => judgeFederation(federation, to)),
     atImport: ({ replication }) => replication,
-    outlivesSkip: true,
     requires:
       "No other datacenter still depends on this Consul. For the import, every secondary's gateways hold writes of global ACLs.",
     remedy: 'Follow [the order for a federation](datacenters.md#migrate-a-federation).',
@@ -311,7 +305,6 @@ export const gateTable: readonly Row[] = [
     only: 'catalog',
     judge: judges.serversGate,
     inPlan: ({ leftBehind }) => judgeServers(leftBehind),
-    outlivesSkip: true,
     requires:
       "Consul's servers have had no DNS query for a minute, and no read of discovery but the gateways' for `max_query_time`.",
     remedy:

@@ -6,12 +6,10 @@ import { serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { isServing, probePath } from '../consul/http/address-health.ts';
 import { decodeObject } from '../consul/read/decode.ts';
-import { isFinished, isOver } from '../ports/is-over.ts';
+import { isFinishedWithSessions, isOver } from '../ports/is-over.ts';
 import type { ConsulContext, MigrationPart } from '../ports/parts.ts';
 import { followsConsul, type SwappedServer } from '../ports/swapped-server.ts';
 import type { PartsStatus } from '../status.ts';
-import { Kind } from '../../src/state/kinds.ts';
-import { sessionValue } from '../../src/state/sessions/health.ts';
 
 const probeMs = 1000;
 /** A restart of Consul is shorter, and requests wait for its end. */
@@ -63,17 +61,10 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
     over.abort();
     this.#isServing = answer?.kind === 'answer' && isServing(answer.status, answer.body.toString());
     if (this.#isServing) this.#servedMs = gateway.clock.monoMs();
-    if (answer?.kind !== 'unsent' || answer.why !== 'ECONNREFUSED' || !this.#isUnneeded) return probeMs;
+    if (answer?.kind !== 'unsent' || answer.why !== 'ECONNREFUSED' || !isFinishedWithSessions(this.#context))
+      return probeMs;
     this.#server.advance('consul-off');
     return Infinity;
-  }
-
-  get #isUnneeded(): boolean {
-    const { view } = this.#context.gateway;
-    return (
-      isFinished(this.#context) &&
-      ![...view.live(Kind.session)].some((row) => sessionValue(row).paired === true)
-    );
   }
 
   /** Until sessions leave Consul, they depend on the checks of its agent. After the import of ACLs that agent lacks new tokens. */

@@ -13,6 +13,7 @@ export async function finishAdvice(
 ): Promise<readonly string[]> {
   const datacenters = await datacenterRows(runner);
   const open = datacenters.filter(({ state }) => state?.isFinished !== true).map(({ name }) => name);
+  const needing = datacenters.filter(({ state, problem }) => state?.isFinished !== true || problem !== '');
   const isFederated = datacenters.length > 0;
   const servers = [
     ...gateways.flatMap(({ status }) => status?.parts?.server?.address ?? []),
@@ -22,11 +23,23 @@ export async function finishAdvice(
     ...(hadAcls ? [tokenAdvice(open, isFederated)] : []),
     ...(isFederated ? [sharingAdvice] : []),
     // A secondary's Consul asks its primary about tokens, and any Consul forwards requests to the others.
-    ...(open.length > 0
-      ? [
-          `Keep Consul running, since ${open.join(', ')} may still need it. It can be turned off once "grapevine migrate finish" has run in all datacenters.`,
-        ]
+    ...(needing.length > 0
+      ? keepAdvice(needing)
       : [`Consul can be turned off${isFederated ? ' in all datacenters' : ''}.`, ...turnOffAdvice(servers)]),
+  ];
+}
+
+function keepAdvice(needing: readonly DatacenterRow[]): readonly string[] {
+  const troubled = needing.filter(({ problem }) => problem !== '');
+  return [
+    `Keep Consul running, since ${needing.map(({ name }) => name).join(', ')} may still need it. It can be turned off once "grapevine migrate finish" has succeeded in all datacenters.`,
+    ...troubled.map(({ name, problem }) => `- ${name}: ${problem}`),
+    ...(troubled.length > 0
+      ? [
+          'If such a datacenter is permanently gone, or you give up what its skipped gates named, turn Consul off by hand: ' +
+            'docs/datacenters.md, "Migrate a federation", has the command.',
+        ]
+      : []),
   ];
 }
 

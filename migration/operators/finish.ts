@@ -1,12 +1,12 @@
 import { CommandFailure } from '../../compat/client/failure.ts';
 import { plural } from '../../compat/text/format.ts';
 import { authorityOf } from '../../src/state/migration/phases.ts';
-import type { GatewayAnswer, StatusBody } from '../status.ts';
+import type { StatusBody } from '../status.ts';
 import { finishAdvice } from './finish-advice.ts';
 import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
-import { rowOf } from '../gates/table.ts';
+import { lastingSkips } from '../ports/is-over.ts';
 
 /** Sessions move within a second or two of the last step. */
 const sessionsMsMax = 30_000;
@@ -63,12 +63,10 @@ export async function finish(
         'Repeat those changes at a gateway, and run this command again',
     );
   }
-  const skipped = new Set(
-    after.rules.flatMap(({ overridden }) => overridden).filter((name) => rowOf(name)?.outlivesSkip),
-  );
-  if (skipped.size > 0) {
+  const skipped = lastingSkips(after.rules);
+  if (skipped.length > 0) {
     throw new CommandFailure(
-      `The gateways no longer need Consul, but you skipped ${[...skipped].join(', ')}. What these gates named is lost when ` +
+      `The gateways no longer need Consul, but you skipped ${skipped.join(', ')}. What these gates named is lost when ` +
         'Consul stops: "grapevine migrate plan" lists it',
     );
   }
@@ -90,7 +88,16 @@ async function untilSessionsMoved(runner: StepRunner): Promise<StatusBody> {
 }
 
 /** Why sessions at a gateway may still need Consul. Only a gateway with `migration.source` counts them. */
-export function sessionsProblem({ name, status }: GatewayAnswer): string | undefined {
+export function sessionsProblem({
+  name,
+  status,
+}: {
+  readonly name: string;
+  readonly status: {
+    readonly hasSource?: boolean | undefined;
+    readonly parts?: { readonly sessions?: { readonly paired?: number | undefined } | undefined } | undefined;
+  } | null;
+}): string | undefined {
   if (status === null) return `${name} does not respond`;
   const paired = status.parts?.sessions?.paired;
   if (paired === undefined) return status.hasSource ? `${name} does not report its sessions` : undefined;

@@ -11,6 +11,8 @@ export const datacenterProgressForm = z.object({
   acls: z.object({ state: z.enum(['consul', 'paused', 'imported']), stamp: z.number() }),
   /** Its gateways have left the WAN pool, or were removed from it. */
   isGone: z.boolean(),
+  /** It needs no Consul any more. Release 0.7 leaves it out. */
+  isDone: z.boolean().optional(),
 });
 
 export type DatacenterProgress = Readonly<z.infer<typeof datacenterProgressForm>>;
@@ -21,6 +23,14 @@ export const heardKey = 'datacenters';
 export function heardDatacenters(view: RowView): readonly DatacenterProgress[] {
   const value = view.get(Kind.sharedValue, heardKey)?.value;
   return value ? (decode(value) as readonly DatacenterProgress[]) : [];
+}
+
+/** The other datacenters that have not confirmed that they need no Consul, whether or not the WAN pool has them. */
+export function unconfirmedDatacenters(view: RowView, joined: readonly string[]): readonly string[] {
+  const heard = heardDatacenters(view);
+  return [...new Set([...joined, ...heard.map(({ name }) => name)])].filter(
+    (each) => !heard.some(({ name, isDone }) => name === each && isDone === true),
+  );
 }
 
 /** The datacenters that have cut over and not left, even if the WAN pool lacks them after a restart. */

@@ -1,5 +1,7 @@
 import { getAcl } from '../../src/state/acl/values.ts';
 import { clientRules } from '../../src/state/migration/phases.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { sessionValue } from '../../src/state/sessions/health.ts';
 import type { PartContext, Phases } from './parts.ts';
 
 /** Whether all keys and the catalog are `final`. Nothing is copied then. */
@@ -18,5 +20,30 @@ export function isFinished({
 }): boolean {
   return (
     isOver(phases) && (phases.source?.acl === 'off' || getAcl(gateway.view, 'bootstrap', '') !== undefined)
+  );
+}
+
+/** Whether the migration is finished, and the last session has left Consul. */
+export function isFinishedWithSessions(context: Parameters<typeof isFinished>[0]): boolean {
+  return (
+    isFinished(context) &&
+    ![...context.gateway.view.live(Kind.session)].some((row) => sessionValue(row).paired === true)
+  );
+}
+
+/** What these gates name still needs Consul after `-skip`, so `finish` does not say that Consul can be turned off. */
+const outlivingGates = new Set([
+  'all-keys-copied',
+  'no-client-agents',
+  'no-service-mesh',
+  'no-other-datacenters',
+  'consul-servers',
+]);
+
+export function lastingSkips(
+  rules: readonly { readonly overridden: readonly string[] }[],
+): readonly string[] {
+  return [...new Set(rules.flatMap(({ overridden }) => overridden))].filter((name) =>
+    outlivingGates.has(name),
   );
 }

@@ -23,4 +23,6 @@ export interface SwappedServer {
   /** Runs a change of both agents. Consul's files are not copied meanwhile. */
   changing<T>(change: () => Promise<T>): Promise<T>;
   advance(state: 'final' | 'consul-off'): void;
+  /** Records whether all datacenters are done with Consul. */
+  recordUnneeded(isSo: boolean): void;
 }

@@ -16,6 +16,7 @@ export const gatewayKey = {
   replicated: (prefixHash: string, nodeName: string) => `${gatewayKeys}replicated/${prefixHash}/${nodeName}`,
   contested: (keyHash: string) => `${gatewayKeys}contested/${keyHash}`,
   gossipKey: `${gatewayKeys}gossip-key`,
+  started: (wanName: string) => `${gatewayKeys}started/${wanName}`,
   probe: (nodeId: string) => `${gatewayKeys}probe/${nodeId}`,
 } as const;
 

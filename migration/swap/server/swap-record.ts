@@ -58,6 +58,11 @@ export class SwapRecord {
     this.#flag(`${this.file}-founds`, isSo);
   }
 
+  /** Tells deploy/ansible/swap.yml that Consul can be turned off. */
+  set isConsulUnneeded(isSo: boolean) {
+    this.#flag(`${this.file}-unneeded`, isSo);
+  }
+
   #flag(file: string, isSet: boolean): void {
     if (isSet === existsSync(file)) return;
     if (isSet) this.#replace(file, '');

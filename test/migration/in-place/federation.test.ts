@@ -1,5 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
@@ -81,15 +82,25 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
     return said;
   }
 
+  /** The first step has the lines of all datacenters. */
+  async function startGateways(name: string): Promise<void> {
+    for (const line of must(steps[0]).commands)
+      if (serversOf(name).some(({ machine }) => line.startsWith(`ssh ${machine.address} `))) await type(line);
+  }
+
+  /** The servers on which the playbook would turn Consul off. */
+  const unneeded = (): readonly Server[] =>
+    servers.filter(({ machine }) => existsSync(`${machine.dataDir}-grapevine/swap-state-unneeded`));
+
+  const createToken = (): Promise<{ AccessorID: string; SecretID: string }> =>
+    firstOf('dc3').api.json('/v1/acl/token', { Policies: [{ Name: 'app' }] });
+  const isValid = async (name: string, secret: string): Promise<boolean> =>
+    (await firstOf(name).machine.client(secret).get('/v1/kv/app/none')).status !== 403;
+
   /** Between all datacenters: writes and reads with `?dc=`, a failover query, and a new global token, which is then revoked. */
   async function expectFederated(): Promise<void> {
     const primary = firstOf('dc1').api;
-    const { AccessorID, SecretID } = await firstOf('dc3').api.json<{ AccessorID: string; SecretID: string }>(
-      '/v1/acl/token',
-      { Policies: [{ Name: 'app' }] },
-    );
-    const isValid = async (name: string, secret: string): Promise<boolean> =>
-      (await firstOf(name).machine.client(secret).get('/v1/kv/app/none')).status !== 403;
+    const { AccessorID, SecretID } = await createToken();
     for (const from of names) {
       const { api } = firstOf(from);
       for (const to of names) {
@@ -192,9 +203,9 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
     expect(again.stdout).toMatch(/On a server of dc1.*finish here first/);
   });
 
-  test('a datacenter takes its ports and serves reads before the others have, and after an undo it works as before', async () => {
+  test('a datacenter takes its ports and serves reads before the others have gateways, and after an undo it works as before', async () => {
     shortenBypassWindow(out());
-    await follow(/install|start grapevine-agent/);
+    await startGateways('dc3');
     await follow(/-take-ports/, 'dc3');
     await type('grapevine migrate run -to local-reads', 'dc3');
     await expectFederated();
@@ -205,7 +216,18 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
   });
 
   test('the datacenters work together in different phases, and through a rollback', async () => {
-    await follow(/-take-ports/);
+    await startGateways('dc2');
+    await eventually(async () => (await firstOf('dc2').api.get('/v1/kv/_gw/started/?keys')).status === 200);
+    // The port of a stopped gateway refuses connections, as a firewall does that rejects them.
+    await firstOf('dc2').gateway?.kill();
+    const { stdout, stderr } = await firstOf('dc3').swap('-take-ports', '-dry-run', ...force);
+    expect(stdout + stderr).toMatch(/connections to \S+ \(dc2\) are refused/);
+    expect(stdout + stderr).toMatch(/no gateway runs at \S+ \(dc1\)/);
+    await firstOf('dc2').startGateway();
+    await follow(/-take-ports/, 'dc2');
+    await expectFederated();
+    await startGateways('dc1');
+    for (const name of ['dc1', 'dc3']) await follow(/-take-ports/, name);
     expect(await follow(/-to cutover/, 'dc2')).toContain('cutover');
     await expectFederated();
     await type('grapevine migrate run -to local-reads', 'dc2');
@@ -214,14 +236,35 @@ describeRealConsul('a federation of three datacenters with TLS and ACLs is migra
     await expectFederated();
   });
 
-  test('only the last `finish` says to turn Consul off, and names the servers of all datacenters', async () => {
-    for (const name of ['dc1', 'dc2']) {
-      const said = await follow(/finish/, name);
-      expect(said).toMatch(/Keep Consul running, since .*dc3 may still need it/);
-      expect(said).not.toMatch(/systemctl|Consul can be turned off/);
+  test('a token that is revoked after the `finish` of the primary ends in each secondary with its `finish`, and no secondary rolls back', async () => {
+    const { AccessorID, SecretID } = await createToken();
+    for (const name of names) await eventually(() => isValid(name, SecretID), 60_000);
+    const said = [await follow(/finish/, 'dc1')];
+    const path = `/v1/acl/token/${AccessorID}`;
+    expect(await firstOf('dc2').api.ask('DELETE', path)).toMatchObject({
+      status: 500,
+      text: expect.stringContaining('Run "grapevine migrate finish" in dc2'),
+    });
+    expect((await firstOf('dc1').api.ask('DELETE', path)).status).toBe(200);
+    revoked.push(SecretID);
+    expect(await isValid('dc1', SecretID)).toBe(false);
+    expect(await command('dc3', ['migrate', 'run', '-to=local-reads', '-yes'])).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('dc1 has imported the ACLs'),
+    });
+    said.push(await follow(/finish/, 'dc2'));
+    expect(await isValid('dc2', SecretID)).toBe(false);
+    expect(unneeded()).toHaveLength(0);
+    for (const each of said) {
+      expect(each).toMatch(/Keep Consul running, since .*dc3 may still need it/);
+      expect(each).not.toMatch(/systemctl|Consul can be turned off/);
     }
+  });
+
+  test('only the last `finish` says to turn Consul off, and names the servers of all datacenters', async () => {
     const last = (await follow(/finish/, 'dc3')).match(/(?<=^ {2})ssh .*grapevine-consul/gm) ?? [];
     expect(last).toHaveLength(servers.length);
+    await eventually(() => Promise.resolve(unneeded().length === servers.length), 20_000);
     for (const line of last) await type(line);
     await expectFederated();
   });

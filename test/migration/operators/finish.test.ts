@@ -4,7 +4,7 @@ import { sessionsProblem } from '../../../migration/operators/finish.ts';
 import type { GatewayStatus, StatusBody } from '../../../migration/status.ts';
 
 const problemOf = (status: GatewayStatus | null): string | undefined =>
-  sessionsProblem({ name: 'g1', alive: true, problem: null, status });
+  sessionsProblem({ name: 'g1', status });
 
 test('finish does not take a missing count of sessions for 0, unless the gateway has no migration.source', () => {
   const status = { known: true, hasSource: true, rules: [] };
