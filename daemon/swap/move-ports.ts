@@ -146,7 +146,9 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
   if (!passes((await inspectUnits()).findings, false)) return refusedCode;
   if (dryRun) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
   await restartConsul(flagOf(files));
-  return done('The gateway takes the ports. Now run "sudo systemctl disable --now grapevine-consul".');
+  return done(
+    'The gateway takes the ports. Run "grapevine migrate finish" again: it says when to turn Consul off.',
+  );
 }
 
 /** Undefined: Consul is down. Whatever listens in front and is not known to be the gateway counts as Consul. */
