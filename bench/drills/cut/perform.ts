@@ -28,6 +28,8 @@ try {
   await perform();
 } catch (error) {
   console.error(error);
+  const quarantine = await site.servers[0]?.api.get('/v1/grapevine/quarantine').catch(() => undefined);
+  if (quarantine?.status === 200) console.error(`In quarantine: ${quarantine.text}`);
   process.exitCode = 1;
 }
 for (const { name, nodes } of elections)
