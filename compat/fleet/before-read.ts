@@ -4,7 +4,7 @@
 // F1. `?consistent`: the owners of all scopes confirm that the copy has all that they had. Otherwise the read is refused.
 // F2. `?max_stale`: as F1, for the scopes in which the copy is older than that.
 // F3. A default read at a standby or spare first catches up with the group's leader (leader-catch-up.ts).
-// F4. `?stale` and `?cached` ask nobody.
+// F4. `?stale` asks nobody. `?cached`, and a blocking query after its wait, ask only for F7.
 // F5. A result is as old as its oldest scope. A scope for which an owner or leader has just vouched has the age 0.
 // F6. Nothing is decided from the copy before the check, not even a 404. So the dispatcher checks before it calls a route's
 //     handler (`Route.reads`), and so does a migration when it serves a read by itself.
@@ -45,8 +45,7 @@ function beforeRead(
   demand: Demand,
 ): Fresh | Promise<Fresh | NotFresh> {
   if (demand.consistency === 'default') {
-    if (demand.cached) return oldest(port, scopes, demand);
-    const word = port.catchUp?.(scopes);
+    const word = demand.cached ? undefined : port.catchUp?.(scopes);
     if (word === undefined) return withLocksConfirmed(port, scopes, demand);
     return word.then((said) =>
       typeof said === 'object' ? refusal(said) : withLocksConfirmed(port, said ? [] : scopes, demand),

@@ -24,14 +24,16 @@ test('a region that is cut off refuses default reads of a lock whose holder may 
     });
   }
   const names = ['db/leader', 'db/', '', 'job/leader', 'db/config', 'web/', 'web/leader', 'us/leader'];
-  async function refused(consistency: Demand['consistency'] = 'default'): Promise<readonly string[]> {
+  async function refused(
+    consistency: Demand['consistency'] = 'default',
+    cached = false,
+  ): Promise<readonly string[]> {
     const { beforeRead } = freshnessCheck(quiet.at(us).process.port);
     const reads = names.map(async (name) => {
       const scope: ReadScope = /(^|\/)$/.test(name)
         ? { kind: 'prefix', prefix: name }
         : { kind: 'key', key: name };
-      return (await beforeRead([scope], { consistency, cached: false, maxStaleMs: undefined })).kind ===
-        'fresh'
+      return (await beforeRead([scope], { consistency, cached, maxStaleMs: undefined })).kind === 'fresh'
         ? []
         : [name];
     });
@@ -44,6 +46,8 @@ test('a region that is cut off refuses default reads of a lock whose holder may 
   expect(await refused()).toEqual([]);
   await quiet.pass(8000);
   expect(await refused()).toEqual(['db/leader', 'db/', '', 'job/leader']);
+  // As at the end of a blocking query.
+  expect(await refused('default', true)).toEqual(await refused());
   expect(await refused('stale')).toEqual([]);
   repair();
   await quiet.pass(30_000);
