@@ -99,12 +99,14 @@ export async function supervisionOf(pid: number): Promise<Supervision> {
   const parent = argumentsOf(statusOf(pid, 'PPid'))
     .slice(0, 2)
     .map((each) => basename(each));
+  const group = controlGroup(pid);
+  const isBeside = group === controlGroup(process.pid);
+  // Also with a supervisor inside: nothing of a container's process may be run outside it.
+  if (!isBeside && /docker|kubepods|libpod|containerd/.test(group))
+    return { restarter: 'its container runtime', bound: [] };
   const supervisor = parent.find((name) => supervisors.has(name));
   if (supervisor !== undefined) return { restarter: supervisor, bound: [] };
-  const group = controlGroup(pid);
-  if (group === controlGroup(process.pid)) return { bound: [] };
-  if (/docker|kubepods|libpod|containerd/.test(group))
-    return { restarter: 'its container runtime', bound: [] };
+  if (isBeside) return { bound: [] };
   const unit = /[^/]+\.service$/.exec(group)?.[0];
   if (unit === undefined || !existsSync('/run/systemd/system')) return { bound: [] };
 
