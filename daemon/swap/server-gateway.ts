@@ -1,4 +1,4 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { agentTokenNames } from '../../compat/acl/agent-tokens.ts';
@@ -101,6 +101,14 @@ export class ServerGateway implements ServerHooks {
 
   async start(parts: ServerParts): Promise<void> {
     if (this.accessProblem !== undefined) this.#log.warn({}, this.accessProblem);
+    const ownFile = this.#files.gateway.loadOptions.paths.find((path) =>
+      path.endsWith('grapevine-agent.hcl'),
+    );
+    if (ownFile !== undefined && (statSync(ownFile).mode & 0o004) !== 0)
+      this.#log.warn(
+        { file: ownFile },
+        "every user can read this file, which has the gossip key: give it the group of Consul's user, and mode 640",
+      );
     const { dataDir } = this.#files.consul;
     const follower = new AgentFileFollower(() => ({ ...parts.config(), dataDir }), parts.local);
     this.#started = { ...parts, follower };
