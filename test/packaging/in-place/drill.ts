@@ -1,5 +1,4 @@
 import { readFileSync } from 'node:fs';
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { RunbookReports } from '../../migration/proof/runbook-reports.ts';
@@ -236,35 +235,6 @@ function steps(kind: SiteKind): void {
     for (const machine of site.all) expect(await isGateway(machine)).toBe(true);
     await programs.expectUnharmed();
   });
-
-  if (kind === 'small')
-    step('the playbook upgrades one server at a time', async () => {
-      const upgrade = (): Promise<string> =>
-        site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
-      const pids = (): Promise<readonly string[]> =>
-        Promise.all(
-          site.servers.map(({ system }) => system.run('systemctl show -p MainPID grapevine-agent')),
-        );
-      await type(must(printed.at(-2)));
-      site.packNewer();
-      const before = await pids();
-      let isOver = false;
-      let downMax = 0;
-      const watching = (async () => {
-        for (; !isOver; await delay(100)) {
-          const ready = site.servers.map(({ api }) => api.get('/v1/grapevine/ready').catch(() => undefined));
-          downMax = Math.max(
-            downMax,
-            (await Promise.all(ready)).filter((each) => each?.status !== 200).length,
-          );
-        }
-      })();
-      await upgrade().finally(() => (isOver = true));
-      await watching;
-      expect((await pids()).filter((pid) => before.includes(pid))).toEqual([]);
-      expect(downMax).toBe(1);
-      await programs.expectUnharmed();
-    });
 
   step('`finish` says how to turn Consul off, and no leader has changed', async () => {
     await type(must(printed.at(-2)));

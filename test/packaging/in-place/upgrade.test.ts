@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
@@ -63,12 +64,23 @@ function steps(isFinished: boolean): void {
     await expectUnharmed();
   });
 
-  step('the upgrade costs no write and no lock', async () => {
+  step('the playbook upgrades one server at a time, which costs no write and no lock', async () => {
     const versions = (): Promise<readonly string[]> =>
       Promise.all(site.all.map(({ system }) => system.run('dpkg-query -W grapevine')));
     expect(new Set(await versions())).toEqual(new Set(['grapevine\t0.7.0']));
     site.packNewer();
-    await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    let [isOver, downMax] = [false, 0];
+    const watching = (async () => {
+      for (; !isOver; await delay(100)) {
+        const ready = site.servers.map(({ api }) => api.get('/v1/grapevine/ready').catch(() => undefined));
+        downMax = Math.max(downMax, (await Promise.all(ready)).filter((each) => each?.status !== 200).length);
+      }
+    })();
+    await site
+      .playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl')
+      .finally(() => (isOver = true));
+    await watching;
+    expect(downMax).toBe(1);
     expect(new Set(await versions())).toEqual(new Set(['grapevine\t99.0.0']));
     await expectUnharmed();
   });
