@@ -89,7 +89,8 @@ export class Machines {
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
     packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
     packConsul(join(this.place, consulPackage));
-    this.#issueCertificates();
+    // Release 0.7 trusts no intermediate authority by itself.
+    this.#issueCertificates(released === undefined);
     this.#network = await loopbackSite();
     for (const number of [1, 2, 3]) await this.#make(`server-${number}`);
     for (let number = 1; number <= this.#hostCount; number++) await this.#make(`host-${number}`);
@@ -199,9 +200,9 @@ export class Machines {
   }
 
   /** As in Consul's guide for Vault, `ca_file` has the intermediate authority alone, and no machine knows its root. */
-  #issueCertificates(): void {
+  #issueCertificates(isIntermediate: boolean): void {
     const root = new TestAuthority();
-    const issuer = new TestAuthority(root);
+    const issuer = new TestAuthority(isIntermediate ? root : undefined);
     copyFileSync(issuer.caFile, this.caFile);
     // Consul 1.8 reads only this form of a key.
     const key = createPrivateKey(readFileSync(join(issuer.directory, 'ca-key.pem')));
