@@ -120,7 +120,9 @@ function steps(kind: SiteKind): void {
         await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
       untouched = await fingerprints();
     }
-    for (const line of printed.slice(0, -2)) {
+    // Without hosts `init` goes straight to the cutover. The runbook stops before it, for the first report.
+    const stop = site.hosts.length === 0 ? ['grapevine migrate run -to local-reads'] : [];
+    for (const line of [...printed.slice(0, -2), ...stop]) {
       pauses();
       await type(line);
       if (line.includes('-to local-reads')) await reports.save('before-swaps');
