@@ -129,16 +129,6 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     const reports = new RunbookReports(keepsNodes ? 'day' : 'day-with-plain-swaps', () =>
       fleet.run(['migrate', 'report', '-json', '-reveal']),
     );
-    const compare: RunbookReports['expectNothingWorse'] = async (first, second) => {
-      if (!isPatient) return reports.expectNothingWorse(first, second);
-      // A test does not wait for enough traffic. Its busy machine delays responses, and then the diff is right to say so.
-      await reports.save(second);
-      const { stdout } = await reports.diff(first, second);
-      expect(stdout).toContain('What clients got');
-      expect(stdout).not.toMatch(
-        /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix|failed hosts|critical instances)(?!.*(?:800 ms|was behind))/im,
-      );
-    };
     if (keepsNodes) {
       await type('migrate', 'run', '-to=shadow');
       await reports.save('before-swaps');
@@ -172,7 +162,9 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     }
     if (billing) await fleet.swap(billing.machine, '-keep-node');
     await after('the swaps');
-    await (keepsNodes ? compare('before-swaps', 'before-cutover') : reports.save('before-cutover'));
+    await (keepsNodes
+      ? reports.expectNothingWorse('before-swaps', 'before-cutover')
+      : reports.save('before-cutover'));
 
     const backUp = async (): Promise<void> => {
       await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);
@@ -202,7 +194,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     await refused('-from', 'finish', '-yes');
     await refused('Stopped before final', 'finish', from);
     await after('the cutover');
-    await compare('before-cutover', 'after-cutover');
+    await reports.expectNothingWorse('before-cutover', 'after-cutover');
     if (billing) {
       const healthy = [leader, standby, ...fleet.servers].map(({ name }) => name);
       await reports.expectNamesDeadHost(billing, healthy, eu1.api);

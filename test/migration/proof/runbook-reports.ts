@@ -9,6 +9,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { type CommandResult, projectRoot, runCommand } from '../../support/agent-process.ts';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
+import { isPatient } from '../../support/patience.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 
 type Moment = 'before-swaps' | 'before-cutover' | 'after-cutover' | 'after-failure';
@@ -51,6 +52,7 @@ export class RunbookReports {
 
   /** Saves the second report once clients have made as many requests as a diff needs. The diff runs once, and must exit with 0. */
   async expectNothingWorse(first: Moment, second: Moment): Promise<void> {
+    if (isPatient) return this.#expectNobodyHarmed(first, second);
     const traffic = ({ responses = [], totals }: Report): number =>
       second === 'before-cutover' ? totals.compared : total(responses);
     const goal = traffic(must(this.#saved.get(first))) + defaultThresholds.diff.comparisonsMin;
@@ -58,6 +60,17 @@ export class RunbookReports {
     do await delay(10_000);
     while (traffic(await this.save(second)) < goal && performance.now() < endMs);
     expect(await this.#shownDiff(first, second)).toMatchObject({ code: 0 });
+    return undefined;
+  }
+
+  /** A test does not wait for enough traffic. Its busy machine delays responses, and then the diff is right to say so. */
+  async #expectNobodyHarmed(first: Moment, second: Moment): Promise<void> {
+    await this.save(second);
+    const { stdout } = await this.diff(first, second);
+    expect(stdout).toContain('What clients got');
+    expect(stdout).not.toMatch(
+      /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix|failed hosts|critical instances)(?!.*(?:800 ms|was behind))/im,
+    );
   }
 
   /** After the cutover a host dies. The runbook's second comparison then names it, and none of the `healthy` hosts. */
