@@ -108,5 +108,5 @@ export function commonFolder([first = '', ...others]: readonly string[]): string
 }
 
 function mapBy<T>(all: readonly T[], keyOf: (item: T) => string): ReadonlyMap<string, readonly T[]> {
-  return new Map(groupBy(all, keyOf).map((same) => [keyOf(same[0] as T), same]));
+  return new Map(groupBy(all, keyOf).map((same) => [keyOf(same[0]), same]));
 }
