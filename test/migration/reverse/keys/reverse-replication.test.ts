@@ -1,4 +1,3 @@
-import { setImmediate } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
@@ -288,7 +287,7 @@ describeRealConsul('after a cutover', () => {
     expect(await part.drained(prefix, 10_000)).toBe(true);
 
     const keeping = part.keep([key], 'consul').catch(String);
-    await setImmediate();
+    await new Promise((resolve) => setImmediate(resolve));
     await put('a', 'meanwhile');
     expect(await keeping).toContain('it has just changed');
 
