@@ -287,7 +287,7 @@ describeRealConsul('after a cutover', () => {
     expect(await part.drained(prefix, 10_000)).toBe(true);
 
     const keeping = part.keep([key], 'consul').catch(String);
-    await new Promise((resolve) => setImmediate(resolve));
+    // This write is applied at once, and so before Consul can respond.
     await put('a', 'meanwhile');
     expect(await keeping).toContain('it has just changed');
 
