@@ -3,12 +3,7 @@ import { ruleAssert } from '../kernel/assert.ts';
 /**
  * The rules of groups, which the comments cite. They are asserted where a server's state changes. A violation is a defect of this
  * program, and stops the gateway before the change is stored. Messages cannot cause one: those that would are ignored.
- *
- * The gateway keeps three more, which the simulator's checkers judge:
- *
- * 11. A forwarded command names its ballot and leaves a receipt, from which a later leader answers its repetition.
- * 12. A command that comes from a leader's timers, or from its view of the members, ends with its ballot.
- * 13. Only the merge of a slot that is on this disk may go without a flush. After a restart, reads wait until it is merged again.
+ * Rules 11 to 13 are kept by the gateway around a group, in src/node/groups.
  */
 export const assertRule = ruleAssert('groups', {
   1: 'One vote per ballot, on disk first. A leader needs the votes of a majority.',
@@ -21,4 +16,7 @@ export const assertRule = ruleAssert('groups', {
   8: "A consistent read needs a majority's answer to a round that began after the read came.",
   9: 'Seats change in two batches: the old and the new ones together, then the new ones.',
   10: 'A seat is a random id in the database. A wiped server counts for nothing until rule 9 gives it a seat.',
+  11: 'A forwarded command names its ballot and leaves a receipt, from which a later leader answers its repetition.',
+  12: "A command that comes from a leader's timers, or from its view of the members, ends with its ballot.",
+  13: 'Only the merge of a slot that is on this disk may go without a flush. After a restart, reads wait until it is merged again.',
 });

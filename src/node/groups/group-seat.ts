@@ -2,6 +2,7 @@ import { coversRanges, hasSeq, headOf, parseRanges } from '../../crdt/seq-ranges
 import { Group } from '../../group/group.ts';
 import { slotSchema, voteSchema, type GroupMessage } from '../../group/messages.ts';
 import type { GroupPort } from '../../group/port.ts';
+import { assertRule } from '../../group/rules.ts';
 import { endOf, type Seat, type Slot } from '../../group/slot.ts';
 import { heartbeatMs } from '../../group/timing.ts';
 import { must } from '../../kernel/assert.ts';
@@ -63,24 +64,28 @@ export class GroupSeat {
     };
     const save = <T>(name: string, schema: Schema<T>, value: T): void =>
       replica.putUnindexed(Kind.seat, keyOf(groupId, self.id, name), toBytes(schema, value));
+    const [vote, slot] = [load('vote', voteSchema), load('slot', slotSchema) ?? founding];
+    let stored = slot;
     const port: GroupPort = {
-      saveVote: (vote) => save('vote', voteSchema, vote),
-      saveSlot: (slot) => save('slot', slotSchema, slot),
+      saveVote: (next) => save('vote', voteSchema, next),
+      saveSlot: (next) => save('slot', slotSchema, (stored = next)),
       send: (to, message, isEarly) => context.send(to.nodeId, message, isEarly),
       isReady: context.isReady,
       // The founding slot may arrive before the group's register.
       mayLead: () => context.mayLead() && replica.groups.has(groupId),
       prefers: context.prefers,
       lostSlot: context.lostSlot,
-      hasBasis: (slot, leader) => this.#hasBasis(slot, leader),
-      merge: (slot) => this.#merge(slot),
+      hasBasis: (offered, leader) => this.#hasBasis(offered, leader),
+      merge: (chosen) => {
+        assertRule(13, chosen === stored);
+        this.#merge(chosen);
+      },
       // Commands that wait behind the dissolution are refused when the seat closes. Their senders then turn to the heir.
       hasWork: () => this.leadership?.hasWork === true && replica.groups.get(groupId)?.heirId === undefined,
       draft: (next, previous) => must(this.leadership).draft(next, previous),
       beganServing: (inherited) => this.#beginServing(inherited),
       stoppedServing: () => this.close(),
     };
-    const [vote, slot] = [load('vote', voteSchema), load('slot', slotSchema) ?? founding];
     this.group = new Group({ id: groupId, self, vote, slot, port, random, multiplier, nowMs: now().monoMs });
     this.#storedEnd = slot === undefined || slot.entries.length === 0 ? 0 : endOf(slot);
   }
