@@ -9,8 +9,8 @@ import { displacedHostForm, type DisplacedHost } from '../../light/displaced-hos
 import type { Replies } from '../all-gateways.ts';
 import { hostName } from '../client-host.ts';
 import type { ClientCounts } from './client-counts.ts';
-import type { CutCost, Cuts, Listed } from './cut-text.ts';
-import { farFrom, farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
+import { farFrom, type CutCost, type Cuts, type Listed } from './cut-text.ts';
+import { farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
 
 // What would fail in each region if it were cut off from all others. A client needs three things in its own region: its host's
 // gateway, its session, and the zone of its keys.

@@ -2,6 +2,11 @@ import { count, plural, shownKey, terminalText } from '../../text/format.ts';
 
 // What a cut between regions would cost, as `/v1/grapevine/status?cuts` returns it, and as the command and the UI say it.
 
+/** The place of hosts that have no gateways near them. */
+export const farFrom = (region: string): string => `far from ${region}`;
+/** For a sentence: `in us`, or `far from eu`. */
+export const inPlace = (place: string): string => (place.startsWith(farFrom('')) ? place : `in ${place}`);
+
 export interface Listed<T> {
   readonly Count: number;
   readonly First: readonly T[];

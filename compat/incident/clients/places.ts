@@ -5,14 +5,12 @@ import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import type { FleetPort } from '../../fleet/fleet-port.ts';
 import type { DisplacedHost } from '../../light/displaced-host.ts';
+import { farFrom } from './cut-text.ts';
 
 export type PlacesFleet = Pick<FleetPort, 'members' | 'writer'>;
 
 /** The region that a node is in now. Undefined: it is neither a host with a light agent nor a gateway. */
 export type PlaceOf = (node: string) => string | undefined;
-
-/** Stands for the region of hosts that are far from the nearest gateways. */
-export const farFrom = (region: string): string => `far from ${region}`;
 
 /** `far`: a result of `farNodes`. */
 export function placesOf(view: ReadView, fleet: PlacesFleet, far: ReadonlySet<string>): PlaceOf {

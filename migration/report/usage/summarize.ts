@@ -1,3 +1,4 @@
+import { inPlace } from '../../../compat/incident/clients/cut-text.ts';
 import { count } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import { hostName } from '../../../compat/incident/client-host.ts';
@@ -172,12 +173,12 @@ function affectedOf(
         owner !== region &&
           uses.consistent > 0 && {
             reliesOn: 'consistent-reads',
-            text: `reads with ?consistent in ${region}, which will need the owner in ${owner} and a round trip to it`,
+            text: `reads with ?consistent ${inPlace(region)}, which will need the owner in ${owner} and a round trip to it`,
           },
         owner !== region &&
           uses.locks > 0 && {
             reliesOn: 'locks',
-            text: `takes locks in ${region}, which will need the owner in ${owner}`,
+            text: `takes locks ${inPlace(region)}, which will need the owner in ${owner}`,
           },
       ];
       return found.flatMap((each) => (each === false ? [] : [{ accessor, address, prefix, ...each }]));

@@ -1,4 +1,4 @@
-import { addRegionCommand, hostReasons } from '../../../compat/incident/clients/cut-text.ts';
+import { addRegionCommand, hostReasons, inPlace } from '../../../compat/incident/clients/cut-text.ts';
 import { count, duration, percent, plural, shownKey } from '../../../compat/text/format.ts';
 import { clientText } from '../client-text.ts';
 import type { Immutable } from '../model-values.ts';
@@ -62,7 +62,7 @@ export function leftLines(
             : why === 'unobserved'
               ? 'a gateway has only just started, and may not have seen a standby yet: repeat this command in 30 s'
               : 'a lock at the top level has no folder that could move';
-        return `${prefixText(prefix)} in ${region}: ${reason}`;
+        return `${prefixText(prefix)} ${inPlace(region)}: ${reason}`;
       }),
       shownMax,
     ),
