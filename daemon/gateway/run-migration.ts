@@ -114,6 +114,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     nodeId: gateway.nodeId,
     nodeName: gateway.nodeName,
     datacenter: gateway.datacenter,
+    primaryDatacenter: gateway.primaryDatacenter,
     view: replica.view,
     keepBody: parts.keepBody,
     propose: (command) => new Promise((resolve) => port.propose(command, resolve)),

@@ -14,6 +14,8 @@ export interface GatewayPort {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly datacenter: string;
+  /** As configured. Left out: its own. */
+  readonly primaryDatacenter?: string | undefined;
   /** The replicated and local registers of this gateway. */
   readonly view: ReadView;
   /** Resolves when the outcome is durable here, and at the owner if that is another gateway. */

@@ -16,9 +16,11 @@ export async function primaryImportRefusal({
 > {
   const importers = heardDatacenters(gateway.view).filter(({ acls }) => acls.state !== 'consul');
   if (importers.length === 0 || migrationSource(gateway.view)?.acl === 'off') return undefined;
-  const primary = consul && (await readAclPrimary(consul.forClient, gateway.datacenter));
-  // While Consul does not name its primary, any other datacenter may be it.
-  const importer = importers.find(({ name }) => primary?.ok !== true || name === primary.value);
+  const read = consul && (await readAclPrimary(consul.forClient, gateway.datacenter));
+  // While Consul does not respond, any other datacenter may be the primary. A secondary's new leader reports no replication at first.
+  const importer = importers.find(
+    ({ name }) => read?.ok !== true || name === (read.value || gateway.primaryDatacenter),
+  );
   if (importer === undefined) return undefined;
   const isPassing = importer.acls.state === 'paused';
   const refused = isPassing

@@ -4,6 +4,7 @@ import { ask } from '../../../migration/calls/calls.ts';
 import { calls } from '../../../migration/calls/table.ts';
 import { OtherDatacenters } from '../../../migration/fleet/other-datacenters.ts';
 import { isConsulRetired } from '../../../migration/ports/heard-datacenters.ts';
+import { primaryImportRefusal } from '../../../migration/steps/primary-import.ts';
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { phases as allPhases, type Phase } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
@@ -73,3 +74,30 @@ test("the primary's pause of ACLs waits for a global write with ?dc= that Consul
     await source.close();
   }
 });
+
+test.each([
+  ['names its primary', '{"Enabled":true,"SourceDatacenter":"dc2"}', undefined, true],
+  ['has a new leader, which does not replicate yet', '{"Enabled":false}', 'dc2', true],
+  ['is its own primary', '{"Enabled":false}', 'dc1', false],
+])(
+  'after an import of ACLs in dc2, a rollback beside a Consul that %s is judged by its primary',
+  async (_, body, primaryDatacenter, isRefused) => {
+    const source = await new FakeServer().open();
+    try {
+      source.bend = () => ({ status: 200, body });
+      const gateway = Object.assign(new LiveGateway(), { primaryDatacenter });
+      const context = partContext(gateway, new FakePhases(), sourceSettings(source.address));
+      await new OtherDatacenters(context).store([
+        {
+          name: 'dc2',
+          cutover: { isMade: true, stamp: 1 },
+          acls: { state: 'imported', stamp: 2 },
+          isGone: false,
+        },
+      ]);
+      expect((await primaryImportRefusal(context)) !== undefined).toBe(isRefused);
+    } finally {
+      await source.close();
+    }
+  },
+);
