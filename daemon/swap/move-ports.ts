@@ -71,12 +71,6 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (place === undefined && before === 'joined')
     return refusal(`Consul does not listen at ${urlOf(files.front)}: start it first`);
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
-  const isFederated = !undo && consul !== undefined && files.gateway.join.retryJoinWan.length > 0;
-  if (
-    isFederated &&
-    !passes(await wanFindings(consul, apiOf(files, 'gateway'), files.consul.datacenter), force)
-  )
-    return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
   const sessions = consul === undefined ? [] : await nodeSessions(files.consul, consul);
@@ -175,6 +169,8 @@ async function inspectMove(
     async () => (await gatewaysProblem(files, undo)) ?? quorumProblem(consul),
     Math.min(timeoutMs, turnMsMax),
   );
+  // That check asks the gateway and Consul, so both must be healthy.
+  const isFederated = !undo && problem === undefined && files.gateway.join.retryJoinWan.length > 0;
   return [
     ...units.findings,
     ...ofDirection,
@@ -182,6 +178,7 @@ async function inspectMove(
     ...(problem === undefined ? [] : [blocks(problem)]),
     ...(await restartFindings(files, consul, units.bound)),
     ...(await leaderFindings(files, undo ? 'behind' : 'front')),
+    ...(isFederated ? await wanFindings(consul, apiOf(files, 'gateway'), files.consul.datacenter) : []),
     note(reconnectText),
   ];
 }
