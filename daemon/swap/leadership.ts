@@ -23,7 +23,7 @@ export async function leaderFindings(files: ServerFiles, place: Place): Promise<
   if (!(await leads(consul)) || !(files.gateway.bootstrap || (await lacksTransfer(consul)))) return [];
   const { fleetAcl, given } = files.consul;
   const slow = slowElectionText(given.performance?.raft_multiplier);
-  const lacksToken = fleetAcl.enabled && fleetAcl.initialManagementToken === '';
+  const lacksToken = fleetAcl.enabled && snapshotToken(files) === undefined;
   return [
     slow !== undefined && ((await hasExpiringSessions(consul)) ? loses : note)(slow),
     lacksToken &&
@@ -69,12 +69,17 @@ async function hasExpiringSessions(consul: Api): Promise<boolean> {
   return sessions.some(({ Name, TTL }) => TTL !== '' && !Name.startsWith('grapevine'));
 }
 
+/** The files of a secondary datacenter have no management token. Its token for replication has acl:write if it replicates tokens. */
+function snapshotToken({ consul: { fleetAcl } }: ServerFiles): string | undefined {
+  return fleetAcl.initialManagementToken || fleetAcl.replicationToken || undefined;
+}
+
 async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
-  const token = files.consul.fleetAcl.initialManagementToken || undefined;
+  const token = snapshotToken(files);
   const failure = await requestSnapshot(apiOf(files, place, token));
   if (failure === undefined)
     return note(
-      `Consul restarts from a snapshot that this command took${token ? " with the management token in Consul's files" : ''}`,
+      `Consul restarts from a snapshot that this command took${token ? " with a token in Consul's files" : ''}`,
     );
   return (await hasRecentSnapshot(files))
     ? note(
