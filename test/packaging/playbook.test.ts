@@ -14,7 +14,7 @@ interface Play {
   readonly tasks: readonly { readonly name?: string }[];
 }
 
-// Each server is a directory. The tasks that need systemd run in in-place/, for one datacenter.
+// Each server is a directory. The tasks that need systemd run in in-place/, and in `npm run chaos -- cut federation`.
 describeWithTool('/usr/bin/ansible-playbook', 'the playbook in a federation', () => {
   const place = mkdtempSync(join(tmpdir(), 'playbook-'));
   afterAll(() => rmSync(place, { recursive: true }));

@@ -25,6 +25,14 @@ const masked = ['console-getty', 'ldconfig', 'dbus'].concat(
   ),
 );
 
+/** The end of an inventory, for an `ssh` that enters these containers. */
+export const ansibleVariables = `[all:vars]
+ansible_python_interpreter=/usr/bin/python3
+ansible_pipelining=true
+ansible_user=root
+ansible_ssh_transfer_method=piped
+`;
+
 /** A container that boots real systemd. It has this machine's loopback, and a copy-on-write view of its /usr. Needs root and Debian. */
 export class SystemdHost {
   readonly #place = mkdtempSync(join(tmpdir(), 'grapevine-host-'));

@@ -2,7 +2,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { shortenBypassWindow } from '../../../test/support/short-waits.ts';
 import type { Machine, Site } from './site.ts';
 
-const commandsIn = (output: string): readonly string[] =>
+export const commandsIn = (output: string): readonly string[] =>
   output.match(/(?<=^ {2})(\(mkdir|ssh|until|grapevine) .*/gm) ?? [];
 export const regionFlag = (name: string, machines: readonly Machine[]): string =>
   `-region ${name}=${machines.map(({ address }) => address).join()}`;
@@ -22,26 +22,28 @@ export class Operator {
   async follow(line: string): Promise<void> {
     const said = await this.type(line);
     if (!/migrate (init|finish)/.test(line)) return;
-    // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
-    const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
-    if (setting !== undefined)
-      for (const { system } of this.#site.servers)
-        await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
     // Coordinates may show the hosts of one region as two places.
     for (const each of new Set(commandsIn(said))) await this.follow(each);
   }
 
   /** It waits neither 30 minutes for evidence, nor 10 after the last direct write. */
-  async type(printed: string): Promise<string> {
+  async type(printed: string, at?: Machine): Promise<string> {
     const line = printed.replace(/-region NAME=\S+/, () => regionFlag('us', this.#spare));
-    console.log(`$ ${line}`);
+    console.log(`${at?.datacenter ?? ''}$ ${line}`);
     this.typed += 1;
     const flags = line.includes('migrate run')
       ? ['-yes', ...this.#flagsOfRun]
       : line.includes('migrate finish')
         ? ['-yes']
         : [];
-    const said = await this.#run([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
+    const said = await this.#run([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '), at);
+    // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
+    const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
+    if (setting !== undefined && line.includes('migrate init')) {
+      console.log(`Written by hand on each server, as the command advises: ${setting}`);
+      for (const { system } of this.#site.servers)
+        await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
+    }
     // A region that is added after `finish` has no migration.
     if (line.includes('migrate init') && this.typed === 1)
       shortenBypassWindow(must(this.#site.servers[0]).system.path('root'));
@@ -55,8 +57,8 @@ export class Operator {
     return said;
   }
 
-  async #run(line: string): Promise<string> {
-    const { code, stdout, stderr } = await this.#site.type(line);
+  async #run(line: string, at?: Machine): Promise<string> {
+    const { code, stdout, stderr } = await this.#site.type(line, at);
     if (code !== 0) throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}`);
     return stdout + stderr;
   }

@@ -12,15 +12,21 @@ const command = new Command('npm run chaos -- cut')
     'Migrates a datacenter with servers in eu and hosts in us by the printed commands, and then cuts the regions apart.',
   )
   .addArgument(
-    new Argument('[forms...]', 'small has one machine of each kind, and neither Patroni nor Vault')
-      .choices(['in-place', 'separate', 'small'])
+    new Argument(
+      '[forms...]',
+      'small has one machine of each kind, and neither Patroni nor Vault; federation has three datacenters',
+    )
+      .choices(['in-place', 'separate', 'small', 'federation'])
       .default(['in-place', 'separate']),
   )
   .addHelpText('after', '\nThe exit code is 1 if something fails that `grapevine status` had not named.')
   .parse();
 const [forms = []] = command.processedArgs as readonly (readonly string[])[];
-const programs = forms.every((form) => form === 'small') ? [] : ['patroni', 'pg_ctl', 'vault'];
-const problem = namespacesProblem('systemd-nspawn', 'cc', ...programs);
+const programs = forms.flatMap(
+  (form) =>
+    ({ small: [], federation: ['/usr/bin/ansible-playbook'] })[form] ?? ['patroni', 'pg_ctl', 'vault'],
+);
+const problem = namespacesProblem('systemd-nspawn', 'cc', ...new Set(programs));
 if (problem !== undefined) command.error(problem);
 
 // The namespaces have no network to fetch it.
@@ -29,7 +35,7 @@ const results = mkdtempSync(join(tmpdir(), 'grapevine-cut-'));
 for (const form of forms) {
   console.log(`\n--- ${form}. The logs are in ${join(results, form)}.`);
   const { code, stderr } = await inNamespaces(
-    join(import.meta.dirname, 'perform.ts'),
+    join(import.meta.dirname, form === 'federation' ? 'federation.ts' : 'perform.ts'),
     [form],
     join(results, form),
     console.log,

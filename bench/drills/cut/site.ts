@@ -1,11 +1,12 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes, randomUUID } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { machine as architecture } from 'node:os';
 import { join } from 'node:path';
 import { packNative } from '../../../scripts/package/native.ts';
 import { layOut, type Arch } from '../../../scripts/package/tree.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { SystemdHost } from '../../../test/packaging/systemd-host.ts';
+import { ansibleVariables, SystemdHost } from '../../../test/packaging/systemd-host.ts';
 import { runCommand, type CommandResult } from '../../../test/support/agent-process.ts';
 import { FleetClient } from '../../../test/support/fleet-client.ts';
 import { consulBinary, withoutGrpc } from '../../../test/support/real-consul.ts';
@@ -15,6 +16,7 @@ import type { Region, Wan } from './wan.ts';
 export interface Machine {
   readonly name: string;
   readonly region: Region;
+  readonly datacenter: string;
   readonly address: string;
   readonly url: string;
   readonly system: SystemdHost;
@@ -34,9 +36,10 @@ Restart=on-failure
 WantedBy=multi-user.target
 `;
 
-/** One datacenter of Consul with TLS and ACLs, and with its default timing. Each machine boots systemd, and has both packages. */
+/** A Consul with TLS and ACLs, and with its default timing. Each machine boots systemd, and has both packages. */
 export class Site {
   readonly machines: Machine[] = [];
+  /** Of all datacenters. */
   readonly servers: Machine[] = [];
   readonly tokens = { root: randomUUID(), app: randomUUID() };
   readonly #wan: Wan;
@@ -47,13 +50,13 @@ export class Site {
     [this.#wan, this.#place] = [wan, place];
     const [arch, tree] = [process.arch as Arch, join(place, 'tree')];
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
-    packNative(tree, arch, join(place, 'grapevine.deb'), { deb: { compression: 'none' } });
-    for (const words of ['ca create', 'cert create -server'])
-      execFileSync(consulBinary(), ['tls', ...words.split(' ')], { cwd: place });
+    packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
+    this.#tls('ca create');
   }
 
   /** The servers are in eu. The operator works on the first one, and has the files of Consul's authority there. */
   async startServers(count: number): Promise<void> {
+    this.#tls('cert create -server');
     for (let n = 1; n <= count; n++) this.servers.push(this.#add(`server-${n}`, 'eu', true));
     await Promise.all(this.servers.map((each) => this.#install(each, true)));
     const { api, system } = must(this.servers[0]);
@@ -66,6 +69,27 @@ export class Site {
       .join('\n');
     await api.json('/v1/acl/policy', { Name: 'app', Rules });
     await api.json('/v1/acl/token', { SecretID: this.tokens.app, Policies: [{ Name: 'app' }] });
+  }
+
+  /** Federates a secondary datacenter with one server. `settings` adds to that server's file. */
+  async addDatacenter(name: string, region: Region, settings: (server: Machine) => object): Promise<Machine> {
+    this.#tls(`cert create -server -dc=${name}`);
+    const server = this.#add(`server-${name}`, region, true, name);
+    const federated = {
+      retry_join_wan: this.serversOf('dc1').map(({ address }) => address),
+      retry_interval_wan: '2s',
+      acl: { enable_token_replication: true, tokens: { replication: this.tokens.root } },
+    };
+    this.servers.push(server);
+    server.system.write('etc/consul.d/wan.json', JSON.stringify(federated));
+    server.system.write('etc/consul.d/z-own.json', JSON.stringify(settings(server)));
+    await this.#install(server, true);
+    await eventually(async () => (await server.api.put('/v1/kv/up')).status === 200);
+    return server;
+  }
+
+  serversOf(datacenter: string): readonly Machine[] {
+    return this.servers.filter((each) => each.datacenter === datacenter);
   }
 
   async addHost(name: string, region: Region): Promise<Machine> {
@@ -82,9 +106,8 @@ export class Site {
     return added;
   }
 
-  /** Types a line as root on the first server. `ssh` enters another machine's container. */
-  type(line: string): Promise<CommandResult> {
-    const { system, url } = must(this.servers[0]);
+  /** Types a line as root on a server. `ssh` enters another machine's container. */
+  type(line: string, { system, url }: Machine = must(this.servers[0])): Promise<CommandResult> {
     const env = `CONSUL_HTTP_ADDR=${url} CONSUL_HTTP_TOKEN=${this.tokens.root} CONSUL_CACERT=/etc/consul.d/ca.pem CONSUL_TLS_SERVER_NAME=localhost`;
     const entries = this.machines.map(
       (each) => `${each.address}) exec ${each.system.enter().join(' ')} sh -c "\${command#sudo }" ;;`,
@@ -93,7 +116,11 @@ export class Site {
       'grapevine',
       `exec ${system.enter().join(' ')} ${env} env -C "/\${PWD#${system.path('')}}" grapevine "$@"`,
     );
-    this.#program('ssh', `host=$1\nshift\ncommand=$*\ncase $host in\n${entries.join('\n')}\nesac`);
+    // Ansible passes options before the address.
+    this.#program(
+      'ssh',
+      `while [ "\${1#10.}" = "$1" ]; do shift; done\nhost=$1\nshift\ncommand=$*\ncase $host in\n${entries.join('\n')}\nesac`,
+    );
     return runCommand('sh', ['-ec', line], {
       cwd: system.path('root'),
       env: {
@@ -102,6 +129,19 @@ export class Site {
         DNS_TOKEN: this.tokens.app,
       },
     });
+  }
+
+  /** Returns the command line of the playbook for all machines. */
+  playbook(flags: string): string {
+    const group = (name: string, machines: readonly Machine[]): string =>
+      `[${name}]\n${machines.map((each) => `${each.address} consul_datacenter=${each.datacenter}\n`).join('')}`;
+    const hosts = this.machines.filter((each) => !this.servers.includes(each));
+    const inventory = join(this.#place, 'inventory');
+    writeFileSync(
+      inventory,
+      group('consul_servers', this.servers) + group('consul_clients', hosts) + ansibleVariables,
+    );
+    return `/usr/bin/ansible-playbook -i ${inventory} ${this.#place}/tree/deploy/ansible/swap.yml -e packages=${this.#place} ${flags}`;
   }
 
   async saveLogs(directory: string, machines: readonly Machine[] = this.machines): Promise<void> {
@@ -117,7 +157,15 @@ export class Site {
     await Promise.all(this.machines.map(({ system }) => system.crash().then(() => system.close())));
   }
 
-  #add(name: string, region: Region, isServer: boolean): Machine {
+  get #package(): string {
+    return join(this.#place, `grapevine-1-${architecture()}.deb`);
+  }
+
+  #tls(words: string): void {
+    execFileSync(consulBinary(), ['tls', ...words.split(' ')], { cwd: this.#place });
+  }
+
+  #add(name: string, region: Region, isServer: boolean, datacenter = 'dc1'): Machine {
     const { address, network } = this.#wan.add(name, region);
     const url = isServer ? `https://${address}:8501` : `http://${address}:8500`;
     const ca = readFileSync(join(this.#place, 'consul-agent-ca.pem'), 'utf8');
@@ -125,7 +173,15 @@ export class Site {
       url,
       isServer ? { token: this.tokens.root, ca, servername: 'localhost' } : {},
     );
-    const machine = { name, region, address, url, system: new SystemdHost({ hostname: name, network }), api };
+    const machine = {
+      name,
+      region,
+      datacenter,
+      address,
+      url,
+      system: new SystemdHost({ hostname: name, network }),
+      api,
+    };
     this.machines.push(machine);
     return machine;
   }
@@ -137,7 +193,7 @@ export class Site {
 
   async #install(machine: Machine, hasConsul: boolean): Promise<void> {
     const { system } = machine;
-    system.copy(join(this.#place, 'grapevine.deb'), 'var/cache/grapevine.deb');
+    system.copy(this.#package, 'var/cache/grapevine.deb');
     if (hasConsul) {
       system.copy('test/packaging/consul-package', 'srv/consul');
       system.copy(consulBinary(), 'srv/consul/usr/bin/consul');
@@ -146,7 +202,10 @@ export class Site {
       system.write('etc/consul.d/site.json', JSON.stringify(this.#configuration(machine)));
       system.copy(join(this.#place, 'consul-agent-ca.pem'), 'etc/consul.d/ca.pem');
       for (const end of this.servers.includes(machine) ? ['.pem', '-key.pem'] : [])
-        system.copy(join(this.#place, `dc1-server-consul-0${end}`), `etc/consul.d/server${end}`);
+        system.copy(
+          join(this.#place, `${machine.datacenter}-server-consul-0${end}`),
+          `etc/consul.d/server${end}`,
+        );
     }
     await system.boot();
     if (hasConsul)
@@ -160,12 +219,15 @@ export class Site {
   #configuration(machine: Machine): object {
     const { root, app } = this.tokens;
     const isServer = this.servers.includes(machine);
+    const servers = this.serversOf(machine.datacenter);
     return {
+      datacenter: machine.datacenter,
+      primary_datacenter: 'dc1',
       bind_addr: machine.address,
       client_addr: machine.address,
       disable_update_check: true,
       encrypt: this.#gossipKey,
-      retry_join: this.servers.map(({ address }) => address),
+      retry_join: servers.map(({ address }) => address),
       retry_interval: '2s',
       ca_file: '/etc/consul.d/ca.pem',
       verify_outgoing: true,
@@ -174,11 +236,13 @@ export class Site {
       acl: {
         enabled: true,
         default_policy: 'deny',
-        tokens: isServer ? { master: root, agent: root } : { default: app },
+        tokens: isServer
+          ? { agent: root, ...(machine.datacenter === 'dc1' && { master: root }) }
+          : { default: app },
       },
       ...(isServer && {
         server: true,
-        bootstrap_expect: this.servers.length,
+        bootstrap_expect: servers.length,
         cert_file: '/etc/consul.d/server.pem',
         key_file: '/etc/consul.d/server-key.pem',
       }),

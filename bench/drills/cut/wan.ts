@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { Delayer } from '../../wan/namespaces.ts';
 
-export const regions = ['eu', 'us'] as const;
+const regions = ['eu', 'us', 'ap'] as const;
 export type Region = (typeof regions)[number];
 
 export const oneWayMs = 40;
@@ -14,7 +14,7 @@ function ip(commands: readonly string[], ...flags: readonly string[]): void {
 }
 
 /**
- * Two regions, each a bridge with a router, and a delay between the routers. This process is on both bridges, and reaches every machine
+ * Three regions, each a bridge with a router, and a delay between the routers. This process is on all bridges, and reaches every machine
  * at once. It must have network and mount namespaces of its own: all of this ends with them.
  */
 export class Wan {
@@ -57,7 +57,7 @@ export class Wan {
     const ends = regions.flatMap((region) => [`router-${region}`, 'wan0', `${networkOf(region)}.0`]);
     const wan = new Wan(new Delayer(spawn(program, ends, { stdio: ['pipe', 'pipe', 'inherit'] })));
     await wan.#delayer.ready();
-    await wan.#bothWays('delay', ` ${oneWayMs * 1000}`);
+    for (const region of regions) await wan.#linksOf(region, 'delay', ` ${oneWayMs * 1000}`);
     return wan;
   }
 
@@ -69,17 +69,45 @@ export class Wan {
     return { address, network: `/run/netns/${name}` };
   }
 
+  /** Cuts us off from the other regions. */
   cut(): Promise<void> {
-    return this.#bothWays('cut');
+    return this.#linksOf('us', 'cut');
   }
 
   heal(): Promise<void> {
-    return this.#bothWays('heal');
+    return this.#linksOf('us', 'heal');
   }
 
-  async #bothWays(order: string, more = ''): Promise<void> {
-    for (const link of ['0 1', '1 0']) await this.#delayer.order(`${order} ${link}${more}`);
+  /** Returns the address that a machine has for other regions from now on. They no longer reach its own. */
+  translate(region: Region, address: string): string {
+    const outer = address.replace(/\d+$/, (last) => String(100 + Number(last)));
+    nft(
+      region,
+      `table ip translation {
+        chain inward { type filter hook prerouting priority raw; iif wan0 ip daddr ${address} drop; ip daddr ${outer} ip daddr set ${address}; }
+        chain outward { type filter hook postrouting priority 0; oif wan0 ip saddr ${address} ip saddr set ${outer}; }
+      }`,
+    );
+    return outer;
   }
+
+  /** The region's firewall closes a port in both directions, until the returned function is called. */
+  closePort(region: Region, port: number, verdict: 'drop' | 'reject'): () => void {
+    const rule = `meta l4proto { tcp, udp } th dport ${port} ${verdict}`;
+    nft(region, `table ip firewall { chain across { type filter hook forward priority 0; ${rule}; }; }`);
+    return () => nft(region, 'delete table ip firewall');
+  }
+
+  async #linksOf(region: Region, order: string, more = ''): Promise<void> {
+    const own = regions.indexOf(region);
+    for (const other of regions.keys())
+      for (const link of other === own ? [] : [`${own} ${other}`, `${other} ${own}`])
+        await this.#delayer.order(`${order} ${link}${more}`);
+  }
+}
+
+function nft(region: Region, rules: string): void {
+  execFileSync('ip', ['netns', 'exec', `router-${region}`, 'nft', '-f', '-'], { input: rules });
 }
 
 function plug(name: string, bridge: Region, address: string, port: string): void {

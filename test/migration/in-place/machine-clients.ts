@@ -1,5 +1,5 @@
+import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { expect } from '@jest/globals';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 
@@ -7,6 +7,7 @@ import { eventually } from '../../support/reference/fleet.ts';
 export class MachineClients {
   readonly #name: string;
   readonly #api: FleetClient;
+  readonly #writeEveryMs: number;
   readonly #acknowledged: string[] = [];
   #session = '';
   #running: Promise<void> | undefined;
@@ -15,7 +16,8 @@ export class MachineClients {
   /** The responses that were neither a success nor a broken connection. */
   readonly errors: string[] = [];
 
-  constructor(name: string, api: FleetClient) {
+  constructor(name: string, api: FleetClient, writeEveryMs = 200) {
+    this.#writeEveryMs = writeEveryMs;
     this.#name = name;
     this.#api = api;
   }
@@ -32,7 +34,7 @@ export class MachineClients {
       await delay(1000);
       throw new Error(text);
     });
-    expect((await api.put(`/v1/kv/locks/${this.#name}?acquire=${this.#session}`)).text.trim()).toBe('true');
+    assert.equal((await api.put(`/v1/kv/locks/${this.#name}?acquire=${this.#session}`)).text.trim(), 'true');
     this.#running ??= this.#write();
   }
 
@@ -67,7 +69,7 @@ export class MachineClients {
         this.#pauseMs = Math.max(this.#pauseMs, performance.now() - lastMs);
         lastMs = performance.now();
       }
-      await delay(200);
+      await delay(this.#writeEveryMs);
     }
   }
 

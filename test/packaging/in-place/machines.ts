@@ -13,7 +13,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { consulBinary, withoutGrpc } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { loopbackSite, type Site } from '../../support/reference/site.ts';
-import { SystemdHost } from '../systemd-host.ts';
+import { ansibleVariables, SystemdHost } from '../systemd-host.ts';
 
 /** `small`: three servers that also run the applications. `dedicated`: three servers, two hosts, ACLs, and TLS from an intermediate authority. */
 export type SiteKind = 'small' | 'dedicated';
@@ -161,12 +161,10 @@ export class Machines {
   playbook(flags: string): Promise<string> {
     const group = (name: string, machines: readonly SiteMachine[]): string =>
       `[${name}]\n${machines.map(({ address }) => `${address}\n`).join('')}`;
-    const variables =
-      'ansible_python_interpreter=/usr/bin/python3\nansible_pipelining=true\nansible_user=root\nansible_ssh_transfer_method=piped\n';
     const inventory = join(this.place, 'inventory');
     writeFileSync(
       inventory,
-      `${group('consul_servers', this.servers)}${group('consul_clients', this.hosts)}[all:vars]\n${variables}`,
+      `${group('consul_servers', this.servers)}${group('consul_clients', this.hosts)}${ansibleVariables}`,
     );
     return this.type(
       `/usr/bin/ansible-playbook -i ${inventory} ${this.place}/tree/deploy/ansible/swap.yml -e packages=${this.place} ${flags}`,

@@ -1,0 +1,200 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { must } from '../../../src/kernel/assert.ts';
+import { eventually } from '../../../test/support/reference/fleet.ts';
+import { datacenters, FederationClients } from './federation-clients.ts';
+import { commandsIn, Operator } from './operator.ts';
+import type { Machine, Site } from './site.ts';
+import type { Wan } from './wan.ts';
+
+/** dc1 has three servers and a host. dc2 does not replicate tokens. The server of dc3 is behind a translation of addresses. */
+export interface Day {
+  readonly wan: Wan;
+  readonly site: Site;
+  readonly operator: Operator;
+  readonly clients: FederationClients;
+  /** The commands that `migrate init` has printed, each with the datacenter that it is for. */
+  readonly printed: { readonly line: string; readonly datacenter: string }[];
+}
+
+export async function startFederation(wan: Wan, site: Site): Promise<Day> {
+  await site.startServers(3);
+  await Promise.all([
+    site.addHost('app-1', 'eu'),
+    site.addDatacenter('dc2', 'us', () => ({ acl: { enable_token_replication: false } })),
+    site.addDatacenter('dc3', 'ap', ({ address }) => ({ advertise_addr_wan: wan.translate('ap', address) })),
+  ]);
+  const clients = new FederationClients(site);
+  await clients.start();
+  return { wan, site, clients, operator: new Operator(site, [], []), printed: [] };
+}
+
+const serverOf = ({ site }: Day, datacenter: string): Machine => must(site.serversOf(datacenter)[0]);
+
+/** A line with `ssh` is typed on the machine that has the files. The swap of a lone server names one loss, and asks for -force. */
+async function type(day: Day, datacenter: string, line: string): Promise<string> {
+  if (!line.startsWith('ssh')) return day.operator.type(line, serverOf(day, datacenter));
+  if (!/-take-ports|-undo/.test(line) || day.site.serversOf(datacenter).length > 1)
+    return day.operator.type(line);
+  const { stderr } = await day.site.type(line);
+  assert.deepEqual(stderr.match(/^(Loss|Error): .{28}/gm), ["Loss: this is Consul's only server"], stderr);
+  return day.operator.type(`${line} -force`);
+}
+
+/** Types the printed lines that match, in their order. Returns the output of the last one. */
+async function follow(day: Day, pattern: RegExp, only = datacenters): Promise<string> {
+  let said = '';
+  for (const { line, datacenter } of day.printed)
+    if (only.includes(datacenter) && pattern.test(line)) said = await type(day, datacenter, line);
+  return said;
+}
+
+async function expectRefused(day: Day, datacenter: string, line: string, why: RegExp): Promise<void> {
+  const { code, stdout, stderr } = await day.site.type(line, serverOf(day, datacenter));
+  assert.match(stdout + stderr, why);
+  assert.notEqual(code, 0);
+}
+
+async function expectGateways({ site }: Day, expected: readonly string[]): Promise<void> {
+  for (const { api, name, datacenter } of site.servers)
+    assert.equal((await api.get('/v1/grapevine/ready')).status !== 404, expected.includes(datacenter), name);
+}
+
+/** Each step goes on from the one before. */
+export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
+  async 'One `migrate init` writes the files of all, and a run elsewhere makes no second gossip key'(day) {
+    const said = await day.operator.type('grapevine migrate init');
+    assert.match(said, /port 8311 within a datacenter, and on port 8312/);
+    for (const step of said.split(/^\d+\. /m).slice(1))
+      for (const line of commandsIn(step)) {
+        const machine = day.site.machines.find(({ address }) => line.startsWith(`ssh ${address} `));
+        day.printed.push({ line, datacenter: must(machine?.datacenter ?? /dc\d/.exec(step)?.[0]) });
+      }
+    const finishing = day.printed.flatMap(({ line, datacenter }) =>
+      line.includes('finish') ? datacenter : [],
+    );
+    assert.deepEqual(finishing, datacenters);
+
+    await expectRefused(
+      day,
+      'dc2',
+      'grapevine migrate init',
+      /copy server-1:\/root\/grapevine-files\/gossip.key/,
+    );
+    const [first, second] = [serverOf(day, 'dc1').system, serverOf(day, 'dc2').system];
+    second.copy(first.path('root/grapevine-files/gossip.key'), 'root/grapevine-files/gossip.key');
+    await day.site.type('grapevine migrate init', serverOf(day, 'dc2'));
+    for (const name of datacenters) {
+      const file = `root/grapevine-files/${name}/grapevine-agent.hcl`;
+      const [one, other] = [first, second].map((each) =>
+        readFileSync(each.path(file), 'utf8').replace(/ bypass_window = "10s",/, ''),
+      );
+      assert.equal(other, one);
+    }
+  },
+
+  async 'A closed port is found before any port is taken'(day) {
+    await follow(day, /install|start grapevine-agent/, ['dc3']);
+    const open = day.wan.closePort('us', 8312, 'drop');
+    await expectRefused(day, 'dc3', 'grapevine swap -take-ports', /cannot reach \S+:8312 \(dc2\)/);
+    open();
+    await expectGateways(day, []);
+  },
+
+  async 'A datacenter serves reads before the others have gateways, and after an undo it works as before'(
+    day,
+  ) {
+    await follow(day, /-take-ports/, ['dc3']);
+    await type(day, 'dc3', 'grapevine migrate run -to local-reads');
+    await day.clients.expectFederated('with dc3 in local-reads');
+    await type(day, 'dc3', 'grapevine migrate run -to passthrough');
+    await type(day, 'dc3', `ssh ${serverOf(day, 'dc3').address} sudo grapevine swap -undo`);
+    await expectGateways(day, []);
+    await day.clients.expectFederated('after the undo of dc3');
+  },
+
+  async 'The primary follows the printed steps, and the playbook swaps the other datacenters'(day) {
+    const lines = day.printed.flatMap(({ line, datacenter }) =>
+      datacenter === 'dc1' && /ssh|-to local-reads/.test(line) ? line : [],
+    );
+    const firstSwap = lines.findIndex((line) => line.endsWith('-take-ports'));
+    for (const line of lines.slice(0, firstSwap)) await type(day, 'dc1', line);
+    // A firewall that rejects is found too, since dc3 has a gateway.
+    const open = day.wan.closePort('eu', 8312, 'reject');
+    await expectRefused(day, 'dc1', 'grapevine swap -take-ports', /connections to \S+ \(dc3\) are refused/);
+    open();
+    for (const line of lines.slice(firstSwap)) await type(day, 'dc1', line);
+    await expectGateways(day, ['dc1']);
+    await day.operator.type(day.site.playbook('-e server_file=$PWD/grapevine-files -e force=true'));
+    await expectGateways(day, datacenters);
+    await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough');
+  },
+
+  async 'The datacenters work together in different phases, and through a rollback'(day) {
+    await follow(day, /-to cutover/, ['dc2']);
+    await type(day, 'dc3', 'grapevine migrate run -to mirror');
+    await day.clients.expectFederated('with dc2 in cutover and dc3 in mirror');
+    await type(day, 'dc2', 'grapevine migrate run -to dual');
+    await type(day, 'dc3', 'grapevine migrate run -to shadow');
+    await day.clients.expectFederated('after the rollback of dc2 to dual, with dc3 in shadow');
+    await follow(day, /-to cutover/);
+    await day.clients.expectFederated('with all in cutover');
+  },
+
+  async 'After the `finish` of the primary no secondary rolls back, and Consul is kept for them'(day) {
+    const { clients } = day;
+    const token = await clients.createToken();
+    const said = [await follow(day, /finish/, ['dc1'])];
+    const refused = await serverOf(day, 'dc2').api.ask('DELETE', `/v1/acl/token/${token.AccessorID}`);
+    assert.match(refused.text, /Run "grapevine migrate finish" in dc2/);
+    await clients.revoke(token);
+    await clients.expectRevoked('dc1');
+    await expectRefused(
+      day,
+      'dc3',
+      'grapevine migrate run -to local-reads -yes',
+      /dc1 has imported the ACLs/,
+    );
+    said.push(await follow(day, /finish/, ['dc2']));
+    await clients.expectRevoked('dc2');
+    for (const each of said) {
+      assert.match(each, /Keep Consul running, since .*dc3 may still need it/);
+      assert.doesNotMatch(each, /systemctl|Consul can be turned off/);
+    }
+    const early = day.site.playbook('-e finish=true --limit consul_servers');
+    await expectRefused(day, 'dc1', early, /Consul may still be needed/);
+    for (const { system } of day.site.servers) await system.run('systemctl is-active grapevine-consul');
+  },
+
+  async 'The last `finish` turns Consul off in all datacenters'(day) {
+    const last = commandsIn(await follow(day, /finish/, ['dc3'])).filter((line) => line.startsWith('ssh'));
+    assert.equal(last.length, 2 * day.site.servers.length);
+    // The playbook makes the same steps on the other machines.
+    const typed = [serverOf(day, 'dc2'), serverOf(day, 'dc3')];
+    for (const line of last)
+      if (typed.some(({ address }) => line.includes(`${address} `))) await day.operator.type(line);
+    await day.operator.type(day.site.playbook('-e finish=true'));
+    for (const { system } of day.site.machines)
+      await system.run('test -e /etc/grapevine-finished; systemctl is-active consul');
+    await day.clients.expectFederated('without Consul');
+  },
+
+  async 'Discovery and DNS of the other datacenters survive a cut'(day) {
+    await follow(day, / share | follow /);
+    await eventually(async () => {
+      const { Copies } = await serverOf(day, 'dc2').api.json<{ Copies: { Rows: number }[] }>(
+        '/v1/grapevine/status',
+      );
+      return Copies.filter(({ Rows }) => Rows > 0).length === 3;
+    });
+    await day.wan.cut();
+    for (const endMs = performance.now() + 30_000; performance.now() < endMs; await delay(500))
+      for (const name of datacenters) await day.clients.expectDiscovery(name);
+    await day.wan.heal();
+    await day.clients.expectFederated('after dc2 was cut off for 30 s');
+    console.log(
+      `\`migrate init\` has printed ${day.printed.length} commands. ${day.operator.typed} were typed, with the undo, the rollbacks and the playbook.`,
+    );
+  },
+};
