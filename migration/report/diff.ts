@@ -190,9 +190,13 @@ function isJudgedByResponses(a: Report, b: Report): boolean {
   return a.responses !== undefined && b.responses !== undefined && hasNone;
 }
 
-/** What only one of the phases measures is neither missing nor better in the other. */
-function saysSomething({ verdict, hasRisen = false }: Judged): boolean {
-  return verdict === 'worse' || verdict === 'same' || hasRisen;
+/**
+ * What only one of the phases measures is neither missing nor better in the other. Nor are its times worse: the other window has
+ * them only from the minutes in which the step itself kept the gateways busy.
+ */
+function saysSomething({ name, verdict, hasRisen = false }: Judged): boolean {
+  const isTime = /^(visible|phi|staleness|wake|open):/.test(name);
+  return verdict === 'same' || (!isTime && (verdict === 'worse' || hasRisen));
 }
 
 function asSame(metric: Metric): Metric {

@@ -72,11 +72,8 @@ const otherRows: readonly Row[] = [
   ['gateway-errors', 'reads that failed at gateways', failures(gatewayErrors), failingGateway],
   ...Object.entries(places).flatMap(([where, place]) =>
     [10, 100, 1000, 10_000].map((tMs): Row => {
-      const judge = share(({ tvis }) => {
-        const bin = tvis?.find((each) => each.where === where && each.tMs === tMs);
-        return bin && rateOf(bin.n - bin.fresh, bin.n);
-      }, true);
-      return [`visible:${where}:${tMs}`, `writes visible ${place} after ${msText(tMs)}`, judge, slowGateway];
+      const title = `writes visible ${place} after ${msText(tMs)}`;
+      return [`visible:${where}:${tMs}`, title, visibility(where, tMs), slowGateway];
     }),
   ),
   ...(['zone', 'all'] as const).map((where): Row => {
@@ -97,6 +94,21 @@ const otherRows: readonly Row[] = [
   // A healthy fleet has too few differences for a p99 of their duration.
   ...quantiles('open', 'duration of differences', (each) => each.open, lateChanges).slice(0, 1),
 ];
+
+/** It is worse by the rule for slow responses: from 100 ms on, and only against half that time in the first window. */
+function visibility(where: string, tMs: number): Judge {
+  const late = ({ tvis }: Report, ms: number): RateInterval => {
+    const bin = tvis?.find((each) => each.where === where && each.tMs === ms);
+    return intervalIn(bin && rateOf(bin.n - bin.fresh, bin.n));
+  };
+  return (a, b, limits, widen) => {
+    const judge = (ms: number, changeMin: number): Judgement =>
+      judgeRate(late(a, ms), late(b, tMs), { changeMin, showsGood: true }, limits, widen);
+    const judged = judge(tMs, limits.shareEffectMin);
+    const isSlow = tMs >= 100 && judge(tMs / 2, limits.shareEffectMin).verdict === 'worse';
+    return judged.verdict === 'worse' && !isSlow ? { ...judged, verdict: 'same' } : judged;
+  };
+}
 
 function missedWakes({ endpoints = [] }: Report): ReportRate {
   const wakes = endpoints.flatMap(({ wake }) => wake ?? []);

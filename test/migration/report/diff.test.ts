@@ -36,6 +36,22 @@ describe('two reports compared', () => {
     expect(worse.keys.known && worse.keys.appeared.length).toBeGreaterThan(0);
   });
 
+  test.each([
+    [14, 24, []],
+    [2, 3.5, []],
+    [14, 300, ['visible:all:100', 'visible:all:1000', 'visible:all:10000']],
+  ])('writes that were visible after %i ms and now after %i ms are worse in %j', (was, is, worse) => {
+    const { metrics } = compareReports(
+      report({ stalenessMs: was }),
+      report({ stalenessMs: is }, 'run-2'),
+      defaultThresholds,
+    );
+    const ofAll = metrics.filter(
+      ({ name, verdict }) => name.startsWith('visible:all') && verdict === 'worse',
+    );
+    expect(ofAll.map(({ name }) => name)).toEqual(worse);
+  });
+
   test('responses that have become too large to compare are worse', () => {
     const large = { ...report({}, 'run-2'), coverage: { ...base.coverage, tooLarge: 3 } };
     const comparison = compareReports(base, large, defaultThresholds);

@@ -202,6 +202,29 @@ test('a clean pair across the cutover is judged by the responses, and shows them
   expect(text).not.toMatch(/Not enough data|Clients made/);
 });
 
+test.each([
+  ['shadow', 1],
+  ['cutover', 0],
+] as const)(
+  'if writes became visible late before the second report in %s, the exit code is %i',
+  (phase, exitCode) => {
+    const fleet = new CountingFleet();
+    const window = (fresh: number, of: typeof phase): Report => {
+      fleet.send(key, 3000);
+      const bin = {
+        where: 'all',
+        n: 1000,
+        fresh,
+        unknown: 0,
+        probability: fresh / 1000,
+        wilson95: [0, 1] as const,
+      };
+      return { ...fleet.report(of), tvis: [50, 100].map((tMs) => ({ ...bin, tMs })) };
+    };
+    expect(diff(window(1000, 'shadow'), window(500, phase)).exitCode).toBe(exitCode);
+  },
+);
+
 test('a second rule that enters shadow does not hide what is no longer measured', () => {
   const fleet = new CountingFleet();
   const window = (): Report => {
