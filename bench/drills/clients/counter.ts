@@ -18,12 +18,12 @@ export class Counter {
   }
 
   /** The client writes with `?cas=` and with a transaction in turn. */
-  addClient(place: Place): void {
+  addClient(place: Place, pauseMs = 400): void {
     const key = this.#key;
     // Only a consistent read is promised the latest write of another region's key.
     const mode = /^(eu|us)\//.test(key) && !key.startsWith(place.region) ? '?consistent' : '';
     let count = 0;
-    this.#seen.repeat(400, async () => {
+    this.#seen.repeat(pauseMs, async () => {
       const read = await this.#seen.ask(place, 'GET', `kv/${key}${mode}`);
       if (read === undefined) return;
       const [entry] = JSON.parse(read.text || '[]') as { Value: string; ModifyIndex: number }[];

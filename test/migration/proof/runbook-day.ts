@@ -131,7 +131,6 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     );
     if (keepsNodes) {
       await type('migrate', 'run', '-to=shadow');
-      await reports.save('before-swaps');
       await refusesPlainSwap();
       await clients.during(leader, () => fleet.swap(leader, '-keep-node'));
       await after('the swap in shadow');
@@ -146,6 +145,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       for (let n = 0; n < 50; n++) await balanced.get(`/v1/kv/us/absent-${n}`);
     };
     await readBelowUs();
+    await reports.saveFirst();
 
     // Patroni's standby holds a key of its own, so in the drill a plain swap is refused there too.
     expect(await dryRun(standby)).toMatchObject({

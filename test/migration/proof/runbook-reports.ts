@@ -45,6 +45,12 @@ export class RunbookReports {
     return report;
   }
 
+  /** The runbook saves it once clients have been active in `local-reads`, where a write takes longer than in earlier phases. */
+  async saveFirst(): Promise<void> {
+    if (!isPatient) await delay(60_000);
+    await this.save('before-swaps');
+  }
+
   diff(first: Moment, second: Moment): Promise<CommandResult> {
     const [program, ...args] = gatewayCommand();
     return runCommand(program, [...args, 'report', 'diff', this.#file(first), this.#file(second)]);

@@ -8,7 +8,7 @@ import { eventually } from '../../support/reference/fleet.ts';
 import { shortenBypassWindow } from '../../support/short-waits.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
-import { Programs } from './programs.ts';
+import { Programs, writeEveryMs } from './programs.ts';
 
 const stepMsMax = 600_000;
 const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
@@ -125,9 +125,9 @@ function steps(kind: SiteKind): void {
     for (const line of [...printed.slice(0, -2), ...stop]) {
       pauses();
       await type(line);
-      if (line.includes('-to local-reads')) await reports.save('before-swaps');
+      if (line.includes('-to local-reads')) await reports.saveFirst();
       if (line.includes('-take-ports'))
-        report(`longest gap between two writes, 200 ms apart, on each machine: ${pauses()} ms`);
+        report(`longest gap between two writes, ${writeEveryMs} ms apart, on each machine: ${pauses()} ms`);
     }
     report(`${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`);
     await programs.expectUnharmed();

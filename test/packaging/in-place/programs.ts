@@ -13,6 +13,9 @@ import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import type { Machines, SiteMachine } from './machines.ts';
 
+/** With more writes, three servers and their hosts fill two cores, and a diff then says that responses have become slow. */
+export const writeEveryMs = 1000;
+
 /** The site's real programs. They run beside the containers, use the machines' addresses, and are configured once. */
 export class Programs {
   readonly clients: readonly MachineClients[];
@@ -26,7 +29,7 @@ export class Programs {
 
   constructor(site: Machines) {
     this.#site = site;
-    this.clients = site.all.map(({ name, api }) => new MachineClients(name, api));
+    this.clients = site.all.map(({ name, api }) => new MachineClients(name, api, writeEveryMs));
   }
 
   async start(): Promise<void> {
@@ -104,7 +107,7 @@ export class Programs {
       );
   }
 
-  /** From now on an application on each machine reads its lock five times a second. A diff needs 1,000 compared reads. */
+  /** From now on an application on each machine reads its lock every second. A diff needs 1,000 compared reads. */
   startReaders(): void {
     for (const machine of this.#site.all) void this.#read(machine);
   }
@@ -142,7 +145,7 @@ export class Programs {
 
   /** The machine's agent is swapped and killed meanwhile. What its readers got is for the report to judge. */
   async #read({ name, api }: SiteMachine): Promise<void> {
-    for (; !this.#isOver; await delay(200)) await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
+    for (; !this.#isOver; await delay(1000)) await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
   }
 
   async #lookUp(): Promise<void> {
