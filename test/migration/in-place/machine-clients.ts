@@ -3,11 +3,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { FleetClient } from '../../support/fleet-client.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 
+/** Clients that start together and pause equally long would send all their requests at the same moments. */
+export const pauseAbout = (ms: number): Promise<void> => delay(ms * (0.5 + Math.random()));
+
 /** The programs of one machine, at the address that they always had: a service with a TTL, a lock that depends on it, and a writer. */
 export class MachineClients {
   readonly #name: string;
   readonly #api: FleetClient;
-  readonly #writeEveryMs: number;
   readonly #acknowledged: string[] = [];
   #session = '';
   #running: Promise<void> | undefined;
@@ -15,9 +17,10 @@ export class MachineClients {
   #pauseMs = 0;
   /** The responses that were neither a success nor a broken connection. */
   readonly errors: string[] = [];
+  writeEveryMs: number;
 
   constructor(name: string, api: FleetClient, writeEveryMs = 200) {
-    this.#writeEveryMs = writeEveryMs;
+    this.writeEveryMs = writeEveryMs;
     this.#name = name;
     this.#api = api;
   }
@@ -69,7 +72,7 @@ export class MachineClients {
         this.#pauseMs = Math.max(this.#pauseMs, performance.now() - lastMs);
         lastMs = performance.now();
       }
-      await delay(this.#writeEveryMs);
+      await pauseAbout(this.writeEveryMs);
     }
   }
 

@@ -23,6 +23,8 @@ interface DoomedHost {
 }
 
 const trafficMsMax = 480_000;
+/** The command of a report takes seconds of a core that the gateways share, and would delay the responses that it judges. */
+const lookEveryMs = 100_000;
 
 /** The runbook's reports and their comparisons, with default thresholds. The files stay in `tmp/reports/SITE`. */
 export class RunbookReports {
@@ -63,7 +65,7 @@ export class RunbookReports {
       second === 'before-cutover' ? totals.compared : total(responses);
     const goal = traffic(must(this.#saved.get(first))) + defaultThresholds.diff.comparisonsMin;
     const endMs = performance.now() + trafficMsMax;
-    do await delay(10_000);
+    do await delay(lookEveryMs);
     while (traffic(await this.save(second)) < goal && performance.now() < endMs);
     expect(await this.#shownDiff(first, second)).toMatchObject({ code: 0 });
     return undefined;

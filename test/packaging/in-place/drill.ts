@@ -8,7 +8,7 @@ import { eventually } from '../../support/reference/fleet.ts';
 import { shortenBypassWindow } from '../../support/short-waits.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
-import { Programs, writeEveryMs } from './programs.ts';
+import { Programs } from './programs.ts';
 
 const stepMsMax = 600_000;
 const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
@@ -97,6 +97,8 @@ function steps(kind: SiteKind): void {
       site = new Machines(kind, kind === 'dedicated' ? 3 : 0);
       await site.start();
       programs = new Programs(site);
+      // Until the reports are compared. More writes fill two cores, and a diff then says that responses have become slow.
+      programs.writeEvery(3000);
       await programs.start();
       programs.startReaders();
       untouched = await fingerprints();
@@ -123,11 +125,8 @@ function steps(kind: SiteKind): void {
     // Without hosts `init` goes straight to the cutover. The runbook stops before it, for the first report.
     const stop = site.hosts.length === 0 ? ['grapevine migrate run -to local-reads'] : [];
     for (const line of [...printed.slice(0, -2), ...stop]) {
-      pauses();
       await type(line);
       if (line.includes('-to local-reads')) await reports.saveFirst();
-      if (line.includes('-take-ports'))
-        report(`longest gap between two writes, ${writeEveryMs} ms apart, on each machine: ${pauses()} ms`);
     }
     report(`${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`);
     await programs.expectUnharmed();
@@ -168,6 +167,7 @@ function steps(kind: SiteKind): void {
     });
 
   step('after a rollback and an undo Consul has its ports again', async () => {
+    programs.writeEvery(200);
     await type('grapevine migrate run -to shadow');
     // The undo of a host ends its sessions, and hosts need one gateway.
     if (kind === 'small') await site.playbook('-e undo=true');
@@ -233,7 +233,9 @@ function steps(kind: SiteKind): void {
   }
 
   step('the playbook swaps the site again', async () => {
+    pauses();
     await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    report(`longest gap between two writes, about 200 ms apart, on each machine: ${pauses()} ms`);
     for (const machine of site.all) expect(await isGateway(machine)).toBe(true);
     await programs.expectUnharmed();
   });

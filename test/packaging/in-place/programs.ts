@@ -5,16 +5,13 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import { MachineClients } from '../../migration/in-place/machine-clients.ts';
+import { MachineClients, pauseAbout } from '../../migration/in-place/machine-clients.ts';
 import { DayLeaders } from '../../migration/proof/day-leaders.ts';
 import { isInstalled } from '../../migration/proof/day-tasks.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import type { Machines, SiteMachine } from './machines.ts';
-
-/** With more writes, three servers and their hosts fill two cores, and a diff then says that responses have become slow. */
-export const writeEveryMs = 1000;
 
 /** The site's real programs. They run beside the containers, use the machines' addresses, and are configured once. */
 export class Programs {
@@ -29,7 +26,7 @@ export class Programs {
 
   constructor(site: Machines) {
     this.#site = site;
-    this.clients = site.all.map(({ name, api }) => new MachineClients(name, api, writeEveryMs));
+    this.clients = site.all.map(({ name, api }) => new MachineClients(name, api));
   }
 
   async start(): Promise<void> {
@@ -107,9 +104,13 @@ export class Programs {
       );
   }
 
-  /** From now on an application on each machine reads its lock every second. A diff needs 1,000 compared reads. */
+  /** From now on an application on each machine reads its lock every 1.5 s. A diff needs 1,000 compared reads. */
   startReaders(): void {
     for (const machine of this.#site.all) void this.#read(machine);
+  }
+
+  writeEvery(ms: number): void {
+    for (const each of this.clients) each.writeEveryMs = ms;
   }
 
   outlastSessions(): Promise<void> {
@@ -145,7 +146,8 @@ export class Programs {
 
   /** The machine's agent is swapped and killed meanwhile. What its readers got is for the report to judge. */
   async #read({ name, api }: SiteMachine): Promise<void> {
-    for (; !this.#isOver; await delay(1000)) await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
+    for (; !this.#isOver; await pauseAbout(1500))
+      await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
   }
 
   async #lookUp(): Promise<void> {
