@@ -80,7 +80,7 @@ function registerDiff(report: Command): void {
 A rate is better or worse if its change is significant and at least rateEffectMin (10 ppm). A share needs shareEffectMin
 (0.5 %), and a quantile both quantileTolerance (15 %) and quantileEffectMsMin (2 ms). Between two phases the gateways'
 latency is not compared, because local-reads times whole requests, and shadow only the lookup. The time until writes are
-visible is worse only from 100 ms on, and if it has doubled. Across a cutover, only the times of responses are compared.
+visible is worse only from 100 ms on, and if it has doubled. Across a cutover it is not compared, nor is staleness.
 
 A harmful response is worse if its rate rises significantly, and by the least rise. If the first window had hardly any
 requests of that kind, the last column applies.

@@ -141,7 +141,10 @@ export function compareReports(
     hasCause ? { ...metric, cause: undefined } : metric,
   );
   const metrics = (isNew ? [...symptoms, ...responses, ...named] : [...responses, ...symptoms, ...named])
-    .filter((metric) => !isByResponses || responses.includes(metric) || saysSomething(metric))
+    .filter(
+      (metric) =>
+        !isByResponses || responses.includes(metric) || saysSomething(metric, phasesOf(a) !== phasesOf(b)),
+    )
     .map((metric): Metric => ({ why: '', isAbsent: false, isMinor: false, ...metric }))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
@@ -191,11 +194,11 @@ function isJudgedByResponses(a: Report, b: Report): boolean {
 }
 
 /**
- * What only one of the phases measures is neither missing nor better in the other. Nor are its times worse: the other window has
- * them only from the minutes in which the step itself kept the gateways busy.
+ * What only one of the phases measures is neither missing nor better in the other. After a step its times are not worse either: that
+ * window has them only from the minutes in which the step itself kept the gateways busy.
  */
-function saysSomething({ name, verdict, hasRisen = false }: Judged): boolean {
-  const isTime = /^(visible|phi|staleness|wake|open):/.test(name);
+function saysSomething({ name, verdict, hasRisen = false }: Judged, hasStep: boolean): boolean {
+  const isTime = hasStep && /^(visible|phi|staleness|wake|open):/.test(name);
   return verdict === 'same' || (!isTime && (verdict === 'worse' || hasRisen));
 }
 

@@ -102,10 +102,13 @@ function visibility(where: string, tMs: number): Judge {
     return intervalIn(bin && rateOf(bin.n - bin.fresh, bin.n));
   };
   return (a, b, limits, widen) => {
-    const judge = (ms: number, changeMin: number): Judgement =>
-      judgeRate(late(a, ms), late(b, tMs), { changeMin, showsGood: true }, limits, widen);
-    const judged = judge(tMs, limits.shareEffectMin);
-    const isSlow = tMs >= 100 && judge(tMs / 2, limits.shareEffectMin).verdict === 'worse';
+    const rules = { changeMin: limits.shareEffectMin, showsGood: true };
+    const judge = (wasMs: number, isMs: number): Judgement =>
+      judgeRate(late(a, wasMs), late(b, isMs), rules, limits, widen);
+    const judged = judge(tMs, tMs);
+    // From 60 to 900 ms shows only in the second pair: after 50 ms those writes were not visible before either.
+    const isSlow =
+      tMs >= 100 && [judge(tMs / 2, tMs), judge(tMs, 2 * tMs)].some(({ verdict }) => verdict === 'worse');
     return judged.verdict === 'worse' && !isSlow ? { ...judged, verdict: 'same' } : judged;
   };
 }

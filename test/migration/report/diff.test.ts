@@ -52,6 +52,14 @@ describe('two reports compared', () => {
     expect(ofAll.map(({ name }) => name)).toEqual(worse);
   });
 
+  test('writes that were all visible after 60 ms, and now after 900 ms, are worse', () => {
+    const after = (ms: number, id: string): Report => ({
+      ...report({}, id),
+      tvis: must(base.tvis).map((bin) => ({ ...bin, fresh: bin.tMs >= ms ? bin.n : 0 })),
+    });
+    expect(compareReports(after(60, 'run-1'), after(900, 'run-2'), defaultThresholds).exitCode).toBe(1);
+  });
+
   test('responses that have become too large to compare are worse', () => {
     const large = { ...report({}, 'run-2'), coverage: { ...base.coverage, tooLarge: 3 } };
     const comparison = compareReports(base, large, defaultThresholds);

@@ -203,13 +203,14 @@ test('a clean pair across the cutover is judged by the responses, and shows them
 });
 
 test.each([
-  ['shadow', 1],
-  ['cutover', 0],
+  ['shadow', 'shadow', 1],
+  ['dual', 'dual', 1],
+  ['shadow', 'cutover', 0],
 ] as const)(
-  'if writes became visible late before the second report in %s, the exit code is %i',
-  (phase, exitCode) => {
+  'if writes became visible late between a report in %s and one in %s, the exit code is %i',
+  (first, phase, exitCode) => {
     const fleet = new CountingFleet();
-    const window = (fresh: number, of: typeof phase): Report => {
+    const window = (fresh: number, of: CountingFleet['phase']): Report => {
       fleet.send(key, 3000);
       const bin = {
         where: 'all',
@@ -219,9 +220,10 @@ test.each([
         probability: fresh / 1000,
         wilson95: [0, 1] as const,
       };
-      return { ...fleet.report(of), tvis: [50, 100].map((tMs) => ({ ...bin, tMs })) };
+      const all = { ...bin, tMs: 200, fresh: 1000, probability: 1 };
+      return { ...fleet.report(of), tvis: [{ ...bin, tMs: 50 }, { ...bin, tMs: 100 }, all] };
     };
-    expect(diff(window(1000, 'shadow'), window(500, phase)).exitCode).toBe(exitCode);
+    expect(diff(window(1000, first), window(500, phase)).exitCode).toBe(exitCode);
   },
 );
 
