@@ -70,8 +70,9 @@ async function hasExpiringSessions(consul: Api): Promise<boolean> {
 }
 
 /** The files of a secondary datacenter have no management token. Its token for replication has acl:write if it replicates tokens. */
-function snapshotToken({ consul: { fleetAcl } }: ServerFiles): string | undefined {
-  return fleetAcl.initialManagementToken || fleetAcl.replicationToken || undefined;
+function snapshotToken({ consul: { fleetAcl, given } }: ServerFiles): string | undefined {
+  const replicating = given.acl?.enable_token_replication === true ? fleetAcl.replicationToken : '';
+  return fleetAcl.initialManagementToken || replicating || undefined;
 }
 
 async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
