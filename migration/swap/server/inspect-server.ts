@@ -167,7 +167,13 @@ export async function restartFindings(
     // Nobody judges the only server.
     ...(gateway.bootstrap ? [] : await slowRestartFindings(consul, api, sessions)),
     gateway.bootstrap &&
-      loses("this is Consul's only server, so the whole datacenter has no leader for about 10 s"),
+      loses(
+        "this is Consul's only server, so the whole datacenter has no leader for about 10 s" +
+          // Consul tests the servers of another datacenter every two to three minutes, and trusts a failed test until the next one.
+          (gateway.join.retryJoinWan.length > 0
+            ? '. The Consul of another datacenter may then refuse requests to this one for up to 3 minutes'
+            : ''),
+      ),
     bound.length > 0 &&
       (sessions.length > 0 ? loses : note)(
         `${bound.join(', ')} restart with Consul (BindsTo=), and give up their locks`,
