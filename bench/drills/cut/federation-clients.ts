@@ -57,7 +57,8 @@ export class FederationClients {
       const { api } = this.#first(from);
       for (const to of datacenters) {
         const key = `crossed/${this.#crossed.length}`;
-        await eventually(async () => (await api.json(`/v1/kv/${key}?dc=${to}`, key)) === true, 60_000);
+        // The swap of a lone server has named this loss: for up to 3 minutes, another Consul may count its datacenter as offline.
+        await eventually(async () => (await api.json(`/v1/kv/${key}?dc=${to}`, key)) === true, 200_000);
         this.#crossed.push([key, to]);
       }
       const lost = await Promise.all(
@@ -70,7 +71,11 @@ export class FederationClients {
       await this.#expectFailover(from);
     }
     await this.revoke(token);
-    for (const name of datacenters) await this.expectRevoked(name);
+    for (const name of datacenters) {
+      // A Consul that does not replicate tokens keeps this one for its `token_ttl` of 30 s.
+      await eventually(async () => !(await this.#isValid(name, token.SecretID)), 60_000);
+      await this.expectRevoked(name);
+    }
     for (const [{ api, name }, clients] of this.#local)
       assert.deepEqual(
         [await clients.holdsLock(api), await clients.lostWrites(api)],
@@ -92,9 +97,7 @@ export class FederationClients {
     this.#revoked.push(SecretID);
   }
 
-  /** A Consul that does not replicate tokens keeps the last one for its `token_ttl` of 30 s. */
   async expectRevoked(datacenter: string): Promise<void> {
-    await eventually(async () => !(await this.#isValid(datacenter, must(this.#revoked.at(-1)))), 60_000);
     for (const secret of this.#revoked)
       assert.equal(await this.#isValid(datacenter, secret), false, `a revoked token in ${datacenter}`);
   }

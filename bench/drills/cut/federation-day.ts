@@ -177,6 +177,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await day.operator.type(day.site.playbook('-e finish=true'));
     for (const { system } of day.site.machines)
       await system.run('test -e /etc/grapevine-finished; systemctl is-active consul');
+    for (const { system } of day.site.servers) await system.run('! systemctl is-active grapevine-consul');
     await day.clients.expectFederated('without Consul');
   },
 
@@ -191,6 +192,11 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await day.wan.cut();
     for (const endMs = performance.now() + 30_000; performance.now() < endMs; await delay(500))
       for (const name of datacenters) await day.clients.expectDiscovery(name);
+    assert.equal(
+      (await serverOf(day, 'dc2').api.put('/v1/kv/up?dc=dc1')).status,
+      500,
+      'a write across the cut',
+    );
     await day.wan.heal();
     await day.clients.expectFederated('after dc2 was cut off for 30 s');
     console.log(
