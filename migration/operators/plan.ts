@@ -1,7 +1,5 @@
 import { autopilotDefaults } from '../../compat/wire/autopilot.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
-import { defaultsOf } from '../../compat/config/own-key.ts';
-import { sourceKeys } from '../../compat/config/own-keys.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { forEach } from '../../src/kernel/steps.ts';
@@ -288,7 +286,7 @@ function lineOf({ detail, redacted = detail }: Gate): Naming {
 
 /** `grapevine assess` has no gateway, and assumes the default limits. Consul speaks HTTP/2 on its HTTPS port. */
 function linkOf({ consul, settings }: SourceContext): ConsulLink {
-  const { requestsPerSecondMax, connectionsMax } = { ...defaultsOf(sourceKeys), ...settings.source };
+  const { requestsPerSecondMax = 200, connectionsMax = 64 } = settings.source ?? {};
   return {
     requestsPerSecondMax,
     watchesMax: watchesAtBest(connectionsMax, consul.address.startsWith('https:')),
