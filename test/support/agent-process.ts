@@ -198,6 +198,8 @@ class RunningAgent implements AgentProcess {
   #signal(signal: NodeJS.Signals): void {
     const child = this.#child;
     if (child?.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    // The caller waits for the exit. Outside Jest nothing else may keep this process running until then.
+    for (const each of [child, child.stdout as Socket, child.stderr as Socket]) each.ref();
     try {
       // The group, where everything must go; the process alone, where it is to leave in its own way.
       process.kill(signal === 'SIGKILL' ? -child.pid : child.pid, signal);
