@@ -51,14 +51,15 @@ export class FederationClients {
   }
 
   /** Between all datacenters: writes and reads with `?dc=`, the failover query, and a new global token, which is then revoked. */
-  async expectFederated(when: string): Promise<void> {
+  async expectFederated(when: string, { afterLoneRestart = false } = {}): Promise<void> {
+    // The swap of a lone server has named this loss: for up to 3 minutes, another Consul may count its datacenter as offline.
+    const writeMsMax = afterLoneRestart ? 200_000 : 60_000;
     const token = await this.createToken();
     for (const from of datacenters) {
       const { api } = this.#first(from);
       for (const to of datacenters) {
         const key = `crossed/${this.#crossed.length}`;
-        // The swap of a lone server has named this loss: for up to 3 minutes, another Consul may count its datacenter as offline.
-        await eventually(async () => (await api.json(`/v1/kv/${key}?dc=${to}`, key)) === true, 200_000);
+        await eventually(async () => (await api.json(`/v1/kv/${key}?dc=${to}`, key)) === true, writeMsMax);
         this.#crossed.push([key, to]);
       }
       const lost = await Promise.all(

@@ -107,11 +107,11 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
   ) {
     await follow(day, /-take-ports/, ['dc3']);
     await type(day, 'dc3', 'grapevine migrate run -to local-reads');
-    await day.clients.expectFederated('with dc3 in local-reads');
+    await day.clients.expectFederated('with dc3 in local-reads', { afterLoneRestart: true });
     await type(day, 'dc3', 'grapevine migrate run -to passthrough');
     await type(day, 'dc3', `ssh ${serverOf(day, 'dc3').address} sudo grapevine swap -undo`);
     await expectGateways(day, []);
-    await day.clients.expectFederated('after the undo of dc3');
+    await day.clients.expectFederated('after the undo of dc3', { afterLoneRestart: true });
   },
 
   async 'The primary follows the printed steps, and the playbook swaps the other datacenters'(day) {
@@ -128,7 +128,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await expectGateways(day, ['dc1']);
     await day.operator.type(day.site.playbook('-e server_file=$PWD/grapevine-files -e force=true'));
     await expectGateways(day, datacenters);
-    await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough');
+    await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough', { afterLoneRestart: true });
   },
 
   async 'The datacenters work together in different phases, and through a rollback'(day) {
