@@ -128,7 +128,9 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await expectGateways(day, ['dc1']);
     await day.operator.type(day.site.playbook('-e server_file=$PWD/grapevine-files -e force=true'));
     await expectGateways(day, datacenters);
-    await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough', { afterLoneRestart: true });
+    await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough', {
+      afterLoneRestart: true,
+    });
   },
 
   async 'The datacenters work together in different phases, and through a rollback'(day) {
