@@ -58,7 +58,7 @@ describeRealConsul('the first command of the README', () => {
     );
     expect(steps).toMatch(/Consul v\d.*with ACLs/);
     expect(end).toMatch(
-      /^A write in us took [\d.]+ m?s with Consul, and [\d.]+ m?s after.*\nThe report: .*report\.html\n/,
+      /^A write in us took [\d.]+ m?s with Consul, and [\d.]+ m?s after.*\n(This machine was too busy.*\n)?The report: .*report\.html\n/,
     );
   });
 
