@@ -300,7 +300,7 @@ test("for drawn kinds, harms, shares and places, the diff agrees with the client
       expect(hits).toBeGreaterThanOrEqual(9);
       expect(await diff()).toMatch(
         new RegExp(
-          `^WORSE: ${kind}: ${hits} of 90 ${what}, at ${place?.name ?? 'all gateways'}\\. Before: 0 of 90`,
+          `^WORSE: (.+\\n)+  WORSE +${kind}: ${hits} of 90 ${what}, at ${place?.name ?? 'all gateways'}\\. Before: 0 of 90`,
         ),
       );
       fleet.migration.links.proxy = () => undefined;
