@@ -210,13 +210,15 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       await button('Show the secret').click();
       const path = `acl/token/${await fact('Accessor ID').textContent()}`;
       const made = await ask('GET', path);
+      // Consul returns them in any order.
+      const ServiceIdentities: unknown = expect.arrayContaining([
+        { ServiceName: 'web' },
+        { ServiceName: 'db', Datacenters: ['dc1'] },
+      ]);
       expect(made).toMatchObject({
         SecretID: await fact('Secret ID').textContent(),
         Roles: [{ Name: 'readers' }],
-        ServiceIdentities: expect.arrayContaining([
-          { ServiceName: 'web' },
-          { ServiceName: 'db', Datacenters: ['dc1'] },
-        ]),
+        ServiceIdentities,
         ExpirationTime: expect.any(String),
       });
 
@@ -225,13 +227,14 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       await button('Save').click();
       await row('for cron').getByRole('link').click();
       const { Roles, ...changed } = await ask('GET', path);
-      const { SecretID, ServiceIdentities, ExpirationTime } = made;
+      const { SecretID, ExpirationTime } = made;
       expect(changed).toMatchObject({
         SecretID,
         ServiceIdentities,
         ExpirationTime,
         Policies: [{ Name: 'reader' }],
       });
+      expect(changed['ServiceIdentities']).toHaveLength(2);
       expect(Roles ?? []).toEqual([]);
 
       await remove();
