@@ -1,6 +1,6 @@
 import { countReply } from '../records/count-client.ts';
 import { ServerResponse } from 'node:http';
-import { pipeline, Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
 import { MultiplexedResponse } from '../multiplex/response.ts';
@@ -156,22 +156,14 @@ function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply)
     const isPlain = body instanceof Uint8Array && headerOf(headers, 'content-encoding') === undefined;
     if (isPlain && res.sendDifference(status, withoutHeaders(headers, ownHeaders), body)) return;
     res.writeHead(status, headers);
-    if (body instanceof Readable) res.once('close', () => body.destroy());
-    if (body instanceof Uint8Array) res.end(body);
-    else void sendChunks(res, body);
-    return;
+  } else {
+    assert(res instanceof ServerResponse, 'an unknown kind of response');
+    res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');
+    res.writeHead(status, [...headers]);
   }
-  assert(res instanceof ServerResponse, 'an unknown kind of response');
-  res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');
-  res.writeHead(status, [...headers]);
-  if (body instanceof Uint8Array) {
-    res.end(body);
-    return;
-  }
-  // If the body breaks off, the connection is closed, so that the client does not take a part for the whole.
-  pipeline(body instanceof Readable ? body : Readable.from(body, { objectMode: false }), res, (error) => {
-    if (error) res.destroy();
-  });
+  if (body instanceof Readable) res.once('close', () => body.destroy());
+  if (body instanceof Uint8Array) res.end(body);
+  else void sendChunks(res, body);
 }
 
 function byteLength(body: string | Uint8Array): number {

@@ -2,8 +2,10 @@ import { afterEach, expect, test } from '@jest/globals';
 import { once } from 'node:events';
 import { createServer, get, type IncomingMessage, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { writeProxied } from '../../../compat/http/response/reply-writer.ts';
 import { sendChunks } from '../../../compat/http/response/send-chunks.ts';
 
 let server: Server;
@@ -64,4 +66,21 @@ test('a body that breaks off does not pass for a whole one', async () => {
     })(),
   );
   await expect(text(answer)).rejects.toThrow('aborted');
+});
+
+test('a forwarded stream ends when its client leaves, and adds too few listeners for a warning of Node', async () => {
+  const body = new PassThrough();
+  body.write('first');
+  let added = 0;
+  server = createServer((_, res) => {
+    writeProxied(res, { status: 200, headers: [], body });
+    added = res.listenerCount('close');
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const [answer] = await once(get(`http://127.0.0.1:${(server.address() as AddressInfo).port}`), 'response');
+  const closed = new Promise((resolve) => body.once('close', resolve));
+  (answer as IncomingMessage).destroy();
+  await closed;
+  // Node warns from the eleventh on, and logs, counters and limits have their own.
+  expect(added).toBeLessThanOrEqual(2);
 });
