@@ -1,6 +1,12 @@
+import { execFileSync } from 'node:child_process';
+import { createPrivateKey } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { must } from '../../../src/kernel/assert.ts';
+import type { TestAuthority } from '../../../test/support/certificates.ts';
 import { FleetClient } from '../../../test/support/fleet-client.ts';
+import { consulBinary } from '../../../test/support/real-consul.ts';
 import { ReferenceFleet } from '../../../test/support/reference/fleet.ts';
 import type { Machine } from '../../../test/support/reference/machine.ts';
 import { until } from '../../../test/support/until.ts';
@@ -10,11 +16,6 @@ import { Observations, type Place } from '../clients/observations.ts';
 import { Logins } from './logins.ts';
 import { Semaphore } from './semaphore.ts';
 import { TcpBalancer } from './tcp-balancer.ts';
-import { execFileSync } from 'node:child_process';
-import { renameSync } from 'node:fs';
-import { join } from 'node:path';
-import type { TestAuthority } from '../../../test/support/certificates.ts';
-import { consulBinary } from '../../../test/support/real-consul.ts';
 import { Watcher } from './watcher.ts';
 
 /** A Consul with its clients, and gateways beside it that nobody uses yet. */
@@ -132,11 +133,13 @@ export class Site {
 function giveStandardCertificate({ isServer, directory }: Machine, authority: TestAuthority): void {
   if (!isServer) return;
   const cwd = join(directory, 'tls');
-  execFileSync(
-    consulBinary(),
-    ['tls', 'cert', 'create', '-server', '-ca=ca.pem', `-key=${join(authority.directory, 'ca-key.pem')}`],
-    { cwd },
-  );
+  // Consul 1.8 reads no key in the format PKCS #8.
+  const key = createPrivateKey(readFileSync(join(authority.directory, 'ca-key.pem')));
+  const keyFile = join(authority.directory, 'ca-key-sec1.pem');
+  writeFileSync(keyFile, key.export({ type: 'sec1', format: 'pem' }));
+  execFileSync(consulBinary(), ['tls', 'cert', 'create', '-server', '-ca=ca.pem', `-key=${keyFile}`], {
+    cwd,
+  });
   for (const end of ['.pem', '-key.pem'])
     renameSync(join(cwd, `dc1-server-consul-0${end}`), join(cwd, `server${end}`));
 }
