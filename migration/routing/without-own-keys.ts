@@ -78,9 +78,10 @@ export async function withoutOwnKeys(
     for (let got = await next; got.done !== true; got = await chunks.next()) yield filter.push(got.value);
   }
   const body = Readable.from(all()).once('close', () => plain.destroy());
-  return isCompressed
-    ? { ...reply, headers: [...headers, 'Content-Encoding', 'gzip'], body: body.compose(createGzip()) }
-    : { ...reply, headers, body };
+  if (!isCompressed) return { ...reply, headers, body };
+  // A composed stream emits an error when it is destroyed, also if nobody has read it. A reader still gets every error.
+  const packed = body.compose(createGzip()).on('error', () => undefined);
+  return { ...reply, headers: [...headers, 'Content-Encoding', 'gzip'], body: packed };
 }
 
 const [quote, backslash, comma, openList, closeList, openObject, closeObject] = Buffer.from('"\\,[]{}');
