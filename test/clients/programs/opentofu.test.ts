@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { InPlaceSite } from '../../migration/in-place/site.ts';
 import { runCommand } from '../../support/agent-process.ts';
-import { describeRealConsul } from '../../support/real-consul.ts';
+import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { describeWithTool } from '../../support/tools.ts';
 import { programs } from './build.ts';
 
@@ -25,6 +25,8 @@ describeWithTool('tofu', "OpenTofu with Consul's provider", () => {
       const env = {
         ...site.env(site.servers[1]),
         TF_VAR_round: String(round),
+        // The second round is applied at the gateways.
+        TF_VAR_knows_new_fields: String(round > 1 || consulIsAtLeast('1.14')),
         TF_VAR_public_key: String(publicKey.export({ type: 'spki', format: 'pem' })),
       };
       const { code, stdout, stderr } = await runCommand('tofu', [...args, '-no-color'], {

@@ -7,6 +7,8 @@ terraform {
 
 variable "round" { type = number }
 variable "public_key" { type = string }
+# Consul 1.8 refuses fields that the provider sends with each check and each prepared query.
+variable "knows_new_fields" { type = bool }
 
 resource "consul_keys" "app" {
   key {
@@ -29,6 +31,8 @@ resource "consul_node" "db" {
 }
 
 resource "consul_service" "db" {
+  count = var.knows_new_fields ? 1 : 0
+
   name = "ext-db"
   node = consul_node.db.name
   port = 5000 + var.round
@@ -50,6 +54,8 @@ resource "consul_service" "db" {
 }
 
 resource "consul_prepared_query" "db" {
+  count = var.knows_new_fields ? 1 : 0
+
   name         = "ext-db"
   service      = "ext-db"
   stored_token = data.consul_acl_token_secret_id.app.secret_id
