@@ -1,3 +1,4 @@
+import { plural } from '../../compat/text/format.ts';
 import { printable } from '../../compat/text/table.ts';
 import { seenWritesText } from '../../migration/report/traffic.ts';
 import type { StatusBody } from '../../migration/status.ts';
@@ -27,7 +28,9 @@ export function bypassLines({ gateways }: Pick<StatusBody, 'gateways'>): readonl
       const time = new Date(atMs).toISOString().slice(11, 19);
       return `  ${time} UTC  ${deleted ? 'deleted' : 'written'}  ${printable(key)}${isOriginUnknown(write) ? '  (origin not known)' : ''}`;
     }),
-    ...(lasts.length > keysShown ? [`  and ${lasts.length - keysShown} more keys (see -json)`] : []),
+    ...(lasts.length > keysShown
+      ? [`  and ${plural(lasts.length - keysShown, 'more key')} (see -json)`]
+      : []),
   ];
 }
 

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
+import { plural } from '../../compat/text/format.ts';
 import type { RehearsalReport } from '../../migration/operators/rehearse.ts';
 import { isEqual, type Verification } from '../../migration/operators/report/verification.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -71,10 +72,10 @@ function registerRepair(migrate: Command): void {
       'repair',
       { keys: keys.value },
       ({ queued, passedOver }) =>
-        `${queued} keys are read again` +
+        `${plural(queued, 'key is', 'keys are')} read again` +
         (passedOver === 0
           ? ''
-          : `; ${passedOver} are skipped: Consul does not own them, or they are not replicated`),
+          : `; ${plural(passedOver, 'is', 'are')} skipped: Consul does not own them, or they are not replicated`),
     );
   });
 }

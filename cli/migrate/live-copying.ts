@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { plural } from '../../compat/text/format.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags } from '../../compat/client/client-flags.ts';
@@ -121,7 +122,7 @@ function renderPanic({ passthrough, problems, stillHere, message }: PanicAnswer)
     kind === 'catalog' ? 'the catalog' : JSON.stringify(prefix),
   );
   return [
-    `${names.length} rules are passthrough now: ${names.join(', ')}`,
+    `${plural(names.length, 'rule is', 'rules are')} passthrough now: ${names.join(', ')}`,
     ...problems.map((problem) => `! ${problem}`),
     ...stillHere.map(
       ({ prefix, phase }) => `! ${JSON.stringify(prefix)} is in phase ${phase}: the gateways own it`,

@@ -18,7 +18,7 @@ import {
 import { refusalLines, type Gate } from '../../migration/gates/gates.ts';
 import type { KvRemark } from '../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../migration/report/usage/usage-text.ts';
-import { bytes, duration, shellWord, plural } from '../../compat/text/format.ts';
+import { bytes, duration, plural, shellWord } from '../../compat/text/format.ts';
 import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
@@ -114,7 +114,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     return [
       `${rule.kind} ${shownPrefix(rule.prefix)}${rule.rehearsal === true ? ' (of a rehearsal)' : ''}  ` +
         `${rule.phase} for ${duration(nowMs - rule.sinceMs)} (step ${rule.step}), ${acts} of ` +
-        `${body.gateways.length} gateways have applied it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
+        `${plural(body.gateways.length, 'gateway has', 'gateways have')} applied it${progress.length === 0 ? '' : `; ${progress.join('; ')}`}`,
       ...(rule.overridden.length === 0
         ? []
         : [`    skipped: ${rule.overridden.join(', ')} (${printable(rule.reason)})`]),

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { plural } from '../text/format.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -68,7 +69,7 @@ export class GossipGroups implements GroupPort {
     if (size > group.size && servers < size)
       return refusal(
         409,
-        `region ${JSON.stringify(group.region)} has ${servers} servers for this group: start more with "server = true"`,
+        `region ${JSON.stringify(group.region)} has ${plural(servers, 'server')} for this group: start more with "server = true"`,
       );
     return this.#order({ kind: 'group-resize', id: group.id, size });
   }

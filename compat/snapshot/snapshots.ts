@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs';
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { plural } from '../text/format.ts';
 import { damage } from '../../src/io/store/sqlite/archive-database.ts';
 import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
 import { encode } from '../../src/kernel/codec.ts';
@@ -182,7 +183,7 @@ function resultOf(parts: readonly Restored[], notes: readonly string[]): Restore
   const sum = (name: 'written' | 'deleted'): number => parts.reduce((count, part) => count + part[name], 0);
   const spared = parts.flatMap((part) => part.spared);
   const named = spared.slice(0, sparedMax).map((key) => JSON.stringify(key));
-  if (spared.length > sparedMax) named.push(`${spared.length - sparedMax} more keys`);
+  if (spared.length > sparedMax) named.push(plural(spared.length - sparedMax, 'more key'));
   return {
     kind: 'restored',
     written: sum('written'),

@@ -33,7 +33,9 @@ export function gatewaysGate({ gateways, step, of, from, to }: GateFacts): GateF
       if (one.step === undefined)
         return `${one.name} does not respond${one.problem === undefined ? '' : ` (${one.problem})`}`;
       if (one.step < step) return `${one.name} is still at step ${one.step}`;
-      return one.older > 0 ? `${one.name} still serves ${one.older} requests of an older step` : undefined;
+      return one.older > 0
+        ? `${one.name} still serves ${plural(one.older, 'request')} of an older step`
+        : undefined;
     })
     .filter((each) => each !== undefined);
   if (missing.length > 0) {
@@ -151,7 +153,7 @@ export function wayBackGate({ reverse }: GateFacts): GateFinding {
   if (reverse.lost) return red('too many keys wait for reverse replication');
   if (reverse.problem !== undefined)
     return { ...redForNow(reverse.problem), cause: reverse.cause ?? unknownCause };
-  return green(`${reverse.pending} keys wait for reverse replication`);
+  return green(`${plural(reverse.pending, 'key waits', 'keys wait')} for reverse replication`);
 }
 
 export function serversGate({ leftBehind, consulClients }: GateFacts): GateFinding {
@@ -184,7 +186,7 @@ export function bypassGate({ reverse, to, directWrites = [] }: GateFacts): GateF
   if (reverse === undefined || reverse.quarantined === 0)
     return green('no key was written directly at Consul since the cutover');
   return red(
-    `${reverse.quarantined} keys were written directly at Consul: see "grapevine migrate contested"`,
+    `${plural(reverse.quarantined, 'key was', 'keys were')} written directly at Consul: see "grapevine migrate contested"`,
   );
 }
 

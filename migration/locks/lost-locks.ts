@@ -54,7 +54,8 @@ export function immortalLocks(context: PartContext): LostLocks {
 
 export function judgeLostLocks({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {
   if (count === 0) return { state: 'green', detail: 'held locks keep their holders' };
-  const held = `${count} keys, ${some.map((key) => JSON.stringify(key)).join(', ')} among them, are held`;
+  const names = some.map((key) => JSON.stringify(key)).join(', ');
+  const held = count === 1 ? `1 key, ${names}, is held` : `${count} keys, ${names} among them, are held`;
   const why =
     to === 'cutover'
       ? `, and ${older.join(', ')} cannot keep locks through a cutover: upgrade them, or release the locks`

@@ -57,12 +57,12 @@ function doubts(report: Report, thresholds: Thresholds): readonly string[] {
   if (bound !== null && totals.persistent + open === 0 && upperOf(totals.rate) > bound) {
     const missing = readsForBound(bound) - totals.compared;
     reasons.push(
-      `0 of ${count(totals.compared)} is too few: ${count(missing)} more reads without a difference would show a rate below ${rateText(bound)}`,
+      `0 of ${count(totals.compared)} is too few: ${plural(missing, 'more read')} without a difference would show a rate below ${rateText(bound)}`,
     );
   }
   const dropped = totals.dropped ?? 0;
   if (droppedShareMax !== null && dropped > 0 && dropped / (totals.compared + dropped) >= droppedShareMax)
-    reasons.push(`${count(dropped)} comparisons were dropped`);
+    reasons.push(`${plural(dropped, 'comparison was', 'comparisons were')} dropped`);
   const { indeterminate } = totals;
   if (indeterminate > totals.compared / 2) reasons.push(`${count(indeterminate)} could not be decided`);
   return reasons;
@@ -84,7 +84,7 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
     );
   if (totals.compared > 0)
     notes.push(
-      `Reads of one key are not independent: ${count(totals.compared)} comparisons are of about ${count(coverage.keys ?? 0)} keys. Where differences cluster by key the wider interval is printed.`,
+      `Reads of one key are not independent: ${plural(totals.compared, 'comparison is', 'comparisons are')} of about ${plural(coverage.keys ?? 0, 'key')}. Where differences cluster by key the wider interval is printed.`,
     );
   if ((report.histograms?.staleness.bounded ?? 0) > 0)
     notes.push(

@@ -1,3 +1,4 @@
+import { plural } from '../../compat/text/format.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { LogPosition, PauseReply } from '../calls/schemas.ts';
@@ -187,7 +188,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const { drained, contested } = await actions.drainReverse(waitMs, isPaused);
     if (!drained) throw new CalledOff('not all writes of the gateways could be replicated to Consul in time');
     if (contested > 0 && move.acceptsContested !== true)
-      throw new CalledOff(`${contested} keys were written directly at Consul`);
+      throw new CalledOff(`${plural(contested, 'key was', 'keys were')} written directly at Consul`);
   };
   try {
     enter('prepare');
@@ -204,7 +205,8 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     const heads = new Map<string, LogPosition>();
     let lowestIndex = Infinity;
     for (const [i, { open, head, groupHeads = [], highestIndex }] of pauses.entries()) {
-      if (open > 0) throw new CalledOff(`${participants[i] ?? ''} still had ${open} writes under way`);
+      if (open > 0)
+        throw new CalledOff(`${participants[i] ?? ''} still had ${plural(open, 'write')} under way`);
       for (const each of [head, ...groupHeads]) heads.set(each.origin, each);
       lowestIndex = Math.min(lowestIndex, highestIndex);
     }

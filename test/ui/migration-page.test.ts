@@ -373,7 +373,10 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     expect(await button('Everything to Consul').isDisabled()).toBe(true);
     await page.locator('#panic-word').fill('panic');
     await button('Everything to Consul').click();
-    await page.getByRole('dialog').getByText('rules are passthrough now').waitFor();
+    await page
+      .getByRole('dialog')
+      .getByText(/(rule is|rules are) passthrough now/)
+      .waitFor();
     await button('Close').click();
     await phaseOf('panic/').getByText('passthrough').waitFor();
   });

@@ -1,4 +1,4 @@
-import { bytes, count, duration, percent, shownKey, plural } from '../../../compat/text/format.ts';
+import { bytes, count, duration, percent, plural, shownKey } from '../../../compat/text/format.ts';
 import type { MirrorKind } from '../../consul/rules/canonical.ts';
 import type { SweepReport } from './sweep-report.ts';
 
@@ -38,7 +38,7 @@ function verdictLine(report: SweepReport): string {
   const { totals, verdict } = report;
   switch (verdict.result) {
     case 'equal':
-      return `EQUAL: all ${count(totals.compared)} entries are the same on both sides.`;
+      return `EQUAL: ${totals.compared === 1 ? 'the only entry is' : `all ${count(totals.compared)} entries are`} the same on both sides.`;
     case 'different': {
       const onlySessions = totals.byKind.session === totals.persistent;
       const why = onlySessions ? ' Only locks that a session holds: these are never copied.' : '';
@@ -60,7 +60,7 @@ function comparedText(report: SweepReport): string {
     });
   const { 'unnameable-keys': keys = 0, ...byRule } = ignored;
   const nodes = Object.values(byRule).reduce((sum, many) => sum + many, 0);
-  if (nodes > 0) parts.push(`; ${count(nodes)} nodes left out by rule`);
+  if (nodes > 0) parts.push(`; ${plural(nodes, 'node')} left out by rule`);
   if (keys > 0) parts.push(`; ${plural(keys, 'key')} left out, which Consul refuses requests for`);
   return parts.join(', ').replaceAll(', ;', ';');
 }

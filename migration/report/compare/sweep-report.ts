@@ -1,3 +1,4 @@
+import { plural } from '../../../compat/text/format.ts';
 import type { SourceSelf } from '../../consul/read/consul-reader.ts';
 import { upperBound95, wilson95 } from '../evidence/intervals.ts';
 import { reportSchemaName, type Report, type ReportSample } from '../model.ts';
@@ -88,9 +89,13 @@ export function sweepReport(run: SweepRun): SweepReport {
 function verdictOf(run: SweepRun, totals: Totals): Report['verdict'] {
   const { filtered } = run.result;
   const reasons: string[] = [];
-  if (totals.persistent > 0) reasons.push(`${totals.persistent} entries differ`);
-  if (totals.unchecked > 0) reasons.push(`${totals.unchecked} differing entries were not checked again`);
-  if (totals.indeterminate > 0) reasons.push(`${totals.indeterminate} entries kept changing`);
+  if (totals.persistent > 0) reasons.push(plural(totals.persistent, 'entry differs', 'entries differ'));
+  if (totals.unchecked > 0)
+    reasons.push(
+      `${plural(totals.unchecked, 'differing entry was', 'differing entries were')} not checked again`,
+    );
+  if (totals.indeterminate > 0)
+    reasons.push(`${plural(totals.indeterminate, 'entry', 'entries')} kept changing`);
   if (filtered.source) reasons.push('ACLs hid entries of Consul');
   if (filtered.target) reasons.push('ACLs hid entries of the target');
   if (totals.persistent > 0) return { result: 'different', reasons };

@@ -1,6 +1,6 @@
 import { scaleLinear, scaleLog } from 'd3-scale';
 import { area, curveStepAfter, line } from 'd3-shape';
-import { count } from '../../../compat/text/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import type { ReportHistogram } from '../model.ts';
 import { middleOf } from '../evidence/histogram.ts';
 import { msText, probabilityText, shortCount } from '../number-text.ts';
@@ -175,7 +175,7 @@ export function cdfPlot(
   return html`${svg(
     frame,
     title,
-    held.map(({ name, histogram }) => `${name}: ${count(histogram.count)} values`).join('; '),
+    held.map(({ name, histogram }) => `${name}: ${plural(histogram.count, 'value')}`).join('; '),
     [
       logAxisX(frame, x, [low, high], xLabel),
       axisY(

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/text/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import { isPartial, type Comparison, type KeySets } from '../diff.ts';
 import type { Report } from '../model.ts';
 import { comparisonHeadline, namesWho, notJudgedText, trafficRows } from '../report-text.ts';
@@ -127,7 +127,8 @@ function metrics(comparison: Comparison): Markup {
       one in twenty look changed.
     </p>`,
     metricsTable(shown),
-    absent > 0 && html`<p class="hint">${absent} metrics were measured by neither.</p>`,
+    absent > 0 &&
+      html`<p class="hint">${plural(absent, 'metric was', 'metrics were')} measured by neither.</p>`,
   ]);
 }
 

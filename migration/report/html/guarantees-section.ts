@@ -1,4 +1,4 @@
-import { count } from '../../../compat/text/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import { lowerOf, upperOf } from '../gates.ts';
 import type { Report } from '../model.ts';
 import { probabilityText, rateText } from '../number-text.ts';
@@ -81,7 +81,7 @@ export function guarantees(report: Report): Child {
               ${noise.compared === 0 ? 'unknown' : rateText(noise.rate.value)}
               <span class="hint">n ${count(noise.compared)}</span>
             </p>`
-        }${held.forgotten > 0 && html`<p class="hint">${count(held.forgotten)} clients were forgotten to bound memory.</p>`}
+        }${held.forgotten > 0 && html`<p class="hint">${plural(held.forgotten, 'client was', 'clients were')} forgotten to bound memory.</p>`}
       </div>
     </div>`,
   ]);

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/text/format.ts';
+import { count, plural } from '../../../compat/text/format.ts';
 import type { RuleRef } from '../evidence/window.ts';
 import type { Report } from '../model.ts';
 import { msText } from '../number-text.ts';
@@ -35,8 +35,8 @@ export function runSection(report: Report): Markup {
       'reads and writes',
       coverage.reads === undefined
         ? null
-        : `${count(coverage.reads)} reads (${count(coverage.sampled ?? 0)} sampled, ${count(coverage.busy ?? 0)} ` +
-          `skipped while busy), ${count(coverage.writes ?? 0)} writes`,
+        : `${plural(coverage.reads, 'read')} (${count(coverage.sampled ?? 0)} sampled, ${count(coverage.busy ?? 0)} ` +
+          `skipped while busy), ${plural(coverage.writes ?? 0, 'write')}`,
     ],
     [
       'load',

@@ -1,4 +1,4 @@
-import { count } from '../../../compat/text/format.ts';
+import { plural } from '../../../compat/text/format.ts';
 import { keyText } from '../differences.ts';
 import type { Report, ReportSample } from '../model.ts';
 import { msText } from '../number-text.ts';
@@ -45,7 +45,7 @@ function sides(sample: ReportSample): Markup {
   const rows: readonly (readonly [name: string, of: (side: NonNullable<ReportSample['source']>) => Child])[] =
     [
       ['status', (side) => side.status ?? ''],
-      ['length', (side) => `${count(side.length)} bytes`],
+      ['length', (side) => plural(side.length, 'byte')],
       ['content', (side) => html`<bdi class="mono">${side.text ?? side.hmac.slice(0, 16)}</bdi>`],
       ['index', (side) => String(side.modifyIndex)],
       ['flags', (side) => side.flags ?? ''],
@@ -83,7 +83,7 @@ function sides(sample: ReportSample): Markup {
         )}
         <tr>
           <td>looked at</td>
-          <td colspan="2">${count(sample.looks)} times, open for ${msText(sample.openMs)}</td>
+          <td colspan="2">${plural(sample.looks, 'time')}, open for ${msText(sample.openMs)}</td>
         </tr>
         ${
           sample.fields.length > 0 &&

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { AgentTokens, agentTokens } from '../../../compat/acl/agent-tokens.ts';
-import { duration } from '../../../compat/text/format.ts';
+import { duration, plural } from '../../../compat/text/format.ts';
 import { nsPerMs } from '../../../compat/wire/go-duration.ts';
 import { pathFindings } from '../command-line.ts';
 import { readConsulFiles } from '../consul-files.ts';
@@ -87,7 +87,7 @@ export async function inspectServer(
       ),
     expected !== site.servers.length &&
       blocks(
-        `Consul has ${site.servers.length} servers, and the gateway's file has bootstrap_expect = ${expected}: write it again with "grapevine migrate init"`,
+        `Consul has ${plural(site.servers.length, 'server')}, and the gateway's file has bootstrap_expect = ${expected}: write it again with "grapevine migrate init"`,
       ),
     gateway.nodeName !== consul.nodeName &&
       blocks("the gateway must have the name of Consul's server: remove node_name from its file"),

@@ -110,6 +110,13 @@ describe('a move of authority', () => {
       (actions) => ({ pause: async (...args) => ({ ...(await actions.pause(...args)), open: 2 }) }),
     ],
     [
+      '1 key was written directly at Consul',
+      'cutover',
+      () => ({
+        drainReverse: (_, isPaused) => Promise.resolve({ drained: true, contested: Number(isPaused) }),
+      }),
+    ],
+    [
       'could be replicated to Consul in time',
       'cutover',
       () => ({ drainReverse: (_, isPaused) => Promise.resolve({ drained: !isPaused, contested: 0 }) }),

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import { Chip } from '../parts/chip.tsx';
-import { visible } from '../parts/text.ts';
+import { plural, visible } from '../parts/text.ts';
 import { Confirm, Field, type DialogProps } from './confirm.tsx';
 import { ruleName } from './format.ts';
 import { fields, list, number, text, texts } from './json-fields.ts';
@@ -53,7 +53,7 @@ export function PanicDialog(props: DialogProps) {
 function panicResult(body: unknown) {
   const { passthrough, problems, stillHere, message } = fields(body);
   return {
-    said: `${list(passthrough).length} rules are passthrough now. ${text(message) ?? ''}`,
+    said: `${plural(list(passthrough).length, 'rule is', 'rules are')} passthrough now. ${text(message) ?? ''}`,
     more: (
       <ul class="lines">
         {texts(problems).map((problem) => (
