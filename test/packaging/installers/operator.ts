@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect } from '@jest/globals';
 import { patientFlags } from '../../support/patience.ts';
-import { describeRealConsul } from '../../support/real-consul.ts';
+import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 import { InstalledSite, packPrograms, type Machine } from './installed-site.ts';
 import { restart, type Installer } from './sites.ts';
@@ -69,14 +69,19 @@ export class Operator {
     this.report(`${expect.getState().currentTestName}: Consul runs`);
     await this.#reload();
     const allowed = await this.site.survey();
-    this.#before = new Set(allowed.map(({ what }) => what));
+    const before = new Set(allowed.map(({ what }) => what));
+    // Since Consul 1.12 a client agent passes this request to a server, as a light agent does. An older one refuses it.
+    const isOpen = before.has("anybody may read the agent's settings at host");
+    if (!consulIsAtLeast('1.12') && isOpen && before.has('anybody may list gossip keys at server-1'))
+      before.add('anybody may list gossip keys at host');
+    this.#before = before;
     const atRpc = allowed.filter(({ port }) => port === 8300).map(({ what }) => what);
     expect(atRpc.includes('anybody may write a key at server-1')).toBe(acl === undefined);
     expect(this.#before).toContain(`${acl ? 'a host' : 'anybody'} may see a service at server-1`);
   }
 
   /** Returns the output of a line that must succeed. The test has no time for evidence, and answers questions with yes. */
-  async type(printed: string, mayRestart = true): Promise<string> {
+  async type(printed: string, mayRepeat = true): Promise<string> {
     const flags = [
       ...(/migrate (run|finish)/.test(printed) ? ['-yes'] : []),
       ...(printed.includes('migrate run') ? patientFlags : []),
@@ -86,8 +91,15 @@ export class Operator {
     const { code, stdout, stderr } = await this.site.type(line);
     if (code === 0) return stdout + stderr;
     // The report counts the refused requests of the survey. This is the remedy that the gate prints.
-    if (mayRestart && /report-responses: .* mostly fail.*\n.*migrate report -restart/.test(stdout + stderr)) {
+    if (mayRepeat && /report-responses: .* mostly fail.*\n.*migrate report -restart/.test(stdout + stderr)) {
       await this.type('grapevine migrate report -restart -reason survey');
+      return this.type(printed, false);
+    }
+    // A Consul that cannot hand over its leadership restarts as the leader. The refusal prints this remedy.
+    const snapshot = /run "(consul snapshot save) FILE" on this server/.exec(stderr)?.[1];
+    const leader = this.site.servers.find(({ address }) => line.startsWith(`ssh ${address} `));
+    if (mayRepeat && snapshot !== undefined && leader !== undefined && this.site.servers.length > 1) {
+      expect(await this.site.shell(leader, `${snapshot} /tmp/leader.snap`)).toMatchObject({ code: 0 });
       return this.type(printed, false);
     }
     if (
