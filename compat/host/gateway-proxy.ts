@@ -11,6 +11,7 @@ import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/up
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
+import { OwnWrites } from './own-writes.ts';
 import { settingsHeader, settingsText, type HostSettings } from '../light/host-settings.ts';
 import { connectionSilenceMsMax } from '../http/multiplex/silence.ts';
 
@@ -49,6 +50,9 @@ const ownBytesMax = 64 * 1024 * 1024;
 /** A request that has no response after this time makes the agent send a heartbeat, so that it finds a sick gateway early. */
 const slowMs = 400;
 
+/** How long a read waits for this host's writes to reach a new gateway. Reads go on when the owner of a key is gone. */
+const catchUpMs = 1000;
+
 const lengthHeader: ReadonlySet<string> = new Set(['content-length']);
 
 /** A request on its way, through all attempts to send it. */
@@ -71,6 +75,7 @@ class Journey {
 export class GatewayProxy {
   readonly #options: GatewayProxyOptions;
   readonly #cache = new CachedAnswers(() => performance.now());
+  readonly #ownWrites = new OwnWrites();
   readonly #encodedNode: string;
   /** The requests that wait for the beginning of their response. */
   readonly #waiting = { short: new Set<Journey>(), blocking: new Set<Journey>() };
@@ -203,16 +208,32 @@ export class GatewayProxy {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isIdempotent = isIdempotent(request);
+    /** The gateway that could not confirm its copy in time. */
+    let unconfirmed: string | undefined;
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
       if (gateway === undefined || journey.isCancelled) return noServers;
       request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
       journey.gateway = gateway;
-      journey.call = client.forward(gateway, request);
+      const mayCatchUp = gateway !== unconfirmed && !(ownReadHeader in request.headers);
+      const consistent = mayCatchUp
+        ? this.#ownWrites.consistentRead(request, gateway, performance.now())
+        : undefined;
+      const call = (journey.call = client.forward(gateway, consistent ?? request));
+      const late = consistent && setTimeout(call.cancel, catchUpMs);
       waiting.add(journey);
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
-      const sent = await journey.call.sent;
+      const sent = await call.sent;
       waiting.delete(journey);
+      clearTimeout(late);
+      // The client gets no error that `?consistent` may have caused.
+      if (consistent !== undefined && (sent.kind === 'failed' || ![200, 404].includes(sent.reply.status))) {
+        call.cancel();
+        unconfirmed = gateway;
+        continue;
+      }
+      if (sent.kind === 'response' && !journey.isIdempotent)
+        this.#ownWrites.acknowledged(gateway, performance.now());
       // The node is being removed, and programs such as consul-template exit if their own node is missing.
       if (
         link.isStopping &&

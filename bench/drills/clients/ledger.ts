@@ -22,7 +22,7 @@ export class Ledger {
       if ((await this.#seen.ask(place, 'PUT', `kv/${key}?${query}`, key))?.text.trim() !== 'true') return;
       times.push(performance.now());
       this.note(key, key);
-      // Across regions Grapevine promises this only at the gateway that took the write, which a host may have left.
+      // A load balancer's next server may lack a write to another region, and so may a host's while that region is cut off.
       if (n % 4 !== 0 || prefix !== place.region) return;
       const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
       if (read !== undefined && read.text !== key)
