@@ -51,6 +51,8 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
     symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'));
     // This project is installed already, and no further package can be had.
     write('.ci/common.sh', `${textOf('.ci/common.sh')}\ninstall_and_build() { :; }\nneed() { false; }\n`);
+    // Each of the hasty operator's three seeds passes.
+    write('scripts/choose.ts', '');
     mkdirSync(join(cwd, 'test'));
     write('test/stages.json', '{ "simulator": { "test/a.test.js": 9999 } }');
     write('test/a.test.js', 'test("passes", () => {}); test["todo"]("needs a program");');
@@ -74,9 +76,9 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
   });
 
   test('count tests and drills, name what was skipped, and write the seconds', () => {
-    expect(run({ chaos: 'true' }, '.ci/release', 'simulator', 'hasty-operator')).toEqual([
+    expect(run({}, '.ci/release', 'simulator', 'hasty-operator')).toEqual([
       0,
-      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n2 passed, 0 failed\n$/),
+      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n4 passed, 0 failed\n$/),
     ]);
     const [, seconds] = readFileSync(join(cwd, 'tmp/seconds.tsv'), 'utf8').split('\t');
     expect(JSON.parse(readFileSync(join(cwd, 'tmp/stages.json'), 'utf8'))).toEqual({
@@ -85,9 +87,9 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
   });
 
   test('fail a stage that cannot install its programs, and go on with the next', () => {
-    expect(run({ chaos: 'true' }, '.ci/release', 'systemd', 'hasty-operator')).toEqual([
+    expect(run({}, '.ci/release', 'systemd', 'hasty-operator')).toEqual([
       1,
-      expect.stringMatching(/FAIL installation-for-systemd.*\n1 passed, 1 failed\n$/),
+      expect.stringMatching(/FAIL installation-for-systemd.*\n3 passed, 1 failed\n$/),
     ]);
   });
 
