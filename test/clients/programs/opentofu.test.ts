@@ -26,7 +26,7 @@ describeWithTool('tofu', "OpenTofu with Consul's provider", () => {
         ...site.env(site.servers[1]),
         TF_VAR_round: String(round),
         // The second round is applied at the gateways.
-        TF_VAR_knows_new_fields: String(round > 1 || consulIsAtLeast('1.14')),
+        TF_VAR_is_current: String(round > 1 || consulIsAtLeast('1.14')),
         TF_VAR_public_key: String(publicKey.export({ type: 'spki', format: 'pem' })),
       };
       const { code, stdout, stderr } = await runCommand('tofu', [...args, '-no-color'], {

@@ -7,8 +7,8 @@ terraform {
 
 variable "round" { type = number }
 variable "public_key" { type = string }
-# Consul 1.8 refuses fields that the provider sends with each check and each prepared query.
-variable "knows_new_fields" { type = bool }
+# Consul 1.8 refuses fields that the provider sends with each check and each prepared query, and sorts node identities.
+variable "is_current" { type = bool }
 
 resource "consul_keys" "app" {
   key {
@@ -31,7 +31,7 @@ resource "consul_node" "db" {
 }
 
 resource "consul_service" "db" {
-  count = var.knows_new_fields ? 1 : 0
+  count = var.is_current ? 1 : 0
 
   name = "ext-db"
   node = consul_node.db.name
@@ -54,7 +54,7 @@ resource "consul_service" "db" {
 }
 
 resource "consul_prepared_query" "db" {
-  count = var.knows_new_fields ? 1 : 0
+  count = var.is_current ? 1 : 0
 
   name         = "ext-db"
   service      = "ext-db"
@@ -85,7 +85,7 @@ resource "consul_acl_role" "app" {
     datacenters  = ["dc1"]
   }
   dynamic "node_identities" {
-    for_each = ["web2", "web1"]
+    for_each = var.is_current ? ["web2", "web1"] : ["web1", "web2"]
     content {
       node_name  = node_identities.value
       datacenter = "dc1"
@@ -98,7 +98,7 @@ resource "consul_acl_token" "app" {
   policies    = [consul_acl_policy.each["Z_policy"].name, consul_acl_policy.each["a-policy"].name]
   roles       = [consul_acl_role.app.name]
   dynamic "node_identities" {
-    for_each = ["web2", "web1"]
+    for_each = var.is_current ? ["web2", "web1"] : ["web1", "web2"]
     content {
       node_name  = node_identities.value
       datacenter = "dc1"
