@@ -20,11 +20,13 @@ const keysOf = (count: number, keyOf: (n: number) => string, value = 'v'): Recor
 /** A key is relayed, found at Consul by its second reading, and deleted there, all between two probes of its leaf. */
 async function comesAndGoes(fixture: ReplicationFixture, key: string): Promise<void> {
   const { source } = all;
-  const { keys, getAll } = source;
+  const { keys, list, getAll } = source;
   let open = (): void => undefined;
   const opened = new Promise<void>((resolve) => (open = resolve));
   let isRead = false;
   jest.spyOn(source, 'keys').mockImplementation((...asked) => opened.then(() => keys(...asked)));
+  // A look whose probe has passed may still list the leaf.
+  jest.spyOn(source, 'list').mockImplementation((...asked) => opened.then(() => list(...asked)));
   jest.spyOn(source, 'getAll').mockImplementation(async (names, options) => {
     const reads = await getAll(names, options);
     isRead ||= names.includes(key);
@@ -34,9 +36,12 @@ async function comesAndGoes(fixture: ReplicationFixture, key: string): Promise<v
   const { id, timeline } = must(fixture.phases.source);
   const records = [kvRecord(must(source.entries.get(key)))];
   fixture.run({ kind: 'mirror-apply', source: id, timeline, cursors: {}, records });
-  await until(() => isRead);
-  source.delete(key);
-  open();
+  try {
+    await until(() => isRead);
+    source.delete(key);
+  } finally {
+    open();
+  }
 }
 
 const large = 'x'.repeat(4000);
