@@ -8,6 +8,7 @@ import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts'
 import { failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
+import type { Logger } from '../../src/kernel/logger.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
@@ -24,6 +25,7 @@ export interface GatewayProxyOptions {
   readonly usesCache: boolean;
   /** `http_config.response_headers`, in place of the gateway's of the same names. */
   readonly responseHeaders: Readonly<Record<string, string>>;
+  readonly log: Pick<Logger, 'warn'>;
 }
 
 /** The response to a request of the agent itself. */
@@ -49,9 +51,6 @@ const ownBytesMax = 64 * 1024 * 1024;
 
 /** A request that has no response after this time makes the agent send a heartbeat, so that it finds a sick gateway early. */
 const slowMs = 400;
-
-/** How long a read waits for this host's writes to reach a new gateway. Reads go on when the owner of a key is gone. */
-const catchUpMs = 1000;
 
 const lengthHeader: ReadonlySet<string> = new Set(['content-length']);
 
@@ -80,6 +79,8 @@ export class GatewayProxy {
   /** The requests that wait for the beginning of their response. */
   readonly #waiting = { short: new Set<Journey>(), blocking: new Set<Journey>() };
   #slowTimer: NodeJS.Timeout | undefined;
+  /** The log names a gateway that cannot confirm its copy once for each move. */
+  #warnedOf: string | undefined;
 
   constructor(options: GatewayProxyOptions) {
     this.#options = options;
@@ -88,6 +89,7 @@ export class GatewayProxy {
 
   /** To be called when the link has changed its gateway. Reads and renewals start again. Writes end where they are, if they can. */
   moved({ from, to, fault }: Move): void {
+    this.#warnedOf = undefined;
     const left = [...this.#waiting.short, ...this.#waiting.blocking].filter(({ gateway }) => gateway !== to);
     for (const journey of left) if (journey.isIdempotent) journey.call?.cancel();
     if (from !== undefined)
@@ -208,7 +210,7 @@ export class GatewayProxy {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isIdempotent = isIdempotent(request);
-    /** The gateway that could not confirm its copy in time. */
+    /** The gateway that could not confirm its copy. */
     let unconfirmed: string | undefined;
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
@@ -220,16 +222,15 @@ export class GatewayProxy {
         ? this.#ownWrites.consistentRead(request, gateway, performance.now())
         : undefined;
       const call = (journey.call = client.forward(gateway, consistent ?? request));
-      const late = consistent && setTimeout(call.cancel, catchUpMs);
       waiting.add(journey);
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
       const sent = await call.sent;
       waiting.delete(journey);
-      clearTimeout(late);
-      // The client gets no error that `?consistent` may have caused.
-      if (consistent !== undefined && (sent.kind === 'failed' || ![200, 404].includes(sent.reply.status))) {
+      // The client gets no error that `?consistent` may have caused: reads go on when the owner of a key is gone.
+      if (consistent !== undefined && sent.kind === 'response' && ![200, 404].includes(sent.reply.status)) {
         call.cancel();
         unconfirmed = gateway;
+        if (sent.reply.status >= 500) this.#warnOfOlderCopy(gateway);
         continue;
       }
       if (sent.kind === 'response' && !journey.isIdempotent)
@@ -253,6 +254,15 @@ export class GatewayProxy {
       if (!isRepeatable || failures === attemptsMax)
         return sent.unsent ? noServers : `rpc error making call: ${gateway}: ${sent.why}`;
     }
+  }
+
+  #warnOfOlderCopy(gateway: string): void {
+    if (gateway === this.#warnedOf) return;
+    this.#warnedOf = gateway;
+    this.#options.log.warn(
+      { gateway },
+      "This gateway cannot confirm its copy: reads may miss this host's last writes",
+    );
   }
 
   readonly #lookForSlowRequests = (): void => {

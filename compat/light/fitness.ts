@@ -12,6 +12,7 @@ export interface FitnessOptions {
   readonly probe: () => Promise<boolean>;
   /** What else keeps this gateway from serving writes; undefined if nothing does. */
   readonly obstacle: () => string | undefined;
+  readonly hasSlowDisk: () => boolean;
   /** A gateway is hindered if its last good probe began longer ago than an election takes. Left out: the default timing. */
   readonly electionMs?: number;
   readonly ports: Pick<RunnerPorts, 'monoMs'>;

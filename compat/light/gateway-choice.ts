@@ -37,6 +37,10 @@ interface Sound {
   readonly hosts: number;
 }
 
+function isWorthAMove({ isSound, hasSlowDisk }: Ready): boolean {
+  return isSound !== false && hasSlowDisk !== true;
+}
+
 /**
  * Chooses among an agent's gateways. It asks all at once, so that silent gateways cost no time.
  *
@@ -155,7 +159,7 @@ export class GatewayChoice {
 
   async #ask(url: string): Promise<Sound | undefined> {
     const { answer, ms } = await this.#measure(url);
-    return answer.kind === 'ready' && answer.isSound !== false
+    return answer.kind === 'ready' && isWorthAMove(answer)
       ? { url, ms, hosts: answer.hosts ?? NaN }
       : undefined;
   }
@@ -184,7 +188,7 @@ export class GatewayChoice {
       const ask = async (gateway: string): Promise<void> => {
         const { answer } = await this.#measure(gateway);
         answers.set(gateway, answer);
-        const isSound = answer.kind === 'ready' && answer.isSound !== false;
+        const isSound = answer.kind === 'ready' && isWorthAMove(answer);
         if (answer.kind === 'ready' && !isSound && waitMs !== undefined)
           cancels.push(this.#ports.setTimer(waitMs, () => end(undefined)));
         if (isSound || answers.size === gateways.length) end(isSound ? gateway : undefined);

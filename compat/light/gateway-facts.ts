@@ -113,6 +113,7 @@ export function fleetProbes(
         )
       );
     },
+    hasSlowDisk: () => loop.hasSlowDisk,
     obstacle: () => {
       if (groups().length > 0) return undefined;
       const zones = port.zones();

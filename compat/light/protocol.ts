@@ -66,6 +66,8 @@ export interface Readiness {
   readonly region?: string;
   /** See `Fitness`. */
   readonly isSound?: boolean;
+  /** Its writes have lately waited for the disk, so no host moves to it. Gateways of release 0.7 do not tell. */
+  readonly hasSlowDisk?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
   readonly keepsNodes?: true;
   /** For the agent's watches. Agents of release 0.7 ignore all but rollbacks. Gateways of release 0.6 do not tell. */

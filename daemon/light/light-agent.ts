@@ -132,6 +132,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const proxy = new GatewayProxy({
     client,
     link,
+    log,
     nodeName: config.nodeName,
     settings: {
       ...config.limits,

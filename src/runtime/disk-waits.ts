@@ -21,6 +21,9 @@ const reportedMs = 100;
  */
 const doubtfulLooks = 5;
 
+/** After a wait of the first length, the disk counts as slow for the second. An idle group flushes within that time. */
+const [slowMs, slowForMs] = [1000, 5000];
+
 /** A disk that takes longer is waited for on this thread. So inputs do not pile up, and other gateways find this one failed. */
 const hungMs = 10_000;
 
@@ -44,6 +47,7 @@ export class DiskWaits {
   readonly #options: DiskWaitsOptions;
   #isLate = false;
   #isStalled = false;
+  #slowUntilMs = -Infinity;
 
   constructor(options: DiskWaitsOptions) {
     this.#options = options;
@@ -57,6 +61,11 @@ export class DiskWaits {
   /** Whether it is so long that other servers may have gone on without this one. */
   get isStalled(): boolean {
     return this.#isStalled;
+  }
+
+  /** Whether a wait of the last seconds was long. Between two flushes, a slow disk looks like a fast one. */
+  get isSlow(): boolean {
+    return this.#options.monoMs() < this.#slowUntilMs;
   }
 
   /** Calls once, when a transaction may begin. */
@@ -86,10 +95,11 @@ export class DiskWaits {
   }
 
   #waited(ms: number): void {
-    const { onLate, onWaiting, onStalled } = this.#options;
+    const { monoMs, onLate, onWaiting, onStalled } = this.#options;
     const [wasLate, wasStalled] = [this.#isLate, this.#isStalled];
     this.#isLate = true;
     this.#isStalled = ms >= stalledMs;
+    if (ms >= slowMs) this.#slowUntilMs = monoMs() + slowForMs;
     if (!wasLate) onLate();
     onWaiting(ms);
     if (this.#isStalled && !wasStalled) onStalled();

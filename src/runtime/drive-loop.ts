@@ -182,6 +182,11 @@ export class DriveLoop {
     return this.#diskWaits?.isStalled === true;
   }
 
+  /** See `DiskWaits.isSlow`. */
+  get hasSlowDisk(): boolean {
+    return this.#diskWaits?.isSlow === true;
+  }
+
   /** Whether the disk has stalled, or the inputs that piled up meanwhile are still ahead of new ones. */
   get isBehind(): boolean {
     return this.isStalled || (this.#backlog > 0 && this.#queue.length > 0);

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { GatewayClient } from '../../compat/host/gateway-client.ts';
 import { projectRoot, type AgentProcess } from '../support/agent-process.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { startGateway } from '../support/gateway-process.ts';
@@ -49,6 +50,26 @@ describeWithTool(process.platform === 'linux' ? 'cc' : 'Linux', 'a gateway whose
     expect(statSync(join(gateway.dataDir, 'grapevine.db')).size).toBeGreaterThan(2_000_000);
     expect((await client.get('/v1/snapshot')).status).toBe(200);
     expect(existsSync(join(disk, 'held'))).toBe(false);
+  });
+
+  test('tells light agents for some seconds after a long flush, so that none moves to it', async () => {
+    const agent = new GatewayClient(undefined);
+    const isSlow = async (): Promise<unknown> => {
+      const answer = await agent.readiness(gateway.url);
+      return answer.kind === 'ready' ? answer.hasSlowDisk : answer.problem;
+    };
+    try {
+      expect(await isSlow()).toBe(false);
+      set('stalled');
+      const written = client.putKey('app/key', 'new');
+      while ((await isSlow()) === false) await sleep(50);
+      goOn();
+      await written;
+      expect(await isSlow()).toBe(true);
+      while ((await isSlow()) !== false) await sleep(100);
+    } finally {
+      agent.close();
+    }
   });
 
   test('serves the old state while a write waits, and answers writer and watcher once it is on disk', async () => {

@@ -30,3 +30,14 @@ test('an agent that has a gateway waits for a slow refuge', async () => {
   await jest.advanceTimersByTimeAsync(6000);
   expect(await refuge).toBe(sound);
 });
+
+test('a gateway with a slow disk is no refuge, although its last probe was good', async () => {
+  const choice = new GatewayChoice(
+    new GatewayList({ seeds: () => [hindered, sound] }),
+    () => Promise.resolve({ kind: 'ready', isSound: true, hasSlowDisk: true }),
+    systemPorts,
+  );
+  const found = Promise.all([choice.refuge(hindered), choice.nearest(undefined, sound)]);
+  await jest.advanceTimersByTimeAsync(6000);
+  expect(await found).toEqual([undefined, { gateway: hindered }]);
+});

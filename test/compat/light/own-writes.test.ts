@@ -14,6 +14,8 @@ describe('a host that moves to a gateway of another region right after a write',
   let fleet: FleetProcess;
   const client = new GatewayClient(undefined);
   const link = { isAttached: true, gateway: '', beat: () => undefined };
+  const warnings: string[] = [];
+  let delayMs = 200;
   const proxy = new GatewayProxy({
     client,
     link: link as unknown as GatewayLink,
@@ -21,6 +23,7 @@ describe('a host that moves to a gateway of another region right after a write',
     settings: { translateWanAddrs: false, kvValueBytesMax: 1024, txnBytesMax: 1024, discoveryStaleMsMax: 0 },
     usesCache: false,
     responseHeaders: {},
+    log: { warn: (_, message) => void warnings.push(message) },
   });
 
   async function askAt(gateway: string, method: Method, path: string, body = ''): Promise<string> {
@@ -31,7 +34,7 @@ describe('a host that moves to a gateway of another region right after a write',
   }
 
   beforeAll(async () => {
-    fleet = await FleetProcess.start({ regions: ['eu', 'us'], links: { delayMs: () => 200 } });
+    fleet = await FleetProcess.start({ regions: ['eu', 'us'], links: { delayMs: () => delayMs } });
     for (const { agent } of fleet.gateways) await client.ready(agent.url);
   });
   afterAll(async () => {
@@ -63,12 +66,25 @@ describe('a host that moves to a gateway of another region right after a write',
     passed.cancel();
   });
 
-  test("reads the gateway's copy while the owner of the key is cut off", async () => {
+  test('waits for its write as long as a consistent read does', async () => {
+    delayMs = 1500;
+    try {
+      await askAt('g1', 'PUT', '/v1/kv/far', 'new');
+      expect(await askAt('g2', 'GET', '/v1/kv/far?raw')).toBe('200 new');
+    } finally {
+      delayMs = 200;
+    }
+    expect(warnings).toEqual([]);
+  });
+
+  test("reads the gateway's copy while the owner of the key is cut off, and logs that once", async () => {
     await askAt('g1', 'PUT', '/v1/kv/cut', 'old');
     await fleet.gateway('g2').untilAnswer('/v1/kv/cut?raw', (answer) => answer.text === 'old');
     must(fleet.links).cutOff(['g1']);
     expect(await askAt('g1', 'PUT', '/v1/kv/cut', 'new')).toMatch(/^200/);
-    expect(await askAt('g2', 'GET', '/v1/kv/cut?raw')).toBe('200 old');
+    const reads = [1, 2].map(() => askAt('g2', 'GET', '/v1/kv/cut?raw'));
+    expect(await Promise.all(reads)).toEqual(['200 old', '200 old']);
+    expect(warnings).toEqual([expect.stringContaining("may miss this host's last writes")]);
   });
 });
 
