@@ -10,6 +10,8 @@
 //     handler (`Route.reads`), and so does a migration when it serves a read by itself.
 // F7. A default read shows no client its own lock from an old copy of another region's zone, since that region may have given the
 //     lock to a successor. Patroni would promote a second primary. For such a lock the read is as with `?max_stale=10s`.
+// F8. A default read of a host that has just written at another gateway waits as for F1, but is never refused: reads go on when an
+//     owner is gone. The catalog and sessions wait for a second at most, since a dead gateway is one of their owners.
 //
 // During a migration Consul may be ahead of all gateways. migration/routing/newer-at-consul.ts decides that first.
 
@@ -27,7 +29,11 @@ export interface FreshnessPort {
   readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<CatchUpResult> | undefined;
   /** See `FarLocks.in`. Left out: there are no other regions. */
   readonly farLocks?: (scope: ReadScope) => readonly ReadScope[];
+  /** Left out: F8 waits for all scopes as for keys. */
+  readonly sleep?: (ms: number) => Promise<void>;
 }
+
+const allGatewaysMsMax = 1000;
 
 /** A session ends two TTLs after its last renewal, and a TTL is at least this long by default. */
 const lockAgeMsMax = 10_000;
@@ -44,13 +50,10 @@ function beforeRead(
   scopes: readonly ReadScope[],
   demand: Demand,
 ): Fresh | Promise<Fresh | NotFresh> {
-  if (demand.consistency === 'default') {
-    const word = demand.cached ? undefined : port.catchUp?.(scopes);
-    if (word === undefined) return withLocksConfirmed(port, scopes, demand);
-    return word.then((said) =>
-      typeof said === 'object' ? refusal(said) : withLocksConfirmed(port, said ? [] : scopes, demand),
-    );
-  }
+  if (demand.consistency === 'default')
+    return demand.isAfterWrite && !demand.cached
+      ? ownWritesArrived(port, scopes).then(() => beforeDefaultRead(port, scopes, demand))
+      : beforeDefaultRead(port, scopes, demand);
   const { consistency, maxStaleMs = 0 } = demand;
   const doubted = scopes.filter(
     (scope) =>
@@ -70,6 +73,29 @@ function beforeRead(
       ? { ...others, level: 'leader' }
       : others;
   });
+}
+
+/** F3. */
+function beforeDefaultRead(
+  port: FreshnessPort,
+  scopes: readonly ReadScope[],
+  demand: Demand,
+): Fresh | Promise<Fresh | NotFresh> {
+  const word = demand.cached ? undefined : port.catchUp?.(scopes);
+  if (word === undefined) return withLocksConfirmed(port, scopes, demand);
+  return word.then((said) =>
+    typeof said === 'object' ? refusal(said) : withLocksConfirmed(port, said ? [] : scopes, demand),
+  );
+}
+
+/** F8. */
+async function ownWritesArrived(port: FreshnessPort, scopes: readonly ReadScope[]): Promise<void> {
+  const waits = scopes.map(async (scope) => {
+    const confirmed = port.confirm?.(scope);
+    const isOfKeys = scope.kind === 'key' || scope.kind === 'prefix';
+    await (isOfKeys ? confirmed : Promise.race([confirmed, port.sleep?.(allGatewaysMsMax) ?? confirmed]));
+  });
+  await Promise.all(waits);
 }
 
 /** F7. */

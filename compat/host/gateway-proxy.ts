@@ -5,10 +5,9 @@ import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
 import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts';
-import { failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
+import { afterWriteHeader, failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
-import type { Logger } from '../../src/kernel/logger.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { CachedAnswers } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
@@ -25,7 +24,6 @@ export interface GatewayProxyOptions {
   readonly usesCache: boolean;
   /** `http_config.response_headers`, in place of the gateway's of the same names. */
   readonly responseHeaders: Readonly<Record<string, string>>;
-  readonly log: Pick<Logger, 'warn'>;
 }
 
 /** The response to a request of the agent itself. */
@@ -79,8 +77,6 @@ export class GatewayProxy {
   /** The requests that wait for the beginning of their response. */
   readonly #waiting = { short: new Set<Journey>(), blocking: new Set<Journey>() };
   #slowTimer: NodeJS.Timeout | undefined;
-  /** The log names a gateway that cannot confirm its copy once for each move. */
-  #warnedOf: string | undefined;
 
   constructor(options: GatewayProxyOptions) {
     this.#options = options;
@@ -89,7 +85,6 @@ export class GatewayProxy {
 
   /** To be called when the link has changed its gateway. Reads and renewals start again. Writes end where they are, if they can. */
   moved({ from, to, fault }: Move): void {
-    this.#warnedOf = undefined;
     const left = [...this.#waiting.short, ...this.#waiting.blocking].filter(({ gateway }) => gateway !== to);
     for (const journey of left) if (journey.isIdempotent) journey.call?.cancel();
     if (from !== undefined)
@@ -210,29 +205,19 @@ export class GatewayProxy {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isIdempotent = isIdempotent(request);
-    /** The gateway that could not confirm its copy. */
-    let unconfirmed: string | undefined;
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
       if (gateway === undefined || journey.isCancelled) return noServers;
       request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
       journey.gateway = gateway;
-      const mayCatchUp = gateway !== unconfirmed && !(ownReadHeader in request.headers);
-      const consistent = mayCatchUp
-        ? this.#ownWrites.consistentRead(request, gateway, performance.now())
-        : undefined;
-      const call = (journey.call = client.forward(gateway, consistent ?? request));
+      // A DNS answer must not wait.
+      if (!(ownReadHeader in request.headers) && this.#ownWrites.mayBeMissingAt(gateway, performance.now()))
+        request.headers[afterWriteHeader] = '1';
+      const call = (journey.call = client.forward(gateway, request));
       waiting.add(journey);
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
       const sent = await call.sent;
       waiting.delete(journey);
-      // The client gets no error that `?consistent` may have caused: reads go on when the owner of a key is gone.
-      if (consistent !== undefined && sent.kind === 'response' && ![200, 404].includes(sent.reply.status)) {
-        call.cancel();
-        unconfirmed = gateway;
-        if (sent.reply.status >= 500) this.#warnOfOlderCopy(gateway);
-        continue;
-      }
       if (sent.kind === 'response' && !journey.isIdempotent)
         this.#ownWrites.acknowledged(gateway, performance.now());
       // The node is being removed, and programs such as consul-template exit if their own node is missing.
@@ -254,15 +239,6 @@ export class GatewayProxy {
       if (!isRepeatable || failures === attemptsMax)
         return sent.unsent ? noServers : `rpc error making call: ${gateway}: ${sent.why}`;
     }
-  }
-
-  #warnOfOlderCopy(gateway: string): void {
-    if (gateway === this.#warnedOf) return;
-    this.#warnedOf = gateway;
-    this.#options.log.warn(
-      { gateway },
-      "This gateway cannot confirm its copy: reads may miss this host's last writes",
-    );
   }
 
   readonly #lookForSlowRequests = (): void => {

@@ -543,6 +543,7 @@ export class Attachments {
     const news = {
       peers,
       hindrance: this.#fitness.hindrance,
+      ...(this.#fitness.isMerelySlow && { isMerelySlow: true as const }),
       tokenProblem: attachment.tokenProblem,
       ...(attachment.keepsNode && this.#options.isConsulOff?.() === true && { isConsulOff: true as const }),
     };

@@ -42,6 +42,11 @@ export class Fitness {
     return this.#since('beganMs') <= soundMs && this.#obstacle === undefined;
   }
 
+  /** Its writes succeed, but wait for its disk. */
+  get isMerelySlow(): boolean {
+    return this.#options.hasSlowDisk() && this.#obstacle === undefined && !this.isCutOff;
+  }
+
   /** Silent hosts may then be alive at a gateway that this one does not hear from. */
   get isCutOff(): boolean {
     return this.#since('endedMs') > cutOffMs;

@@ -37,8 +37,16 @@ interface Sound {
   readonly hosts: number;
 }
 
-function isWorthAMove({ isSound, hasSlowDisk }: Ready): boolean {
-  return isSound !== false && hasSlowDisk !== true;
+interface Search {
+  /** The gateway that has just failed. */
+  readonly failed?: string | undefined;
+  /** The search ends so long after a hindered gateway's answer. */
+  readonly waitMs?: number;
+  readonly needsFastDisk?: boolean;
+}
+
+function canServe({ isSound, hasSlowDisk }: Ready, needsFastDisk: boolean): boolean {
+  return isSound !== false && !(needsFastDisk && hasSlowDisk === true);
 }
 
 /**
@@ -70,7 +78,7 @@ export class GatewayChoice {
   async nearest(present: string | undefined, failed: string | undefined): Promise<Choice> {
     const { all } = this.#list;
     const answers = new Map<string, Ready | Trouble>();
-    const sound = await this.#firstSound(all, answers, failed, soundMsMax);
+    const sound = await this.#firstSound(all, answers, { failed, waitMs: soundMsMax });
     const taking = [...answers].find(([, { kind }]) => kind === 'ready')?.[0];
     const gateway = sound ?? taking;
     if (gateway !== undefined) return { gateway };
@@ -83,13 +91,10 @@ export class GatewayChoice {
     };
   }
 
-  /** For an agent whose gateway is hindered. Undefined: no other gateway is sound. */
-  refuge(present: string): Promise<string | undefined> {
-    return this.#firstSound(
-      this.#list.all.filter((each) => each !== present),
-      new Map(),
-      undefined,
-    );
+  /** For an agent whose gateway is hindered. Undefined: no other gateway is sound. One slow disk is not left for another. */
+  refuge(present: string, isMerelySlow = false): Promise<string | undefined> {
+    const others = this.#list.all.filter((each) => each !== present);
+    return this.#firstSound(others, new Map(), { needsFastDisk: isMerelySlow });
   }
 
   /**
@@ -159,7 +164,7 @@ export class GatewayChoice {
 
   async #ask(url: string): Promise<Sound | undefined> {
     const { answer, ms } = await this.#measure(url);
-    return answer.kind === 'ready' && isWorthAMove(answer)
+    return answer.kind === 'ready' && canServe(answer, true)
       ? { url, ms, hosts: answer.hosts ?? NaN }
       : undefined;
   }
@@ -176,19 +181,18 @@ export class GatewayChoice {
     return { answer, ms };
   }
 
-  /** Collects the other answers in `answers`, in the order of their arrival. Gives up `waitMs` after a hindered gateway's answer. */
+  /** Collects the other answers in `answers`, in the order of their arrival. */
   #firstSound(
     gateways: readonly string[],
     answers: Map<string, Ready | Trouble>,
-    failed: string | undefined,
-    waitMs?: number,
+    { failed, waitMs, needsFastDisk = false }: Search,
   ): Promise<string | undefined> {
     return new Promise((resolve) => {
       if (gateways.length === 0) resolve(undefined);
       const ask = async (gateway: string): Promise<void> => {
         const { answer } = await this.#measure(gateway);
         answers.set(gateway, answer);
-        const isSound = answer.kind === 'ready' && isWorthAMove(answer);
+        const isSound = answer.kind === 'ready' && canServe(answer, needsFastDisk);
         if (answer.kind === 'ready' && !isSound && waitMs !== undefined)
           cancels.push(this.#ports.setTimer(waitMs, () => end(undefined)));
         if (isSound || answers.size === gateways.length) end(isSound ? gateway : undefined);

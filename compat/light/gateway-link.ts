@@ -305,7 +305,7 @@ export class GatewayLink {
     const pause = (ms: number): Promise<void> => new Promise((resolve) => ports.setTimer(ms, resolve));
     if (this.#patience.ms > answerMsMax) await pause(this.#patience.ms - answerMsMax);
     for (let tries = 0; isHindered() && this.#next === undefined; tries++) {
-      const refuge = await this.#choice.refuge(gateway);
+      const refuge = await this.#choice.refuge(gateway, this.#attached?.isMerelySlow);
       if (refuge !== undefined && isHindered()) this.#moveTo(refuge, true);
       else await pause(backoffMs(tries, searches, ports.random()));
     }

@@ -66,7 +66,7 @@ export interface Readiness {
   readonly region?: string;
   /** See `Fitness`. */
   readonly isSound?: boolean;
-  /** Its writes have lately waited for the disk, so no host moves to it. Gateways of release 0.7 do not tell. */
+  /** Its writes have lately waited for the disk. Gateways of release 0.7 do not tell. */
   readonly hasSlowDisk?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
   readonly keepsNodes?: true;
@@ -161,6 +161,8 @@ export type Answer =
       readonly peers?: Peers | undefined;
       /** Why the agent should look for another gateway. */
       readonly hindrance?: string | undefined;
+      /** See `Fitness`. */
+      readonly isMerelySlow?: true;
       /** Why the host's token may no longer write its node. */
       readonly tokenProblem?: string | undefined;
     }

@@ -7,6 +7,8 @@ export interface Demand {
   readonly consistency: Consistency;
   readonly maxStaleMs: number | undefined;
   readonly cached: boolean;
+  /** The client's host has just written at another gateway. */
+  readonly isAfterWrite?: true;
 }
 
 export const anyAge: Demand = { consistency: 'stale', maxStaleMs: undefined, cached: false };

@@ -182,6 +182,9 @@ export type RouteResult = Reply | Read | Write | DeferredReply | Stream | Downlo
 /** Names the agent that a client has asked, in requests that this agent forwards. */
 export const nodeHeader = 'x-grapevine-node';
 
+/** From a light agent whose host has just written at another gateway. See `Demand.isAfterWrite`. */
+export const afterWriteHeader = 'x-grapevine-after-write';
+
 export const jsonType = 'application/json';
 /** The content type of Consul's errors. Their text does not end in a newline. */
 export const textType = 'text/plain; charset=utf-8';

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoDuration } from './go-duration.ts';
-import { failure, type ApiRequest, type Reply } from './http.ts';
+import { afterWriteHeader, failure, type ApiRequest, type Reply } from './http.ts';
 import { parseRoundedIndex } from './rounded-index.ts';
 import type { Demand } from './freshness.ts';
 
@@ -87,7 +87,8 @@ export function parseReadOptions(
 ): Result<ReadOptions, Reply> {
   const { query } = request;
   const cacheControl = request.header('cache-control');
-  if (query.raw === '' && cacheControl === undefined) return ok(defaultReadOptions);
+  const isAfterWrite = request.header(afterWriteHeader) !== undefined;
+  if (query.raw === '' && cacheControl === undefined && !isAfterWrite) return ok(defaultReadOptions);
   const maxStale = query.get('max_stale');
   let maxStaleMs: number | undefined;
   if (maxStale !== '') {
@@ -113,7 +114,15 @@ export function parseReadOptions(
   if (index === undefined) return err(failure(400, 'Invalid index'));
   const consistency = consistent ? 'consistent' : stale ? 'stale' : 'default';
   const isRounded = parseRoundedIndex(query.get('index')) !== undefined;
-  return ok({ consistency, index, isRounded, waitMs: wait, maxStaleMs, cached });
+  return ok({
+    consistency,
+    index,
+    isRounded,
+    waitMs: wait,
+    maxStaleMs,
+    cached,
+    ...(isAfterWrite && { isAfterWrite }),
+  });
 }
 
 function parseWait(text: string, { defaultMs, maxMs }: WaitLimits): number | undefined {

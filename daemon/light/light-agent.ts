@@ -132,7 +132,6 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const proxy = new GatewayProxy({
     client,
     link,
-    log,
     nodeName: config.nodeName,
     settings: {
       ...config.limits,

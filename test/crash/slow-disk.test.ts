@@ -52,7 +52,7 @@ describeWithTool(process.platform === 'linux' ? 'cc' : 'Linux', 'a gateway whose
     expect(existsSync(join(disk, 'held'))).toBe(false);
   });
 
-  test('tells light agents for some seconds after a long flush, so that none moves to it', async () => {
+  test('tells light agents for some seconds after a long flush', async () => {
     const agent = new GatewayClient(undefined);
     const isSlow = async (): Promise<unknown> => {
       const answer = await agent.readiness(gateway.url);

@@ -31,13 +31,17 @@ test('an agent that has a gateway waits for a slow refuge', async () => {
   expect(await refuge).toBe(sound);
 });
 
-test('a gateway with a slow disk is no refuge, although its last probe was good', async () => {
+test('a gateway with a slow disk is a refuge from one that cannot write, but not from another slow one', async () => {
   const choice = new GatewayChoice(
     new GatewayList({ seeds: () => [hindered, sound] }),
-    () => Promise.resolve({ kind: 'ready', isSound: true, hasSlowDisk: true }),
+    (gateway) => Promise.resolve({ kind: 'ready', isSound: gateway === sound, hasSlowDisk: true }),
     systemPorts,
   );
-  const found = Promise.all([choice.refuge(hindered), choice.nearest(undefined, sound)]);
+  const found = Promise.all([
+    choice.refuge(hindered, false),
+    choice.refuge(hindered, true),
+    choice.nearest(undefined, sound),
+  ]);
   await jest.advanceTimersByTimeAsync(6000);
-  expect(await found).toEqual([undefined, { gateway: hindered }]);
+  expect(await found).toEqual([sound, undefined, { gateway: sound }]);
 });

@@ -40,7 +40,6 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
       settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
       usesCache: false,
       responseHeaders: {},
-      log: { warn: () => undefined },
     });
   }
 

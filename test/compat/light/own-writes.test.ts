@@ -4,7 +4,6 @@ import { GatewayClient } from '../../../compat/host/gateway-client.ts';
 import { GatewayProxy } from '../../../compat/host/gateway-proxy.ts';
 import { OwnWrites } from '../../../compat/host/own-writes.ts';
 import type { GatewayLink } from '../../../compat/light/gateway-link.ts';
-import type { UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import type { Method } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
@@ -14,7 +13,6 @@ describe('a host that moves to a gateway of another region right after a write',
   let fleet: FleetProcess;
   const client = new GatewayClient(undefined);
   const link = { isAttached: true, gateway: '', beat: () => undefined };
-  const warnings: string[] = [];
   let delayMs = 200;
   const proxy = new GatewayProxy({
     client,
@@ -23,7 +21,6 @@ describe('a host that moves to a gateway of another region right after a write',
     settings: { translateWanAddrs: false, kvValueBytesMax: 1024, txnBytesMax: 1024, discoveryStaleMsMax: 0 },
     usesCache: false,
     responseHeaders: {},
-    log: { warn: (_, message) => void warnings.push(message) },
   });
 
   async function askAt(gateway: string, method: Method, path: string, body = ''): Promise<string> {
@@ -58,6 +55,13 @@ describe('a host that moves to a gateway of another region right after a write',
     expect(await askAt('g2', 'GET', read)).toContain(shown);
   });
 
+  test('reads its write in a transaction', async () => {
+    await askAt('g1', 'PUT', '/v1/kv/three', 'new');
+    expect(await askAt('g2', 'PUT', '/v1/txn', '[{"KV":{"Verb":"get","Key":"three"}}]')).toContain(
+      btoa('new'),
+    );
+  });
+
   test('is not refused for a read that cannot be consistent', async () => {
     await askAt('g1', 'PUT', '/v1/kv/streamed');
     link.gateway = fleet.gateway('g2').agent.url;
@@ -74,35 +78,25 @@ describe('a host that moves to a gateway of another region right after a write',
     } finally {
       delayMs = 200;
     }
-    expect(warnings).toEqual([]);
   });
 
-  test("reads the gateway's copy while the owner of the key is cut off, and logs that once", async () => {
+  test("reads the gateway's copy while the owner of the key is cut off, and lists the catalog before that", async () => {
     await askAt('g1', 'PUT', '/v1/kv/cut', 'old');
     await fleet.gateway('g2').untilAnswer('/v1/kv/cut?raw', (answer) => answer.text === 'old');
     must(fleet.links).cutOff(['g1']);
     expect(await askAt('g1', 'PUT', '/v1/kv/cut', 'new')).toMatch(/^200/);
-    const reads = [1, 2].map(() => askAt('g2', 'GET', '/v1/kv/cut?raw'));
-    expect(await Promise.all(reads)).toEqual(['200 old', '200 old']);
-    expect(warnings).toEqual([expect.stringContaining("may miss this host's last writes")]);
+    const reads = [askAt('g2', 'GET', '/v1/kv/cut?raw'), askAt('g2', 'GET', '/v1/catalog/nodes')];
+    expect(await Promise.race(reads)).toMatch(/^200 .*"db"/s);
+    expect(await reads[0]).toBe('200 old');
   });
 });
 
-test('only default reads at another gateway are changed, and only for five seconds', () => {
+test('a write may be missing only at another gateway, and only for five seconds', () => {
   const writes = new OwnWrites();
-  const pathAt = (gateway: string, path: string, nowMs = 0, method = 'GET'): string | undefined =>
-    writes.consistentRead({ method, path } as UpstreamRequest, gateway, nowMs)?.path;
   writes.acknowledged('a', 0);
-  expect([pathAt('b', '/v1/snapshot'), pathAt('b', '/v1/query/db/execute')]).toEqual([undefined, undefined]);
-  expect([pathAt('b', '/v1/kv/k'), pathAt('b', '/v1/kv/k?raw')]).toEqual([
-    '/v1/kv/k?consistent',
-    '/v1/kv/k?raw&consistent',
-  ]);
-  const chosen = ['stale', 'consistent', 'cached', 'max_stale=1s', 'raw&index=7', 'hash=a'];
-  expect(chosen.filter((query) => pathAt('b', `/v1/kv/k?${query}`) !== undefined)).toEqual([]);
-  expect([pathAt('a', '/v1/kv/k'), pathAt('b', '/v1/kv/k', 0, 'PUT')]).toEqual([undefined, undefined]);
-  expect([pathAt('b', '/v1/kv/k', 5000), pathAt('b', '/v1/kv/k', 5001)]).toEqual([
-    '/v1/kv/k?consistent',
-    undefined,
-  ]);
+  expect([
+    writes.mayBeMissingAt('a', 0),
+    writes.mayBeMissingAt('b', 5000),
+    writes.mayBeMissingAt('b', 5001),
+  ]).toEqual([false, true, false]);
 });
