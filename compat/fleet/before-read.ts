@@ -12,11 +12,12 @@
 //     lock to a successor. Patroni would promote a second primary. For such a lock the read is as with `?max_stale=10s`.
 // F8. A default read of a host that has just written at another gateway waits as for F1, but is never refused: reads go on when an
 //     owner is gone. The catalog and sessions wait for a second at most, since a dead gateway is one of their owners.
+//     A blocking query does not wait: the write wakes it.
 //
 // During a migration Consul may be ahead of all gateways. migration/routing/newer-at-consul.ts decides that first.
 
 import { anyAge, type Demand, type Fresh, type FreshnessCheck, type NotFresh } from '../wire/freshness.ts';
-import type { ReadScope } from '../wire/read-scope.ts';
+import { isOfKeys, type ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { Confirmation, Freshness, Unconfirmed } from './fleet-port.ts';
 import type { CatchUpResult } from './leader-catch-up.ts';
@@ -29,8 +30,8 @@ export interface FreshnessPort {
   readonly catchUp?: (scopes: readonly ReadScope[]) => Promise<CatchUpResult> | undefined;
   /** See `FarLocks.in`. Left out: there are no other regions. */
   readonly farLocks?: (scope: ReadScope) => readonly ReadScope[];
-  /** Left out: F8 waits for all scopes as for keys. */
-  readonly sleep?: (ms: number) => Promise<void>;
+  /** For F8. `msMax` is `rpc_hold_timeout`. Left out: there are no light agents. */
+  readonly hold?: { readonly msMax: number; readonly sleep: (ms: number) => Promise<void> };
 }
 
 const allGatewaysMsMax = 1000;
@@ -90,11 +91,11 @@ function beforeDefaultRead(
 
 /** F8. */
 async function ownWritesArrived(port: FreshnessPort, scopes: readonly ReadScope[]): Promise<void> {
-  const waits = scopes.map(async (scope) => {
-    const confirmed = port.confirm?.(scope);
-    const isOfKeys = scope.kind === 'key' || scope.kind === 'prefix';
-    await (isOfKeys ? confirmed : Promise.race([confirmed, port.sleep?.(allGatewaysMsMax) ?? confirmed]));
-  });
+  const { hold } = port;
+  if (hold === undefined) return;
+  const waits = scopes.map((scope) =>
+    Promise.race([port.confirm?.(scope), hold.sleep(isOfKeys(scope) ? hold.msMax : allGatewaysMsMax)]),
+  );
   await Promise.all(waits);
 }
 

@@ -121,7 +121,7 @@ export function parseReadOptions(
     waitMs: wait,
     maxStaleMs,
     cached,
-    ...(isAfterWrite && { isAfterWrite }),
+    ...(isAfterWrite && index === 0 && { isAfterWrite }),
   });
 }
 

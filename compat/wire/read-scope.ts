@@ -11,3 +11,7 @@ export type ReadScope =
 export const wholeCatalog: readonly ReadScope[] = [{ kind: 'catalog' }];
 export const allSessions: readonly ReadScope[] = [{ kind: 'sessions' }];
 export const allKeys: readonly ReadScope[] = [{ kind: 'prefix', prefix: '' }];
+
+export function isOfKeys({ kind }: ReadScope): boolean {
+  return kind === 'key' || kind === 'prefix';
+}

@@ -1,5 +1,5 @@
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import type { ReadScope } from '../../compat/wire/read-scope.ts';
+import { isOfKeys, type ReadScope } from '../../compat/wire/read-scope.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';
 import type { LockedKeys } from '../locks/locked-keys.ts';
 import { isBlocking } from './routed-request.ts';
@@ -29,6 +29,8 @@ export function newerAtConsul(
     if (scopes.some(isNewer)) return 'yes';
     if (asked.options.consistency === 'stale' || isBlocking(asked)) return 'no';
     const awaitsCatalog = scopes.some(({ kind }) => kind === 'catalog') && peers.awaitsCatalog;
-    return awaitsCatalog || peers.mayLackWrites ? 'perhaps' : 'no';
+    // Only the group at which a host wrote knows of a key that is not stored yet.
+    const followsWrite = asked.options.isAfterWrite === true && scopes.some(isOfKeys);
+    return awaitsCatalog || followsWrite || peers.mayLackWrites ? 'perhaps' : 'no';
   };
 }

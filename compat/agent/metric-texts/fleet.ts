@@ -134,7 +134,7 @@ const machines: MetricTexts = {
   forward_expired: counter('Writes without an answer in time.'),
   confirm_asked: counter('Owners asked for `?consistent`.'),
   confirm_served: counter('Questions of others for `?consistent`.'),
-  confirm_unconfirmed: counter('Reads refused, because an owner did not answer.'),
+  confirm_unconfirmed: counter('Reads that an owner did not confirm. Those with `?consistent` were refused.'),
 };
 
 /** The counts of gossip, under names that begin with `grapevine.gossip.`. */

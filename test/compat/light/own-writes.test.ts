@@ -80,14 +80,19 @@ describe('a host that moves to a gateway of another region right after a write',
     }
   });
 
-  test("reads the gateway's copy while the owner of the key is cut off, and lists the catalog before that", async () => {
+  test("reads the gateway's copy while the owner of the key is cut off; the catalog and a blocking query come first", async () => {
     await askAt('g1', 'PUT', '/v1/kv/cut', 'old');
     await fleet.gateway('g2').untilAnswer('/v1/kv/cut?raw', (answer) => answer.text === 'old');
     must(fleet.links).cutOff(['g1']);
     expect(await askAt('g1', 'PUT', '/v1/kv/cut', 'new')).toMatch(/^200/);
-    const reads = [askAt('g2', 'GET', '/v1/kv/cut?raw'), askAt('g2', 'GET', '/v1/catalog/nodes')];
-    expect(await Promise.race(reads)).toMatch(/^200 .*"db"/s);
-    expect(await reads[0]).toBe('200 old');
+    const [key, ...others] = ['/v1/kv/cut?raw', '/v1/catalog/nodes', '/v1/kv/cut?raw&index=1'].map((path) =>
+      askAt('g2', 'GET', path),
+    );
+    expect(await Promise.race([key, Promise.all(others)])).toEqual([
+      expect.stringMatching(/^200 .*"db"/s),
+      '200 old',
+    ]);
+    expect(await key).toBe('200 old');
   });
 });
 
