@@ -1,6 +1,7 @@
 import { must } from '../kernel/assert.ts';
 import { isReplicated, Kind } from './kinds.ts';
 import { removeEndedLockDelays } from './kv/lock-delays.ts';
+import { removeUnusedLockTerms } from './kv/lock-terms.ts';
 import type { Row } from './store.ts';
 import type { WriteScope } from './write-scope.ts';
 
@@ -47,5 +48,6 @@ export function collectTombstones(
   ])
     if (value !== null && modifyIndex < belowIndex) scope.removeRow(kind, key);
   removeEndedLockDelays(scope, command.limit);
+  removeUnusedLockTerms(scope, command.limit);
   return { kind: 'collected', count: old.length };
 }
