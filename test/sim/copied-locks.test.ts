@@ -35,11 +35,17 @@ test.each([
     await create(holder, terms);
     await quiet.pass(1000);
 
+    // As after a reboot, until the startup check is over.
+    for (const { process } of standbys) process.machine.replica.followUpsPaused = true;
     quiet.cut(leader, copier, ...standbys);
     await quiet.do(copier, { kind: 'session-destroy', id: holder });
     await fleet.elected(leader);
     await quiet.until(() => standbys.every(({ store }) => (getKv(store, 'lock')?.ix ?? null) === null));
     expect(standbys.map(({ store }) => getKv(store, 'lock') !== undefined)).toEqual([stays, stays]);
+
+    await quiet.pass(100);
+    await quiet.do(copier, { kind: 'collect-tombstones', belowIndex: 0, limit: 10 });
+    expect([...copier.store.range(Kind.lockTerms, '', undefined)]).toEqual([]);
 
     const acquire = (): Promise<unknown> =>
       quiet.do(copier, put('lock', '', { kind: 'acquire', session: rival }));
@@ -49,8 +55,5 @@ test.each([
     }
     await quiet.pass(6000);
     expect(await acquire()).toMatchObject({ applied: true });
-
-    await quiet.do(copier, { kind: 'collect-tombstones', belowIndex: 0, limit: 10 });
-    expect([...copier.store.range(Kind.lockTerms, '', undefined)]).toEqual([]);
   },
 );

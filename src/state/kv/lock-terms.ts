@@ -1,6 +1,6 @@
 // A lock that was copied from Consul does not carry the lock-delay and behavior of its session, and a session's tombstone has no
-// value. So a gateway that sees such a session end notes its terms for each lock that it cannot release itself: it may be the next
-// leader of the key's group, or the key's next owner.
+// value. So a gateway that sees such a session end notes its terms for each such lock: it may be the next leader of the key's
+// group, or the key's next owner.
 
 import { Kind } from '../kinds.ts';
 import type { ReadView, Row } from '../store.ts';
@@ -11,12 +11,18 @@ interface NotedTerms extends LockTerms {
   readonly session: string;
 }
 
-/** `lock`: a live key whose session has ended. */
-export function noteLockTerms(scope: WriteScope, lock: Row, { lockDelayNs, behavior }: LockTerms): void {
-  const known = termsOfLock(scope.view, lock);
-  if (known.lockDelayNs === lockDelayNs && known.behavior === behavior) return;
-  const noted: NotedTerms = { session: lock.ix ?? '', lockDelayNs, behavior };
-  scope.put(Kind.lockTerms, lock.key, encodeValue(noted));
+/** To be called when a session ends, for the locks that it still holds. */
+export function noteLockTerms(
+  scope: WriteScope,
+  session: string,
+  { lockDelayNs, behavior }: LockTerms,
+): void {
+  for (const key of scope.view.keysByIndex(Kind.kv, session)) {
+    const lock = scope.view.get(Kind.kv, key);
+    const known = lock?.value && termsOfLock(scope.view, lock);
+    if (known && (known.lockDelayNs !== lockDelayNs || known.behavior !== behavior))
+      scope.put(Kind.lockTerms, key, encodeValue({ session, lockDelayNs, behavior } satisfies NotedTerms));
+  }
 }
 
 /** For a live key, where only the tombstone of its session is here. */
@@ -30,6 +36,7 @@ export function termsOfLock(view: ReadView, lock: Row): LockTerms {
 export function removeUnusedLockTerms(scope: WriteScope, limit: number): void {
   for (const { key, value } of [...scope.view.range(Kind.lockTerms, '', undefined, limit)]) {
     const session = value && decodeValue<NotedTerms>(value).session;
-    if (scope.view.get(Kind.kv, key)?.ix !== session) scope.removeRow(Kind.lockTerms, key);
+    const lock = scope.view.get(Kind.kv, key);
+    if (!lock?.value || lock.ix !== session) scope.removeRow(Kind.lockTerms, key);
   }
 }

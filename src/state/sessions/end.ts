@@ -1,4 +1,5 @@
 import { releaseLocks } from '../kv/kv.ts';
+import { noteLockTerms } from '../kv/lock-terms.ts';
 import { deletePreparedQueriesOf } from '../catalog/prepared-queries.ts';
 import type { SessionValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
@@ -9,5 +10,6 @@ import type { WriteScope } from '../write-scope.ts';
  */
 export function releaseHoldings(scope: WriteScope, id: string, session?: SessionValue): void {
   releaseLocks(scope, id, session);
+  if (session !== undefined && scope.groupId === undefined) noteLockTerms(scope, id, session);
   deletePreparedQueriesOf(scope, id);
 }
