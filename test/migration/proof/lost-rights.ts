@@ -1,5 +1,6 @@
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
+import { consulIsAtLeast } from '../../support/real-consul.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 
 const base = '/v1/grapevine/migration';
@@ -85,7 +86,9 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
     await check('without rights');
     const troubles = async (): Promise<Troubles> => troublesAt(g1);
     const isTold = ({ status, gate, report }: Troubles): boolean =>
-      status.includes(`${hiddenCount} keys under`) &&
+      status.includes(
+        consulIsAtLeast('1.12') ? 'Consul hides keys under app/' : `${hiddenCount} keys under`,
+      ) &&
       gate === 'red' &&
       report.includes('the migration token may not read them');
     let told: Troubles | undefined;
