@@ -139,7 +139,7 @@ const question = fc.record({
 
 /** Names that may have names below them but no records: NOERROR here, NXDOMAIN at Consul. resolver.test.ts has them. */
 const parents =
-  /^((_[^.]*\.){0,2}|(_[^.]*\.)?(service|query)\.|(node|addr)\.)(dc1\.)?(consul|alt\.example)$|^((\d+\.){0,3}in-addr\.|(.\.){0,31}ip6\.)?arpa$/i;
+  /^((_[^.]*\.){0,2}|(_[^.]*\.)?(service|query)\.|(node|addr|service\.node)\.)(dc1\.)?(consul|alt\.example)$|^((\d+\.){0,3}in-addr\.|(.\.){0,31}ip6\.)?arpa$/i;
 /** Consul answers in the main domain here, although the alternative one was asked. */
 const soaOfMainDomain = /ALT\.Example$/;
 /** What has changed since Consul 1.8: the domain of targets, `.addr` with other types, and unknown addresses. */
