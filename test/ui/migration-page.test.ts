@@ -409,6 +409,9 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       .waitFor();
     await page.getByText('Consul still owns').waitFor();
     expect(await page.getByText('Nothing needs attention').count()).toBe(0);
+    expect(await pwned()).toBeUndefined();
+    // While the page is open it asks again, and gets another 500.
+    await page.goto('about:blank');
     expect(complaints.splice(0).filter((text) => !text.includes('status of 500'))).toEqual([]);
   });
 });
