@@ -153,6 +153,13 @@ export class Operator {
     this.#session = undefined;
     await Promise.all(this.site.all.map(({ system }) => system.boot()));
     await this.#expectServices();
+    // A reload also goes to Consul's server, which knows no token until its leader has reached it. So does this request.
+    const endMaintenance = 'PUT /v1/agent/maintenance?enable=false';
+    for (const server of this.site.servers)
+      await this.site.until(
+        'a known token',
+        async () => (await this.site.api(server, endMaintenance)) === null,
+      );
     await this.check();
   }
 
@@ -160,6 +167,12 @@ export class Operator {
     const { site } = this;
     const name = `service-${this.#services.length}`;
     const apply = async (machine: Machine): Promise<void> => {
+      // systemd drops the reload of a unit that is starting. The stand-in starts just after the light agent.
+      if (site.installer.unit.length > 0)
+        await site.until('the start of consul.service', async () => {
+          const { stdout } = await site.shell(machine, 'systemctl show --value --property=Job consul');
+          return !/^[1-9]/.test(stdout);
+        });
       const service = { name, ...(site.rootToken !== '' && { token: site.rootToken }) };
       machine.system.write(`${site.installer.services}/${name}.json`, JSON.stringify({ service }));
       const reload = this.reloads.get(machine) ?? site.installer.reload;
