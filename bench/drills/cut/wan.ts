@@ -93,7 +93,9 @@ export class Wan {
 
   /** The region's firewall closes a port in both directions, until the returned function is called. */
   closePort(region: Region, port: number, verdict: 'drop' | 'reject'): () => void {
-    const rule = `meta l4proto { tcp, udp } th dport ${port} ${verdict}`;
+    // The kernel sends only a few ICMP errors each second, and gossip by UDP uses them up. A reset is always sent.
+    const reset = verdict === 'reject' ? `tcp dport ${port} reject with tcp reset; ` : '';
+    const rule = `${reset}meta l4proto { tcp, udp } th dport ${port} ${verdict}`;
     nft(region, `table ip firewall { chain across { type filter hook forward priority 0; ${rule}; }; }`);
     return () => nft(region, 'delete table ip firewall');
   }
