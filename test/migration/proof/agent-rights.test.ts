@@ -66,6 +66,8 @@ const writes = [
 function gist({ status, text }: Answer): unknown {
   // Consul 1.8 denies the keyring with 500, newer ones with 403.
   if (status === 500 && /keyring denied/i.test(text)) return [403, true];
+  // Consul has allowed the request, and cannot render its metrics while a gauge is still NaN.
+  if (status === 500 && text.includes('unsupported value: NaN')) return [200, []];
   if (status !== 200) return [status, /denied/i.test(text)];
   const found = text.matchAll(/"(?:Service|ServiceName|CheckID|Name)":"((?:own-|of-)?[ab]|on-node)"/g);
   return [status, [...new Set([...found].map(([, name]) => name))].toSorted()];
