@@ -9,7 +9,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { patientFlags } from '../../support/patience.ts';
-import { consulBinary, describeRealConsul, withoutGrpc } from '../../support/real-consul.ts';
+import { consulBinary, consulIsAtLeast, describeRealConsul, withoutGrpc } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { loopbackSite, type Site } from '../../support/reference/site.ts';
 
@@ -112,9 +112,17 @@ describeRealConsul(
           'Error querying',
         );
       }
-      await type(
-        `grapevine migrate run -to cutover -evidence 2s -yes ${patientFlags.join(' ')}; grapevine migrate finish -yes`,
-      );
+      const cutover = `grapevine migrate run -to cutover -evidence 2s -yes ${patientFlags.join(' ')}`;
+      if (consulIsAtLeast('1.14')) {
+        const peerings = `consul peering list -http-addr=https://${address}:18501`;
+        // Consul reads its peerings through its own RPC port, which refuses it for want of a certificate.
+        await expect(type(peerings)).rejects.toThrow('503');
+        await expect(type(cutover)).rejects.toThrow('source-reachable: peerings');
+        await kill(consul);
+        consul = start(`consul agent -config-file=consul.json -hcl=verify_outgoing=true ${flag}`);
+        await until(peerings);
+      }
+      await type(`${cutover}; grapevine migrate finish -yes`);
       await kill(consul);
       expect(await type('CONSUL_HTTP_TOKEN= consul kv get app/a')).toBe('one\n');
     });
