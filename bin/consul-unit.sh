@@ -39,6 +39,7 @@ kept_settings=/etc/systemd/system/$agent.d/consul-settings
 derived=$agent.d/00-consul.conf
 prepare=grapevine-agent-prepare.service
 prepared=/run/grapevine-agent-prepared
+running=/run/grapevine-agent-running
 unit_path='/etc/systemd/system /run/systemd/system /usr/local/lib/systemd/system /lib/systemd/system /usr/lib/systemd/system'
 
 own() { systemctl show --value --property="$1" $agent; }
@@ -195,9 +196,10 @@ After=$agent
 # Consul's package stops this unit when it is removed, which would stop every unit that requires it.
 RefuseManualStop=yes
 StartLimitIntervalSec=0
+# No ExecStartPre: systemd would drop a reload that comes while that runs, right after the start of $agent.
+AssertPathExists=$running
 
 [Service]
-ExecStartPre=/bin/systemctl is-active --quiet $agent
 ExecStart=/bin/sleep infinity
 ExecReload=/bin/systemctl reload $agent" >consul.service
   # `systemctl enable` refuses a generated unit, and accepts this copy, which wins over it.
@@ -218,7 +220,11 @@ Type=oneshot
 ExecStart=/bin/sh -c 'getent passwd consul >/dev/null || exec systemd-sysusers $users'" >grapevine-agent-user.service
   echo "[Unit]
 Wants=grapevine-agent-user.service
-After=grapevine-agent-user.service" >$agent.d/grapevine-consul.conf
+After=grapevine-agent-user.service
+
+[Service]
+ExecStartPost=-+/bin/touch $running
+ExecStopPost=-+/bin/rm -f $running" >$agent.d/grapevine-consul.conf
 }
 
 # Units with BindsTo=consul.service stop when an agent ends. Those that run now are started again with the light agent.
@@ -347,6 +353,8 @@ has_stand_in() { is_swapped && cmp -s "$0" $generator && [ "$(consul SourcePath)
 install_generator() { replace $generator 755 <"$0" && sync "${generator%/*}"; }
 
 install_stand_in() {
+  # The agent has started without the drop-in that writes this file.
+  touch $running
   keep_settings
   install_generator
   if [ ! -e $behind_file ]; then

@@ -369,6 +369,26 @@ function steps(): void {
     expect(output).not.toContain('restored for');
   });
 
+  test('a reload of consul.service right after the start of the light agent reaches it', async () => {
+    const reloads = async (): Promise<number> =>
+      (await host.run('journalctl --sync; journalctl -b -u grapevine-agent')).split('Reloaded ').length;
+    const before = await reloads();
+    await host.run(`for _ in 1 2 3 4; do systemctl restart grapevine-agent; systemctl reload consul; done
+      systemctl reset-failed grapevine-agent ${applications}`);
+    expect(await reloads()).toBe(before + 4);
+    await expectServed('grapevine', 'database', 'later');
+  });
+
+  test('consul.service does not start while the light agent cannot', async () => {
+    const broken = `${units}/grapevine-agent.service.d/broken.conf`;
+    host.write(broken, '[Service]\nExecStartPre=/bin/false\nRestart=no\n');
+    await host.run('systemctl daemon-reload; systemctl stop grapevine-agent');
+    await eventually(async () => (await host.command('systemctl is-active consul')).code !== 0);
+    expect((await host.command('systemctl start consul')).code).not.toBe(0);
+    await host.run(`rm ${broken}; systemctl daemon-reload; systemctl start consul ${applications}`);
+    await expectServed('grapevine', 'database', 'later');
+  });
+
   test('the light agent starts through a wrapper with a warning, and consul.env loads no code as root', async () => {
     host.write('srv/wrapper', '#!/bin/sh\nexec /opt/grapevine/bin/grapevine "$@"\n', 0o755);
     host.write('etc/consul.d/consul.env', 'LD_PRELOAD=/missing.so\n');

@@ -102,7 +102,7 @@ export class InstalledSite {
   }
 
   /** Asks the agent of a machine at its localhost, with the operator's token. */
-  async api<T = unknown>({ system }: Machine, request: string, body?: object): Promise<T> {
+  async api<T = unknown>({ system }: Machine, request: string, body?: object, port = 8500): Promise<T> {
     const [method = '', path = ''] = request.split(' ');
     const { hasOnlyHttps, certificates } = this.installer;
     const [program, ...enter] = system.enter();
@@ -110,7 +110,7 @@ export class InstalledSite {
       ...[...enter, 'curl', '-sS', '--fail-with-body', '-m', '20', '-X', method],
       ...['-H', `X-Consul-Token: ${this.rootToken}`, ...(body ? ['-d', JSON.stringify(body)] : [])],
       ...(hasOnlyHttps ? ['--cacert', `${certificates?.directory}/ca.pem`] : []),
-      `${hasOnlyHttps ? 'https' : 'http'}://127.0.0.1:8500${path}`,
+      `${hasOnlyHttps ? 'https' : 'http'}://127.0.0.1:${port}${path}`,
     ]);
     if (code !== 0) throw new Error(`${request}: ${stderr}${stdout}`);
     return JSON.parse(stdout || 'null') as T;

@@ -153,13 +153,15 @@ export class Operator {
     this.#session = undefined;
     await Promise.all(this.site.all.map(({ system }) => system.boot()));
     await this.#expectServices();
-    // A reload also goes to Consul's server, which knows no token until its leader has reached it. So does this request.
+    // A reload also goes to Consul's server, which knows no token until its leader has reached it. The gateway gets no such time.
     const endMaintenance = 'PUT /v1/agent/maintenance?enable=false';
-    for (const server of this.site.servers)
+    for (const server of this.site.servers) {
+      if ((await server.system.command('grep -qx consul /proc/[0-9]*/comm')).code !== 0) continue;
       await this.site.until(
-        'a known token',
-        async () => (await this.site.api(server, endMaintenance)) === null,
+        'a token that Consul knows',
+        async () => (await this.site.api(server, endMaintenance, undefined, 18_500)) === null,
       );
+    }
     await this.check();
   }
 
@@ -167,12 +169,6 @@ export class Operator {
     const { site } = this;
     const name = `service-${this.#services.length}`;
     const apply = async (machine: Machine): Promise<void> => {
-      // systemd drops the reload of a unit that is starting. The stand-in starts just after the light agent.
-      if (site.installer.unit.length > 0)
-        await site.until('the start of consul.service', async () => {
-          const { stdout } = await site.shell(machine, 'systemctl show --value --property=Job consul');
-          return !/^[1-9]/.test(stdout);
-        });
       const service = { name, ...(site.rootToken !== '' && { token: site.rootToken }) };
       machine.system.write(`${site.installer.services}/${name}.json`, JSON.stringify({ service }));
       const reload = this.reloads.get(machine) ?? site.installer.reload;
