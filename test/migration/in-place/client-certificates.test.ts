@@ -114,13 +114,11 @@ describeRealConsul(
       }
       const cutover = `grapevine migrate run -to cutover -evidence 2s -yes ${patientFlags.join(' ')}`;
       if (consulIsAtLeast('1.14')) {
-        const peerings = `consul peering list -http-addr=https://${address}:18501`;
-        // Consul reads its peerings through its own RPC port, which refuses it for want of a certificate.
-        await expect(type(peerings)).rejects.toThrow('503');
-        await expect(type(cutover)).rejects.toThrow('source-reachable: peerings');
-        await kill(consul);
-        consul = start(`consul agent -config-file=consul.json -hcl=verify_outgoing=true ${flag}`);
-        await until(peerings);
+        // Consul cannot read its own peerings, so nobody knows whether it has any.
+        await expect(type(cutover)).rejects.toThrow(
+          /source-reachable: peerings .*set "verify_outgoing = true" .* run "consul reload"/,
+        );
+        await type(`sed -i 's/^{/{"verify_outgoing":true,/' consul.json; consul reload`);
       }
       await type(`${cutover}; grapevine migrate finish -yes`);
       await kill(consul);
