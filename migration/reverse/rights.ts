@@ -76,6 +76,8 @@ async function missing(consul: Consul, rights: readonly Right[]): Promise<readon
     if (answer.kind !== 'answer') return undefined;
     // Consul responds with 401 if its ACLs are disabled.
     if (answer.status === 401) return [];
+    // A server that has just started, and has no tokens until it has caught up with its log.
+    if (answer.status === 403 && bodyText(answer).includes('must be bootstrapped')) return undefined;
     // Consul does not know the token.
     if (answer.status === 403) return rights.map(({ rule }) => rule);
     // This Consul is too old for the endpoint. Missing permissions then show only during reverse replication.
