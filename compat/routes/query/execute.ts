@@ -10,7 +10,7 @@ import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import { isListed, shownTo } from './rights.ts';
-import { deniedText, Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/rights.ts';
 import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 
 const notFound = refusedRead(404, 'Query not found');
@@ -75,9 +75,7 @@ export function explainRoute(
     if (found.kind === 'unknown') return notFound;
     if (found.kind === 'failed') return refusedRead(500, found.message);
     const { query, row } = found;
-    if (!isListed(new Visible(caller), caller, query)) {
-      return refusedRead(403, deniedText(caller, 'query', 'read', query.name));
-    }
+    if (!isListed(new Visible(caller), caller, query)) return refusedRead(403, 'Permission denied');
     return withFreshness(
       `{"Query":${renderDefinition(shownTo(caller, query), row, 'answer')}`,
       request,

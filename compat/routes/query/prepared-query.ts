@@ -51,8 +51,8 @@ function getRoute({ rest: id, query, caller }: ApiRequest, { view: now }: RouteC
   if (problem !== undefined) return failedRead(500, `failed prepared query lookup: index error: ${problem}`);
   const row = getPreparedQuery(now, id);
   if (row === undefined) return failedRead(404, 'Query not found');
-  const refusal = queryRefusal(caller, preparedQueryValue(row), 'read');
-  if (refusal !== undefined) return deferredReply(refusal);
+  if (queryRefusal(caller, preparedQueryValue(row), 'read') !== undefined)
+    return failedRead(403, 'Permission denied');
   const pretty = query.has('pretty');
   return {
     kind: 'read',

@@ -121,8 +121,14 @@ test('lists show the queries that a caller may read, and tokens only to those wh
     'web secret',
   ]);
   expect((await ask(`/v1/query/${id}`, reader)).body).toContain(String.raw`"Token":"\u003chidden\u003e"`);
-  expect(await ask(`/v1/query/${id}`, callerMay(''))).toMatchObject({ status: 403 });
-  expect(await ask('/v1/query/web/explain', callerMay(''))).toMatchObject({ status: 403 });
+  expect(await ask(`/v1/query/${id}`, callerMay(''))).toMatchObject({
+    status: 403,
+    body: 'Permission denied',
+  });
+  expect(await ask('/v1/query/web/explain', callerMay(''))).toMatchObject({
+    status: 403,
+    body: 'Permission denied',
+  });
 });
 
 test('where this datacenter has no healthy instance the next one is asked, with the rights of the query', async () => {
