@@ -2,7 +2,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoBool } from '../wire/go-numbers.ts';
 
 // Literals in filter expressions, as Go's strconv reads and writes them, with its error texts. Based on Go's
-// documentation and checked against Consul 1.8.7.
+// documentation and checked against Consul 1.8.7 and 1.21.4.
 
 const shortEscapes: ReadonlyMap<string, string> = new Map([
   ['a', '\u0007'],
@@ -41,9 +41,8 @@ export function unquoteGo(literal: string): Result<string, string> {
       const code = parseInt(hex ?? short16 ?? long32 ?? octal ?? '0', octal === undefined ? 16 : 8);
       if (letter !== undefined) char = shortEscapes.get(letter) ?? '';
       else if (short16 === undefined && long32 === undefined) byte = code;
-      else if (code > 0x10ffff) return err(invalidSyntax);
-      // As in Go 1.14, half of a surrogate pair becomes the replacement character.
-      else char = code >= 0xd800 && code <= 0xdfff ? '\ufffd' : String.fromCodePoint(code);
+      else if (code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff)) return err(invalidSyntax);
+      else char = String.fromCodePoint(code);
     }
     if (byte !== undefined) {
       if (byte > 0xff) return err(invalidSyntax);
@@ -85,7 +84,7 @@ export function quoteGo(text: string): string {
     const short = shortNames.get(char);
     if (short !== undefined) return short;
     const code = char.codePointAt(0) ?? 0;
-    if (code < 0x20) return `\\x${code.toString(16).padStart(2, '0')}`;
+    if (code < 0x20 || code === 0x7f) return `\\x${code.toString(16).padStart(2, '0')}`;
     if (code < 0x10000) return `\\u${code.toString(16).padStart(4, '0')}`;
     return `\\U${code.toString(16).padStart(8, '0')}`;
   })}"`;

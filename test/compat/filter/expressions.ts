@@ -146,7 +146,6 @@ export const handwritten = [
   'Node == "\\u006e1"',
   'Node == "\\x6e\\061"',
   'Node == `n1`',
-  'Node == "\\uD800"',
   'Node == "\\xc3\\xa9"',
   "Node == '\\n'",
   'Node == "\n"',
@@ -216,5 +215,5 @@ export const oddValues = [
   '""',
   '"１"',
   '"a\\u2028"',
-  '"\\a\\x7f\\x01\\u00a0\\U0001F600"',
+  '"\\a\\x01\\u00a0\\U0001F600"',
 ];

@@ -145,6 +145,12 @@ describe('the selection of a filter', () => {
     expect(errorOf('F == -1', shape)).toContain('invalid syntax');
   });
 
+  test('escapes are read and written as in Consul 1.21, where 1.8 differs', () => {
+    for (const half of ['\\uD800', '\\U0000DFFF'])
+      expect(errorOf(`Node == "${half}"`)).toContain('1:9 (8): rule "string": invalid syntax');
+    expect(errorOf('ServicePort == "\\x7f"', serviceNodeShape)).toContain('parsing "\\x7f": invalid syntax');
+  });
+
   test("missing fields of a row count as Go's zero values", () => {
     expect(holds('Meta is empty and Node == ""', nodeShape, {})).toBe(true);
     expect(holds('ServicePort == 0 and ServiceTags is empty', serviceNodeShape, {})).toBe(true);
