@@ -353,8 +353,6 @@ has_stand_in() { is_swapped && cmp -s "$0" $generator && [ "$(consul SourcePath)
 install_generator() { replace $generator 755 <"$0" && sync "${generator%/*}"; }
 
 install_stand_in() {
-  # The agent has started without the drop-in that writes this file.
-  touch $running
   keep_settings
   install_generator
   if [ ! -e $behind_file ]; then
@@ -377,6 +375,9 @@ until_consul_ends() {
   done
 }
 
+# For an agent that has started before the generator wrote its drop-in.
+note_running() { ! systemctl is-active --quiet $agent || touch $running; }
+
 start_dependents() {
   for unit in consul.service $(cat $bound 2>/dev/null); do systemctl --no-block start "$unit"; done
   rm -f $bound
@@ -384,7 +385,7 @@ start_dependents() {
 
 # Every step can be repeated, so the next start completes what a crash has interrupted.
 started() {
-  touch $prepared
+  touch $prepared $running
   save_user
   systemctl --quiet --no-reload enable $agent
   if ! has_stand_in; then
@@ -405,6 +406,7 @@ started() {
 
 # By a signal: `systemctl stop` would also stop the units that require consul.service.
 stopped() {
+  rm -f $running
   [ ! -e $finished ] || return 0
   allow_restart || true
   stand_in_runs || return 0
@@ -454,6 +456,7 @@ take_ports() {
     printf '%s\n' "$unit" | replace $behind_file 600
     sync "${behind_file%/*}"
   fi
+  note_running
   has_stand_in || install_stand_in
   [ "$(consul MainPID)" = 0 ] || stand_in_runs || systemctl kill --kill-who=main --signal=KILL consul.service
   until_consul_ends
@@ -525,6 +528,7 @@ finish() {
     rm -f $finished $no_restart
     systemctl daemon-reload
     systemctl start $agent
+    note_running
     refuse "Grapevine did not start in consul.service, so $agent runs it again"
   fi
   rm -f $swapped $behind_file $no_restart
