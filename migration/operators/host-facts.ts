@@ -49,6 +49,9 @@ export interface HostFacts {
   } | null;
 }
 
+/** Stands for permissions that Consul does not tell. The sessions that it has told must still stop a swap. */
+const unconfirmed = ["Consul's confirmation of its permissions (try again)"];
+
 export async function readHostFacts(
   { gateway, phases, consul }: ConsulContext,
   peers: Pick<Peers, 'list'>,
@@ -65,14 +68,7 @@ export async function readHostFacts(
       missingEventRights(consul),
     ]);
   const phase = phases.catalog?.phase ?? null;
-  if (
-    agent === undefined ||
-    shown === undefined ||
-    !sessions.ok ||
-    missingRights === undefined ||
-    missingToKeep === undefined
-  )
-    return { node, phase, consul: null };
+  if (agent === undefined || shown === undefined || !sessions.ok) return { node, phase, consul: null };
   const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
   const held = agent.node?.raw ?? {};
   const own = { node, id: stringOf(held, 'ID'), address: stringOf(held, 'Address') };
@@ -86,7 +82,7 @@ export async function readHostFacts(
       : [
           `not all gateways confirm that they support it: upgrade ${older.join(', ')}, or remove failed ones with force-leave`,
         ]),
-    ...missingToKeep.map((rule) => `the migration token lacks ${rule}`),
+    ...(missingToKeep ?? unconfirmed).map((rule) => `the migration token lacks ${rule}`),
     attachProblem(gateway.view, own),
   ].filter((problem) => problem !== undefined);
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
@@ -98,7 +94,7 @@ export async function readHostFacts(
       isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
       sessions: sessions.value,
       ...(lightSessions.ok && { lightSessions: [...lightSessions.value, ...ownSessions] }),
-      missingRights,
+      missingRights: missingRights ?? unconfirmed,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
       readsEvents: missingForEvents?.length === 0,
