@@ -66,6 +66,12 @@ export class Correspondence {
     return undefined;
   }
 
+  /** To be called when a step captures this name. A path with `<<name>>` is then another query, such as that of a new session. */
+  forgetQueriesOf(name: string): void {
+    for (const query of this.#ofQueries.keys())
+      if (query.includes(`<<${name}>>`)) this.#ofQueries.delete(query);
+  }
+
   #clamp(a: string, b: string): { readonly a: bigint; readonly b: bigint } {
     return { a: greater(BigInt(a), this.#before.a), b: greater(BigInt(b), this.#before.b) };
   }

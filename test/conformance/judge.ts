@@ -52,6 +52,7 @@ function compareRuns(
     const b = other.results[i];
     if (b === undefined) return [`${a.where}: no such step on the other side`];
     const found = compareAnswers(a.answer, b.answer, known, a.step, a.where);
+    for (const name of Object.keys(a.step.capture ?? {})) known.forgetQueriesOf(name);
     if (a.outcome !== b.outcome)
       found.unshift({ at: 'outcome', detail: `${a.outcome} against ${b.outcome}` });
     return judge(found, a, b);
