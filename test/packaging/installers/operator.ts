@@ -1,6 +1,5 @@
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect } from '@jest/globals';
-import { actMs } from '../../../migration/steps/until-applied.ts';
 import { patientFlags } from '../../support/patience.ts';
 import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
@@ -144,12 +143,7 @@ export class Operator {
     const { site } = this;
     const { ID } = await site.api<{ ID: string }>(site.host, 'PUT /v1/session/create', { LockDelay: '1ms' });
     await site.api(site.host, 'DELETE /v1/kv/lock');
-    const acquire = (): Promise<boolean> => site.api(site.host, `PUT /v1/kv/lock?acquire=${ID}`);
-    if (!(await acquire())) {
-      // Only this refusal is right: a server that began to lead during the reboot waits for the others (docs/migration.md).
-      expect(await site.journals()).toContain('key=lock why="it awaits the keeper"');
-      await site.until('the lock', acquire, actMs);
-    }
+    expect(await site.api(site.host, `PUT /v1/kv/lock?acquire=${ID}`)).toBe(true);
     this.#session = ID;
   }
 
