@@ -59,7 +59,7 @@ export class SourceLocks {
   readonly #kept = new Set<string>();
   /** Other keys whose `LockIndex` may differ at Consul. */
   readonly #miscounted = new Set<string>();
-  /** Keys whose lock may not have reached its goal, and when to check each (monotonic milliseconds). */
+  /** Keys whose lock may not have reached its goal, and when to check each (monotonic milliseconds; Infinity: after `untilApplied`). */
   readonly #due = new Map<string, number>();
   /** Why Consul refused the last write of a key that is due. */
   readonly #refusals = new Map<string, string>();
@@ -116,7 +116,6 @@ export class SourceLocks {
   /** When `take` has keys next, in monotonic milliseconds. */
   get nextMs(): number {
     let nextMs = Infinity;
-    if (this.#goal === 'keep' && this.#applied === 'asked') return nextMs;
     for (const dueMs of this.#due.values()) nextMs = Math.min(nextMs, dueMs);
     return nextMs;
   }
@@ -165,18 +164,10 @@ export class SourceLocks {
 
   /** The keys to look at now. */
   async take(countMax: number): Promise<readonly string[]> {
-    const { gateway, untilApplied, wake } = this.#options;
+    const { gateway } = this.#options;
     const nowMs = gateway.clock.monoMs();
     if (this.nextMs > nowMs) return [];
-    if (this.#goal === 'keep' && this.#applied === 'unasked') {
-      // A holder that still reads at Consul would see the keeper's id, and give up its lock.
-      this.#applied = 'asked';
-      void untilApplied().then(() => {
-        this.#applied = 'yes';
-        return wake();
-      });
-      return [];
-    }
+    if (this.#applied === 'unasked') this.#askApplied();
     if ((await this.#keeper.find()) === undefined && this.isRollingBack)
       gateway.log.warn({ why: noKeeper }, 'LockIndex cannot be restored at Consul');
     this.#last.clear();
@@ -187,6 +178,10 @@ export class SourceLocks {
 
   /** The next write of a key that `take` returned. It keeps the value that Consul has. Undefined: none is needed, or possible. */
   writeOf(key: string, there: KvEntry | null): Write | undefined {
+    const holder = (there ?? free).session;
+    // A holder that still reads at Consul would see the keeper's id, and give up its lock.
+    if (this.#goal === 'keep' && this.#applied !== 'yes' && holder !== '' && holder !== this.#keeper.id)
+      return this.#postpone(key);
     const here = this.#here(key);
     const index = there?.modifyIndex ?? 0;
     const isContested = this.#options.store.isContested(key);
@@ -322,6 +317,22 @@ export class SourceLocks {
     // A free lock that gets its final state now needs no work during the write pause.
     const isFree = this.#goal === 'prepare' && wanted.session === '' && there.session === '';
     return isFree ? restoring : { ops: [], isLast: true };
+  }
+
+  /** Begins with the first key, whoever holds it, so that the wait is over by the time that a rollback is aborted. */
+  #askApplied(): void {
+    const { untilApplied, wake } = this.#options;
+    this.#applied = 'asked';
+    void untilApplied().then(() => {
+      this.#applied = 'yes';
+      for (const [key, dueMs] of this.#due) if (dueMs === Infinity) this.#due.set(key, 0);
+      return wake();
+    });
+  }
+
+  #postpone(key: string): undefined {
+    this.#refusals.delete(key);
+    this.#due.set(key, Infinity);
   }
 
   #lookAgain(key: string): void {

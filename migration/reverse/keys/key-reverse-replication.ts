@@ -267,7 +267,10 @@ export function openKeyReverseReplication(
       if ('prefix' in what)
         return until(gateway.clock, () => running.get(what.prefix)?.locks.isSettled !== false, waitMs);
       const prefix = phases.ofKey(what.key)?.prefix ?? '';
-      return until(gateway.clock, () => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true, waitMs);
+      const isKept = (): boolean => running.get(prefix)?.locks.awaitsKeeper(what.key) !== true;
+      // Consul may be back from a restart, and the next retry seconds away.
+      if (!isKept()) running.get(prefix)?.retryNow();
+      return until(gateway.clock, isKept, waitMs);
     },
     tombstonesNeededFrom: () => {
       const zones = new Zones(readGrants(gateway.view));

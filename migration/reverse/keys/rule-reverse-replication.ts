@@ -158,6 +158,11 @@ export class RuleReverseReplication {
     await this.#sweeping;
   }
 
+  /** Ends the backoff after a failed round, for a client that waits. */
+  retryNow(): void {
+    this.#task.wake();
+  }
+
   /** To be called when a key of the rule may differ from Consul. */
   touched(key: string): void {
     if (this.#queue.add(key)) {

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../../../src/kernel/assert.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
@@ -42,9 +43,9 @@ describeRealConsul('after a cutover', () => {
   let run = 0;
   let prefix = '';
 
-  const open = (): KeyReverseReplication => {
+  const open = (untilApplied?: () => Promise<unknown>): KeyReverseReplication => {
     const context = partContext(gateway, phases, sourceSettings(consul.url));
-    return openKeyReverseReplication({
+    const whole: typeof context = {
       ...context,
       consul: consulOver(proxy),
       openGateways: {
@@ -58,7 +59,8 @@ describeRealConsul('after a cutover', () => {
         ...context.evidence,
         mark: (what, detail) => (what === 'fork' ? onLost() : void bypassed.push(detail)),
       },
-    });
+    };
+    return openKeyReverseReplication(whole, untilApplied);
   };
   const put = (key: string, value: string): Promise<unknown> =>
     gateway.propose({
@@ -728,6 +730,50 @@ describeRealConsul('after a cutover', () => {
       expect(await part.untilKept({ key: `${prefix}leader` }, 10_000)).toBe(true);
       expect(await isKept('leader')).toBe(true);
     });
+
+    test('after a restart, only a lock that its holder has at the source waits for the other gateways', async () => {
+      const id = await session();
+      await lock('kept', id, true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.stop();
+      for (const key of ['free', 'held']) await lock(key, id, true);
+      await fetch(`${consul.url}/v1/kv/${prefix}held?flags=7&acquire=${id}`, {
+        method: 'PUT',
+        body: 'holder',
+      });
+      const applied = new AbortController();
+      part = open(() => once(applied.signal, 'abort'));
+      part.start();
+
+      const untilKept = (key: string, waitMs: number): Promise<boolean> =>
+        part.untilKept({ key: prefix + key }, waitMs);
+      expect([await untilKept('kept', 10_000), await untilKept('free', 10_000)]).toEqual([true, true]);
+      expect([await isKept('kept'), await isKept('free')]).toEqual([true, true]);
+      expect([await untilKept('held', 300), await holder('held')]).toEqual([false, id]);
+
+      applied.abort();
+      expect([await untilKept('held', 10_000), await isKept('held')]).toEqual([true, true]);
+    }, 30_000);
+
+    test('a lock that a client asks for does not wait for the backoff after an outage of the source', async () => {
+      await lock('leader', await session(), true);
+      const { ask } = proxy;
+      let lastFailureMs = performance.now();
+      proxy.ask = () => {
+        lastFailureMs = performance.now();
+        return Promise.resolve({ kind: 'unsent', why: 'a test' });
+      };
+      const beganMs = performance.now();
+      part.start();
+      // The backoff has reached its 5 s, and one has just begun.
+      while (lastFailureMs - beganMs < 6000) await new Promise((resolve) => setTimeout(resolve, 20));
+      await new Promise((resolve) => setTimeout(resolve, 200));
+      proxy.ask = ask;
+
+      expect(await part.untilKept({ key: `${prefix}leader` }, 4000)).toBe(true);
+      expect(await isKept('leader')).toBe(true);
+    }, 30_000);
 
     test('a lock that a crash left at the source goes to the keeper', async () => {
       const id = await session();
