@@ -32,8 +32,10 @@ RUN ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine \
   && ln -s /grapevine/dist/bin/grapevine.js /bin/consul \
   && install -d -o node -g node /var/lib/grapevine /consul /consul/config /consul/data
 USER node
-# A first start, so that those of the containers find what it compiled.
-RUN timeout --preserve-status 5 grapevine agent -dev > /dev/null
+# A first start, so that those of the containers find what it compiled. It stores that after running for 2 s.
+RUN grapevine agent -dev > /tmp/first-start & \
+  timeout 120 sh -c 'until grep -qs "gateway is running" /tmp/first-start; do sleep 1; done' \
+  && sleep 3 && kill $! && wait $! && rm /tmp/first-start
 # /consul/data is no volume here, so that the agent can tell whether the user has mounted it.
 VOLUME /var/lib/grapevine
 # HTTP, DNS, gossip inside the datacenter and between datacenters
