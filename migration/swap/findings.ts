@@ -77,7 +77,8 @@ export function eventFindings({ watches }: AgentConfig, facts: HostFacts | undef
         )
       : loses(
           "this host's watch of events would get old events again, and none with a filter: upgrade all gateways, and add " +
-            'event_prefix "" { policy = "read" } to the policy of the migration token',
+            'event_prefix "" { policy = "read" } to the policy of the migration token. If both are done, Consul has not told ' +
+            "the token's permissions: try again",
         ),
   ];
 }

@@ -47,8 +47,8 @@ const configKinds = [
 const lacksFeature = /invalid config entry kind|must be enabled/i;
 
 /** Consul reads its peerings by gRPC through its own RPC port. A lone server works otherwise if that port refuses it. */
-const explained = (why: string): string =>
-  why.includes('connection error')
+const explained = (sort: string, why: string): string =>
+  sort === 'peerings' && why.includes('connection error')
     ? `${why}. If Consul has verify_incoming and no verify_outgoing, it refuses its own request: ` +
       'set "verify_outgoing = true" in the files of its server, and run "consul reload"'
     : why;
@@ -144,7 +144,7 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   for (const [at, [sort, , nameOf]] of lists.entries()) {
     const answer = answers[at];
     // One error stands for all kinds of config entries.
-    if (answer?.ok === false) unread.set(sort, `${sort} (${explained(answer.error)})`);
+    if (answer?.ok === false) unread.set(sort, `${sort} (${explained(sort, answer.error)})`);
     if (answer?.isUnanswered) unanswered ??= unread.get(sort);
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
