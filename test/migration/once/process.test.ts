@@ -1,17 +1,27 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync, statSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { gatewayCommand, startGateway, type GatewayProcess } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { until } from '../../support/until.ts';
 import { ask, putByTxn } from '../support.ts';
 
 // Real processes on a busy machine.
 jest.setTimeout(120_000);
 
 type Ended = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
+
+/** The three standard streams of a child are sockets too. */
+function hasConnection(pid: number): boolean {
+  const directory = `/proc/${pid}/fd`;
+  const isSocket = (fd: string): boolean =>
+    statSync(join(directory, fd), { throwIfNoEntry: false })?.isSocket() === true;
+  return readdirSync(directory).some((fd) => Number(fd) > 2 && isSocket(fd));
+}
 
 describeRealConsul('grapevine migrate as a process', () => {
   let consul: RealConsul;
@@ -42,6 +52,8 @@ describeRealConsul('grapevine migrate as a process', () => {
     child.stdout.on('data', (chunk: Buffer) => (stdout += chunk.toString()));
     child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
     if (act !== undefined) {
+      // The gateway may still commit a batch of a run that was killed, before this one has even started.
+      await until(() => hasConnection(child.pid ?? 0));
       // A blocking query, which returns with the first batch that the copy commits.
       await ask(gateway.url, `/v1/kv/k/?keys&index=${await headerIndex()}&wait=30s`).catch(() => undefined);
       act(child.pid ?? 0);
