@@ -61,21 +61,21 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
       status: 500,
       text: expect.stringContaining('may lack acknowledged writes. "grapevine status"'),
     });
-    expect(await snapshot('save', 'stale', '-stale')).toMatchObject({ code: 0 });
+    expect(await snapshot('save', 'stale', '-stale')).toMatchObject({ code: 0, stderr: '' });
     await api().json(path, { Name, Rules });
   });
 
   test('a key that Consul refuses is named in `status`, and fails no backup', async () => {
     await api().putKey('large', 'x'.repeat(1_000_000));
     await eventually(async () => (await site.command(['status'])).stdout.includes('"large" as too large'));
-    expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0 });
+    expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0, stderr: '' });
     await api().putKey('large', 'small');
   });
 
   test('a backup waits for reverse replication at any server', async () => {
     for (const server of site.servers) expect((await server.api.get('/v1/snapshot')).status).toBe(200);
     await api().put('/v1/kv/stuck/keys/last', 'x');
-    expect(await snapshot('save', 'backup')).toMatchObject({ code: 0 });
+    expect(await snapshot('save', 'backup')).toMatchObject({ code: 0, stderr: '' });
   });
 
   test('after a rollback and its restore, each lock returns to its last holder, or is freed if that session is gone', async () => {
@@ -84,7 +84,7 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
     await api().put(`/v1/kv/locks/changing?release=${late}`, 'me');
     await lock('locks/changing');
     await api().ask('DELETE', '/v1/kv/stuck/?recurse');
-    expect(await snapshot('restore', 'backup')).toMatchObject({ code: 0 });
+    expect(await snapshot('restore', 'backup')).toMatchObject({ code: 0, stderr: '' });
     expect(await api().json('/v1/kv/stuck/keys/?keys&consistent')).toHaveLength(21);
     await eventually(async () =>
       (await site.command(['status'])).stdout.includes('"grapevine keeper" holds'),
