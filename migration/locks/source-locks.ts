@@ -263,6 +263,8 @@ export class SourceLocks {
     if (first !== undefined && !mayLose)
       throw notTaken(first.key, `Consul does not know session ${first.session}`);
     this.#aim('restore', [...this.#kept, ...this.#miscounted, ...held.map(({ key }) => key)]);
+    // In `prepare` the keeper has taken the kept locks without waiting for other gateways. After an abort it does not wait either.
+    this.#applied = 'yes';
     if (mayLose) this.#lost = new Set(unknown.map(({ key }) => key));
   }
 
@@ -319,7 +321,7 @@ export class SourceLocks {
     return isFree ? restoring : { ops: [], isLast: true };
   }
 
-  /** Begins with the first key, whoever holds it, so that the wait is over by the time that a rollback is aborted. */
+  /** Begins with the first key, whoever holds it, so that later keys wait less. */
   #askApplied(): void {
     const { untilApplied, wake } = this.#options;
     this.#applied = 'asked';

@@ -756,6 +756,21 @@ describeRealConsul('after a cutover', () => {
       expect([await untilKept('held', 10_000), await isKept('held')]).toEqual([true, true]);
     }, 30_000);
 
+    test('after an aborted rollback the keeper takes a lock back, though another gateway does not respond', async () => {
+      const id = await session();
+      await lock('leader', id, true);
+      const applied = new AbortController();
+      part = open(() => once(applied.signal, 'abort'));
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.handOver(prefix, false);
+      expect(await holder('leader')).toBe(id);
+
+      part.keepAuthority(prefix);
+      expect(await part.untilKept({ key: `${prefix}leader` }, 10_000)).toBe(true);
+      expect(await isKept('leader')).toBe(true);
+    }, 30_000);
+
     test('a lock that a client asks for does not wait for the backoff after an outage of the source', async () => {
       await lock('leader', await session(), true);
       const { ask } = proxy;
