@@ -112,7 +112,10 @@ describeRealConsul('in the life of a host', () => {
       const before = must(placeholders()[0]);
       spoil(before);
       await site.agent.restart();
-      await until(() => placeholders().length === 1 && placeholders()[0] !== before);
+      await until(() => {
+        const running = placeholders();
+        return running.length === 1 && running[0] !== before;
+      });
     }
     expect(await get(`${site.server.url}/v1/session/info/${ID}`)).toHaveLength(1);
   });
