@@ -1,4 +1,5 @@
 import { exportSPKI, generateKeyPair, SignJWT } from 'jose';
+import { someAtOnce } from '../../../migration/ports/some-at-once.ts';
 import type { FleetClient } from '../../../test/support/fleet-client.ts';
 import type { Observations, Place } from '../clients/observations.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -61,11 +62,13 @@ export class Logins {
 
   async audit(gateway: FleetClient): Promise<readonly string[]> {
     const wrong: string[] = [];
-    for (const secret of [...this.#valid, ...this.#revoked]) {
+    const check = async (secret: string): Promise<void> => {
       const { status } = await gateway.get(`/v1/acl/token/self?token=${secret}`);
-      if (this.#valid.has(secret) !== (status === 200))
+      if (status !== (this.#valid.has(secret) ? 200 : 403))
         wrong.push(`a token that was ${this.#valid.has(secret) ? 'in use' : 'logged out'} gets ${status}`);
-    }
+    };
+    // An unknown token waits up to 100 ms for a comparison of ACLs, which concurrent requests share.
+    await someAtOnce([...this.#valid, ...this.#revoked], check, 50);
     return wrong;
   }
 }
