@@ -46,12 +46,13 @@ const configKinds = [
 /** How Consul says that it is too old for a feature, or has it turned off. */
 const lacksFeature = /invalid config entry kind|must be enabled/i;
 
-/** Consul reads its peerings by gRPC through its own RPC port. A lone server works otherwise if that port refuses it. */
-const explained = (sort: string, why: string): string =>
-  sort === 'peerings' && why.includes('connection error')
-    ? `${why}. If Consul has verify_incoming and no verify_outgoing, it refuses its own request: ` +
-      'set "verify_outgoing = true" in the files of its server, and run "consul reload"'
-    : why;
+/**
+ * Consul reads its peerings by gRPC through its own RPC port. If that port refuses it, a lone server fails this read and no other.
+ * The text of the error depends on the moment at which the connection ends, so it does not tell the cause.
+ */
+const peeringsRemedy =
+  '. If Consul has verify_incoming and no verify_outgoing, it refuses its own request: ' +
+  'set "verify_outgoing = true" in the files of its server, and run "consul reload"';
 
 /** `isUnanswered`: the failure may pass. It is a lost response, a rate limit, or an error of a server or proxy. */
 export type Reading<T> = Result<T, string> & { readonly isUnanswered?: true };
@@ -140,11 +141,15 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   const answers = await Promise.all(lists.map(([, path]) => readList(consul, path)));
   const found = new Map<string, string[]>();
   const unread = new Map<string, string>();
+  const onlyPeeringsFail = lists.every(
+    ([sort], at) => (sort === 'peerings') === (answers[at]?.isUnanswered === true),
+  );
+  const remedy = (sort: string): string => (onlyPeeringsFail && sort === 'peerings' ? peeringsRemedy : '');
   let unanswered: string | undefined;
   for (const [at, [sort, , nameOf]] of lists.entries()) {
     const answer = answers[at];
     // One error stands for all kinds of config entries.
-    if (answer?.ok === false) unread.set(sort, `${sort} (${explained(sort, answer.error)})`);
+    if (answer?.ok === false) unread.set(sort, `${sort} (${answer.error}${remedy(sort)})`);
     if (answer?.isUnanswered) unanswered ??= unread.get(sort);
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);

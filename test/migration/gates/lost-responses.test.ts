@@ -62,6 +62,21 @@ describeRealConsul('gates, while Consul fails some requests', () => {
     expect(states).toEqual(['red', 'red', 'red', 'green']);
   });
 
+  test.each([
+    [503, 'connection error: desc = "error reading server preface: EOF"'],
+    [503, 'write tcp 127.0.0.1:59015->127.0.0.1:8300: write: broken pipe'],
+    [503, 'error reading from server: EOF'],
+    [500, 'rpc error: code = Unavailable desc = connection error'],
+  ] as const)('only a failure of the peerings alone points to verify_outgoing: %d %s', async (...fault) => {
+    const isAdvised: boolean[] = [];
+    for (const failing of [/peerings/, /intentions/, /peerings|config\//]) {
+      front.fault = (path) => (failing.test(path) ? fault : undefined);
+      const { gates } = await step('cutover', { dryRun: true });
+      isAdvised.push(gates.some(({ detail }) => detail.includes('set "verify_outgoing = true"')));
+    }
+    expect(isAdvised).toEqual([true, false, false]);
+  });
+
   test('the import of the ACLs is blocked while Consul does not list its datacenters', async () => {
     const states: (string | undefined)[] = [];
     for (const fault of [...faults, undefined]) {
