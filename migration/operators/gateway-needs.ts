@@ -5,12 +5,13 @@ const measured = {
   keys: 300_000,
   nodes: 5000,
   dataBytes: 242e6,
-  memoryMib: 927,
-  diskMib: 322,
-  coreShare: 0.83,
+  memoryMib: 1000,
+  diskMib: 306,
 };
+/** That site filled the core, so its need is extrapolated from the smaller one: 53 % for three tenths of the size. */
+const cores = 0.53 / 0.3;
 /** The memory that the two measured sites needed whatever their size. */
-const baseMemoryMib = 400;
+const baseMemoryMib = 445;
 
 /** Roughly what the gateway that replicates needs, in sentences. It scales the measured site by the measure in which this one is largest. */
 export function gatewayNeeds(size: Pick<Plan, 'keys' | 'nodes' | 'bytesEstimated'>): readonly string[] {
@@ -23,13 +24,13 @@ export function gatewayNeeds(size: Pick<Plan, 'keys' | 'nodes' | 'bytesEstimated
   // Limits have as much room as those of the manual, and the disk has room for a snapshot and a restore.
   const gib = (mib: number): string => `${Math.max(1, Math.ceil(mib / 1024))} GiB`;
   const lines = [
-    `About ${gib(1.8 * memoryMib)} of memory, and ${gib(3 * share * measured.diskMib)} of disk.`,
+    `About ${gib(1.65 * memoryMib)} of memory, and ${gib(3 * share * measured.diskMib)} of disk.`,
   ];
-  const percent = Math.round(100 * share * measured.coreShare);
+  const percent = Math.round(100 * share * cores);
   if (percent < 25) return [...lines, 'No core of its own at this size.'];
   lines.push(
-    `A core of its own. Replication uses one core only, and at this size a busy Consul takes about ${percent} % of a fast one ` +
-      '(docs/performance.md), or 3.5 times the CPU that Consul uses now.' +
+    `A core of its own. Replication uses one core only, and at this size a busy Consul takes about ${percent} % of a core ` +
+      'like those in docs/performance.md, or up to 8 times the CPU that Consul uses now.' +
       (percent > 50
         ? ' If the core fills up, gates on lag stop the migration: migrate at a quiet time, or raise migration.limits.lag.'
         : '') +
