@@ -19,7 +19,10 @@ const downMs = 4000;
 export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   readonly #context: ConsulContext;
   readonly #server: SwappedServer;
-  readonly #task: Task;
+  readonly #probing: Task;
+  /** It waits for no probe: `migrate finish` says right after its last step that Consul can be turned off. */
+  readonly #leaving: Task;
+  #stopListening: (() => void) | undefined;
   #servedMs: number;
   #isServing = false;
 
@@ -27,7 +30,8 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
     this.#context = context;
     this.#server = server;
     this.#servedMs = context.gateway.clock.monoMs();
-    this.#task = new Task(context.gateway.clock, { round: () => this.#round(), retryMs: probeMs });
+    this.#probing = new Task(context.gateway.clock, { round: () => this.#probe(), retryMs: probeMs });
+    this.#leaving = new Task(context.gateway.clock, { round: async () => this.#leave(), retryMs: probeMs });
     serve(context.gateway, calls.swappedServer, async () => ({
       hasPorts: server.state === 'swapped' || !followsConsul(server.state),
       differing: await this.#differing(),
@@ -41,20 +45,27 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   }
 
   start(): void {
-    this.#task.start();
+    this.#stopListening = this.#context.phases.onChange(this.#leaving.wake);
+    this.#leaving.start();
+    this.#probing.start();
   }
 
-  stop(): Promise<void> {
-    return this.#task.stop();
+  async stop(): Promise<void> {
+    this.#stopListening?.();
+    await Promise.all([this.#leaving.stop(), this.#probing.stop()]);
   }
 
   status(): PartsStatus['server'] {
     return { state: this.#server.state, isConsulServing: this.#isServing, ...this.#server.machine };
   }
 
-  async #round(): Promise<number> {
-    const { gateway, proxy } = this.#context;
+  #leave(): number {
     if (followsConsul(this.#server.state) && this.#isIndependent) this.#server.advance('final');
+    return followsConsul(this.#server.state) ? probeMs : Infinity;
+  }
+
+  async #probe(): Promise<number> {
+    const { gateway, proxy } = this.#context;
     const over = new AbortController();
     const asked = proxy.ask({ method: 'GET', path: probePath, token: '', signal: over.signal });
     const answer = await inTime(gateway.clock, downMs / 2, asked);

@@ -10,23 +10,31 @@ const probeMs = 50;
 export class RestartHold {
   readonly #clock: Clock;
   readonly #readSelf: () => Promise<string>;
+  readonly #isAwaited: () => boolean;
   readonly #stopping: AbortSignal;
   /** Resolves when the hold is over. Undefined: requests may be sent. */
   over: Promise<void> | undefined;
   /** The last hold ran out, so requests fail at once until Consul responds. */
   #hasGivenUp = false;
 
-  /** `readSelf`: the body of `/v1/agent/self`, or ''. */
-  constructor(clock: Clock, readSelf: () => Promise<string>, stopping: AbortSignal) {
+  /** `readSelf`: the body of `/v1/agent/self`, or ''. `isAwaited`: false once the gateway no longer follows this Consul. That ends a hold. */
+  constructor(
+    clock: Clock,
+    readSelf: () => Promise<string>,
+    isAwaited: () => boolean,
+    stopping: AbortSignal,
+  ) {
     this.#clock = clock;
     this.#readSelf = readSelf;
+    this.#isAwaited = isAwaited;
     this.#stopping = stopping;
   }
 
   /** To be called when a connection was refused or has broken. Returns whether requests are held. */
   begin(): boolean {
-    if (!this.#hasGivenUp) this.over ??= this.#untilBack().finally(() => (this.over = undefined));
-    return !this.#hasGivenUp;
+    if (this.#hasGivenUp || !this.#isAwaited()) return false;
+    this.over ??= this.#untilBack().finally(() => (this.over = undefined));
+    return true;
   }
 
   responded(): void {
@@ -35,7 +43,7 @@ export class RestartHold {
 
   async #untilBack(): Promise<void> {
     const dueMs = this.#clock.monoMs() + holdMsMax;
-    while (!hasAppliedLog(await this.#readSelf())) {
+    while (this.#isAwaited() && !hasAppliedLog(await this.#readSelf())) {
       this.#hasGivenUp = this.#clock.monoMs() > dueMs || this.#stopping.aborted;
       if (this.#hasGivenUp) return;
       await this.#clock.sleep(probeMs, this.#stopping);

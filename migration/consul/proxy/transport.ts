@@ -105,7 +105,9 @@ export class Transport {
       gateway: this.#targets.map((target) => this.#openStreams('gateway', target)),
       clients: this.#targets.map((target) => this.#openStreams('clients', target)),
     };
-    this.#hold = settings.awaitsRestart && new RestartHold(gateway.clock, () => this.#readSelf(), stopping);
+    this.#hold =
+      settings.awaitsRestart &&
+      new RestartHold(gateway.clock, () => this.#readSelf(), settings.awaitsRestart, stopping);
     this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.clock.monoMs,
@@ -177,8 +179,7 @@ export class Transport {
     await hold.over;
     const first = await this.#inTurn(request, signal, false);
     if (first.kind === 'response' || !/^ECONN(REFUSED|RESET)$/.test(first.code)) return first;
-    const isHeld = this.#settings.awaitsRestart?.() === true && hold.begin();
-    if (!isHeld || !(first.unsent || isIdempotent(request))) return first;
+    if (!hold.begin() || !(first.unsent || isIdempotent(request))) return first;
     await hold.over;
     const second = await this.#inTurn(request, signal, false);
     return second.kind === 'response' ? second : { ...second, unsent: first.unsent && second.unsent };
