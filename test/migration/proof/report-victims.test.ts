@@ -1,10 +1,9 @@
 import { randomUUID } from 'node:crypto';
-import { Resolver } from 'node:dns/promises';
+import { NOTFOUND, Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { compareReports } from '../../../migration/report/diff.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { comparisonText } from '../../../migration/report/report-text.ts';
-import { total } from '../../../migration/report/responses.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
@@ -36,14 +35,34 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
   const resolver = new Resolver({ timeout: 20_000, tries: 1 });
   const clients: FleetClient[] = [];
   let clean: Report;
+  /** The DNS answers that the light agent has given in the present window. */
+  let answered = 0;
 
   const report = (client = operator, query = '?reveal'): Promise<Report> =>
     client.json(`${base}/report${query}`);
-  const lookUp = (name = 'web'): Promise<boolean> =>
-    resolver.resolve4(`${name}.service.consul`).then(
-      () => true,
-      () => false,
+
+  async function lookUp(name = 'web'): Promise<boolean> {
+    const result = await resolver.resolve4(`${name}.service.consul`).then(
+      () => 'found',
+      ({ code }: NodeJS.ErrnoException) => code,
     );
+    if (result === 'found' || result === NOTFOUND) answered += 1;
+    return result === 'found';
+  }
+
+  /** A light agent sends its counts with its heartbeats. This waits for a report that has all of them. */
+  async function completeReport(): Promise<Report> {
+    let made = clean;
+    await eventually(async () => {
+      made = await report();
+      const { counts = {} } = made.subjects?.rows.find(({ name }) => name === host.name) ?? {};
+      const answers = Object.entries(counts).filter(([key]) => key.startsWith('dns:'));
+      return (
+        made.coverage?.absent?.length === 0 && answers.reduce((sum, [, count]) => sum + count, 0) >= answered
+      );
+    }, 60_000);
+    return made;
+  }
 
   function balanced(token: string): FleetClient {
     return must(clients[clients.push(new FleetClient(fleet.balancer.url, { token })) - 1]);
@@ -68,7 +87,10 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
 
   /** A new window with the same requests as every other. The busy client gets 404 and 403 all the time. */
   async function window(more?: () => Promise<void>): Promise<Report> {
+    // Answers to earlier look-ups would be counted in the new window.
+    await completeReport();
     await operator.json(`${base}/report/restart`, { reason: 'the next window' });
+    answered = 0;
     await Promise.all([
       ...[0, 1, 2, 3].map(() => repeat(250, (n) => busy.get(`/v1/kv/app/${n % 10 === 0 ? 'absent' : 'a'}`))),
       repeat(requests, () => busy.get('/v1/acl/tokens')),
@@ -83,17 +105,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
       }),
     ]);
     await more?.();
-    // A light agent sends its counts with its heartbeats.
-    let made = clean;
-    await eventually(async () => {
-      made = await report();
-      const { counts = {} } = made.subjects?.rows.find(({ name }) => name === host.name) ?? {};
-      const answers = Object.entries(counts).filter(([key]) => key.startsWith('dns:'));
-      return (
-        made.coverage?.absent?.length === 0 && answers.reduce((sum, [, count]) => sum + count, 0) >= requests
-      );
-    }, 60_000);
-    return made;
+    return completeReport();
   }
 
   beforeAll(async () => {
@@ -199,15 +211,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
           Address: '10.0.0.1',
           Service: { Service: 'db', Tags },
         });
-      const asking = (name: string): Promise<Report> =>
-        window(async () => {
-          await repeat(requests, () => lookUp(name));
-          // The agent's counts come with its next heartbeat.
-          await eventually(async () => {
-            const { responses = [] } = await report();
-            return total(responses.filter(({ kind }) => kind === 'dns')) >= 2 * requests;
-          });
-        });
+      const asking = (name: string): Promise<Report> => window(() => repeat(requests, () => lookUp(name)));
       await register(['primary']);
       await eventually(() => lookUp('primary.db'));
       const before = await asking('primary.db');
