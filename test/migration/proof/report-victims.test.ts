@@ -104,6 +104,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
         await lookUp();
       }),
     ]);
+    expect(answered).toBe(requests);
     await more?.();
     return completeReport();
   }
@@ -211,7 +212,11 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
           Address: '10.0.0.1',
           Service: { Service: 'db', Tags },
         });
-      const asking = (name: string): Promise<Report> => window(() => repeat(requests, () => lookUp(name)));
+      const asking = (name: string): Promise<Report> =>
+        window(async () => {
+          await repeat(requests, () => lookUp(name));
+          expect(answered).toBe(2 * requests);
+        });
       await register(['primary']);
       await eventually(() => lookUp('primary.db'));
       const before = await asking('primary.db');
