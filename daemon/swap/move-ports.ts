@@ -21,8 +21,10 @@ import {
   undoFindings,
 } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf, inspectServer, restartFindings } from '../../migration/swap/server/inspect-server.ts';
+import { rememberHosts } from '../../migration/swap/server/remembered-hosts.ts';
 import { behindHcl, urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { nodeSessions, sessionText, type NodeSession } from '../../migration/swap/server/sessions-at-risk.ts';
+import { liveMembers } from '../../migration/swap/server/site.ts';
 import { SwapRecord } from '../../migration/swap/server/swap-record.ts';
 import { wanFindings } from '../../migration/swap/server/wan-findings.ts';
 import { reconnectText } from '../../migration/swap/swap-order.ts';
@@ -73,6 +75,10 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
+  if (consul !== undefined && files.gateway.bootstrap) {
+    const hosts = (await liveMembers(consul)).filter(({ role }) => role === 'node');
+    if (!passes(rememberHosts(files.consul, hosts), force)) return refusedCode;
+  }
   const sessions = consul === undefined ? [] : await nodeSessions(files.consul, consul);
   if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {

@@ -1,4 +1,4 @@
-import { lstatSync, statSync } from 'node:fs';
+import { lstatSync, statSync, type Stats } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { blocks, loses, type Finding } from './findings.ts';
@@ -24,6 +24,20 @@ export function userFindings({ dataDir = '', sources }: AgentConfig, ownFile: st
       `Consul's files belong to user ${owner}, and this command runs as user ${own}: run it with "sudo -u '#${owner}'"`,
     ),
   ];
+}
+
+/** Root does the work as a directory's owner, who must read what it writes, and could make root follow a link. */
+export function asOwner({ uid, gid }: Pick<Stats, 'uid' | 'gid'>, work: () => void): void {
+  if (process.geteuid?.() !== 0) return work();
+  const ownGid = process.getegid?.() ?? 0;
+  try {
+    process.setegid?.(gid);
+    process.seteuid?.(uid);
+    return work();
+  } finally {
+    process.seteuid?.(0);
+    process.setegid?.(ownGid);
+  }
 }
 
 /** Undefined: the file is missing or hidden. By default a link counts itself, because anybody can link to a file of root. */

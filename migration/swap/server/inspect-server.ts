@@ -30,6 +30,7 @@ import {
 import { attachFindings, grpcFindings, openingFindings, writeFindings } from './access-findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
 import { agentApi } from '../agent-api.ts';
+import { hostsFileFindings } from './remembered-hosts.ts';
 import { socketOf, urlOf, type ServerFiles } from './server-files.ts';
 import { nodeSessions, slowRestartFindings } from './sessions-at-risk.ts';
 import { meshFederationFindings, readSite } from './site.ts';
@@ -165,7 +166,7 @@ export async function restartFindings(
   return [
     ...ending,
     // Nobody judges the only server.
-    ...(gateway.bootstrap ? [] : await slowRestartFindings(consul, api, sessions)),
+    ...(gateway.bootstrap ? hostsFileFindings(consul) : await slowRestartFindings(consul, api, sessions)),
     gateway.bootstrap &&
       loses(
         "this is Consul's only server, so the whole datacenter has no leader for about 10 s" +

@@ -63,9 +63,7 @@ type Raft = z.infer<typeof raftForm>['Servers'];
 /** The datacenter of the agent that is asked. Needs `operator:read` and `node:read`. @throws StartupError */
 export async function readSite(consul: Api): Promise<Site> {
   const { Servers } = await consul.checked('/v1/operator/raft/configuration', raftForm);
-  const members = (await consul.checked('/v1/agent/members', membersForm))
-    .filter(({ Status }) => Status === aliveStatus)
-    .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }));
+  const members = await liveMembers(consul);
   const hosts = new Set(members.flatMap(({ name, role }) => (role === 'node' ? name : [])));
   const site = await siteOf(readerOf(consul), Servers, members, ({ name }) => hosts.has(name));
   const apartMs = await distanceMs(
@@ -76,6 +74,13 @@ export async function readSite(consul: Api): Promise<Site> {
     `Consul's servers are ${Math.round(apartMs)} ms apart. In place they become one group, so writes still cross the WAN: use separate gateways in each region`,
   );
   return { ...site, findings: [...site.findings, apart] };
+}
+
+/** Of the agent's datacenter. `role` is `node` for a host, and `consul` for a server. @throws StartupError */
+export async function liveMembers(consul: Api): Promise<readonly (Member & { readonly role: string })[]> {
+  return (await consul.checked('/v1/agent/members', membersForm))
+    .filter(({ Status }) => Status === aliveStatus)
+    .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }));
 }
 
 /** Another datacenter of a federation, by its catalog. The distances of its servers are not measured. @throws StartupError */

@@ -4,6 +4,7 @@ import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { replaceFile } from '../../../src/io/host/replace-file.ts';
 import { swapStates, type SwapState } from '../../ports/swapped-server.ts';
 import { textOf } from '../processes.ts';
+import { asOwner } from '../user.ts';
 
 /** The state of a server's swap, in the gateway's data directory. A command asks for a move there, and the gateway completes it. */
 export class SwapRecord {
@@ -69,15 +70,8 @@ export class SwapRecord {
     else rmSync(file, { force: true });
   }
 
-  /** Root writes as the directory's owner, who must read the file, and could make root follow a link. */
   #replace(file: string, text: string): void {
-    const isRoot = process.geteuid?.() === 0;
-    if (isRoot) process.seteuid?.(statSync(this.#directory).uid);
-    try {
-      // The command and the gateway both record that Consul has its ports again, at about the same time.
-      replaceFile(file, text, `${file}.${process.pid}.new`);
-    } finally {
-      if (isRoot) process.seteuid?.(0);
-    }
+    // The command and the gateway both record that Consul has its ports again, at about the same time.
+    asOwner(statSync(this.#directory), () => replaceFile(file, text, `${file}.${process.pid}.new`));
   }
 }

@@ -72,6 +72,16 @@ export class LoneServer {
     await this.run(...swap, '-take-ports');
   }
 
+  dryRun(): Promise<CommandResult> {
+    return this.command(...swap, '-take-ports', '-dry-run');
+  }
+
+  async undo(): Promise<void> {
+    await this.run(...swap, '-undo', '-force');
+    await this.restartConsul();
+    await this.run(...swap, '-undo');
+  }
+
   /** `hcl` is added to the gateway's file. */
   async restartGateway(hcl = ''): Promise<void> {
     await end(this.#gateway);
