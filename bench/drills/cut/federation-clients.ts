@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
+import { existsSync } from 'node:fs';
 import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../../test/migration/in-place/machine-clients.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
@@ -13,6 +14,7 @@ const nextOf = (name: string): string =>
 interface Token {
   readonly AccessorID: string;
   readonly SecretID: string;
+  readonly CreateIndex: number;
 }
 
 /**
@@ -89,8 +91,27 @@ export class FederationClients {
   /** Returns a global token that every datacenter accepts. */
   async createToken(): Promise<Token> {
     const token = await this.#first('dc3').api.json<Token>('/v1/acl/token', { Policies: [{ Name: 'app' }] });
-    for (const name of datacenters) await eventually(() => this.#isValid(name, token.SecretID), 60_000);
+    for (const name of datacenters)
+      await eventually(async () => {
+        await this.#repairConsulReplication(name, token);
+        return this.#isValid(name, token.SecretID);
+      }, 60_000);
     return token;
+  }
+
+  /**
+   * A secondary Consul lists the tokens at one server of the primary, and may fetch a new one from another server that lags. It then
+   * reports the token as replicated, and lacks it until the next change of a token. That also happens without any gateway.
+   */
+  async #repairConsulReplication(datacenter: string, { AccessorID, CreateIndex }: Token): Promise<void> {
+    const { api, system } = this.#first(datacenter);
+    // Until then, Consul itself responds to both requests.
+    if (existsSync(system.path('etc/grapevine-finished'))) return;
+    const { ReplicatedTokenIndex } = await api.json<{ ReplicatedTokenIndex: number }>('/v1/acl/replication');
+    if (ReplicatedTokenIndex < CreateIndex || (await api.get(`/v1/acl/token/${AccessorID}`)).status === 200)
+      return;
+    console.log(`The Consul of ${datacenter} has skipped a token. Another token makes it replicate again.`);
+    await this.#first('dc1').api.json('/v1/acl/token', {});
   }
 
   async revoke({ AccessorID, SecretID }: Token): Promise<void> {
