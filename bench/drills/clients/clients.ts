@@ -88,11 +88,14 @@ export class Clients {
     const isFederated = this.#fleet.servers.some(({ datacenter }) => datacenter !== 'dc1');
     const auditServer = async (server: Machine): Promise<void> => {
       const prefixes = isFederated ? [server.region] : ['eu', 'us'];
-      let missing: readonly string[] = ['all keys'];
+      let missing: readonly string[] | undefined;
       await eventually(async () => {
         missing = (await Promise.all(prefixes.map((prefix) => this.ledger.missingAt(server, prefix)))).flat();
         return missing.length === 0;
-      }, 20_000).catch(() => this.seen.wrong.push(...missing.map((key) => `${server.name} has lost ${key}`)));
+      }, 20_000).catch((error: Error) => {
+        const unread = `the keys of ${server.name} could not be read, and are not verified: ${String(error.cause)}`;
+        this.seen.wrong.push(...(missing?.map((key) => `${server.name} has lost ${key}`) ?? [unread]));
+      });
     };
     await Promise.all(this.#fleet.servers.map(auditServer));
     if (this.#isRestored) return '[]';
