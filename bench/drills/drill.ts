@@ -46,5 +46,10 @@ export interface Outcome {
   readonly needsPerson: boolean;
 }
 
+/** Writes a line to `drill.log`, with the time, so that it can be compared with the machines' logs. */
+export function log(line: string): void {
+  console.log(`${new Date().toISOString()} ${line}`);
+}
+
 /** How long most faults last: longer than a session's TTL. */
 export const faultMs = 20_000;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { CommandResult } from '../../test/support/agent-process.ts';
-import type { Drill, Scene } from './drill.ts';
+import { type Drill, log, type Scene } from './drill.ts';
 import { serverFaults, suffer } from './server-drills.ts';
 
 const cutOver = ['migrate', 'run', '-to=cutover', '-evidence=1s', '-yes'];
@@ -37,10 +37,10 @@ export const migrationDrills: readonly Drill[] = (
       },
       async run(scene) {
         // The step may be aborted. Clients must be served either way.
-        const step = scene.fleet.command(cutOver, scene.standby);
+        const step = scene.fleet.command(cutOver, scene.standby, log);
         await untilWritesPause(scene, step);
         await run(scene);
-        void step.then(({ stdout, stderr }) => console.log(stdout + stderr));
+        void step.then(({ stderr }) => console.log(stderr));
       },
     },
   ];

@@ -5,7 +5,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { type FleetOptions, ReferenceFleet } from '../../test/support/reference/fleet.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { Clients } from './clients/clients.ts';
-import type { Drill, Outcome, Scene } from './drill.ts';
+import { type Drill, log, type Outcome, type Scene } from './drill.ts';
 import { drills } from './drills.ts';
 import { leaderOf } from './leader.ts';
 import { Network } from './network.ts';
@@ -90,11 +90,9 @@ async function perform(drill: Drill): Promise<Outcome> {
   await sleep(2000);
 
   const fromMs = performance.now();
-  console.log(
-    `${new Date().toISOString()} the drill begins; the leader is ${leader.name}, the standby ${standby.name}`,
-  );
+  log(`the drill begins; the leader is ${leader.name}, the standby ${standby.name}`);
   await drill.run(scene);
-  console.log(`${new Date().toISOString()} the fault is removed`);
+  log('the fault is removed');
   const needsPerson = await recover(scene).then(
     () => false,
     (error: unknown) => {

@@ -3,7 +3,7 @@ import { gatewayCommand } from '../../test/support/gateway-process.ts';
 import { fleetFile } from '../../test/support/reference/grapevine.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { releasedProgram } from '../../test/support/released.ts';
-import type { Drill } from './drill.ts';
+import { type Drill, log } from './drill.ts';
 import { inTurn } from './server-drills.ts';
 
 function startingWith(commit: string): Pick<Drill, 'isOfOneMachine' | 'hasNoConsulRow' | 'fleet'> {
@@ -42,7 +42,7 @@ function inMigration(name: string, commit: string): Drill {
       scene.harm(must(hosts[2]));
       await upgrade(must(hosts[2]));
       await fleet.run(['migrate', 'report', '-restart', '-reason=upgraded']);
-      await fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes']);
+      await fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes'], undefined, log);
     },
   };
 }
