@@ -2,6 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { consulIsAtLeast } from '../support/real-consul.ts';
 import { bodyOf, httpClient, untilAnswered } from './support/http.ts';
 import { describeServersWithCli } from './support/servers.ts';
 
@@ -46,6 +47,10 @@ const servicesInJson = {
     checks: [{ name: 'alive', ttl: '1h' }],
   },
 };
+
+function isOfRequest(logLine: string): boolean {
+  return logLine.includes('Request finished');
+}
 
 describeServersWithCli('the consul CLI and its agent', (server) => {
   const client = httpClient(server);
@@ -148,14 +153,18 @@ describeServersWithCli('the consul CLI and its agent', (server) => {
 
   test('the monitor shows the line of a request, without its token', async () => {
     const lines = await monitored('?loglevel=debug', '/v1/kv/monitored?token=secret&raw');
-    expect(lines.at(-1)).toMatch(
+    // Consul 1.21 shows the token in another line, a warning about the response's content type.
+    if (server.kind === 'gateway') expect(lines.join('\n')).not.toContain('secret');
+    const line = lines.findLast(isOfRequest) ?? '';
+    // It also puts a latency in quotes if its unit is µs.
+    expect(server.kind === 'Consul' ? line.replace(/"(\S+µs)"$/, '$1') : line).toMatch(
       /^\S+Z \[DEBUG\] agent\.http: Request finished: method=GET url="?\/v1\/kv\/monitored\?token=<hidden>&raw"? from=127\.0\.0\.1:\d+ latency=\S+s$/,
     );
   });
 
   test('the monitor shows lines as JSON', async () => {
     const lines = await monitored('?loglevel=debug&logjson', '/v1/kv/in-json');
-    expect(JSON.parse(lines.at(-1) ?? '')).toMatchObject({
+    expect(JSON.parse(lines.findLast(isOfRequest) ?? '')).toMatchObject({
       '@level': 'debug',
       '@message': 'Request finished',
       '@module': 'agent.http',
@@ -204,18 +213,25 @@ describeServersWithCli('the consul CLI and its agent', (server) => {
     expect(joined.stderr).toMatch(/Failed to join any nodes\.\n$/);
   });
 
-  test('a snapshot is saved, verified and inspected', async () => {
+  test("a snapshot is saved, verified and inspected, but Consul since 1.9 cannot inspect a gateway's", async () => {
     await client.put('/v1/kv/in/the/snapshot', 'x');
     const file = join(place, 'backup.snap');
     const saved = await server.cli(['snapshot', 'save', file]);
     expect(saved).toMatchObject({ code: 0, stderr: '' });
     expect(saved.stdout).toMatch(/^Saved and verified snapshot to index \d+\n$/);
     const inspected = await server.cli(['snapshot', 'inspect', file]);
+    // Since then the command counts the records in the archive (docs/backup-and-restore.md), and indents its lines.
+    const readsRecords = consulIsAtLeast('1.9');
+    if (readsRecords && server.kind === 'gateway') {
+      expect(inspected).toMatchObject({ code: 1, stdout: '' });
+      expect(inspected.stderr).toMatch(/^Error extracting snapshot data: /);
+      return;
+    }
     expect(inspected.code).toBe(0);
     const index = /index (\d+)/.exec(saved.stdout)?.[1];
-    expect(inspected.stdout).toMatch(
-      new RegExp(`^ID +\\S+\\nSize +\\d+\\nIndex +${index}\\nTerm +\\d+\\nVersion +\\d+\\n`),
-    );
+    const lines = ['ID +\\S+', 'Size +\\d+', `Index +${index}`, 'Term +\\d+', 'Version +\\d+'];
+    const indent = readsRecords ? ' ' : '';
+    expect(inspected.stdout).toMatch(new RegExp(`^${lines.map((line) => `${indent}${line}\\n`).join('')}`));
   });
 
   test('a restored snapshot brings back what was saved', async () => {
@@ -254,13 +270,14 @@ describeServersWithCli('the consul CLI and its agent', (server) => {
     const stop = request(path);
     let text = '';
     const wanted = path.split('?')[0] ?? '';
+    const lines = (): string[] => text.split('\n').filter((line) => line.includes(wanted));
     for await (const chunk of response.body ?? []) {
       text += Buffer.from(chunk as Uint8Array).toString();
-      if (text.includes(wanted) && text.endsWith('\n')) break;
+      if (lines().some(isOfRequest) && text.endsWith('\n')) break;
     }
     end.abort();
     await stop();
-    return text.split('\n').filter((line) => line.includes(wanted));
+    return lines();
   }
 
   /** Requests the path over and over: when a monitor has begun to listen is not told. */
