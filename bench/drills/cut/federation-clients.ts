@@ -105,11 +105,11 @@ export class FederationClients {
    */
   async #repairConsulReplication(datacenter: string, { AccessorID, CreateIndex }: Token): Promise<void> {
     const { api, system } = this.#first(datacenter);
-    // Until then, Consul itself responds to both requests.
+    // The datacenter has no Consul any more.
     if (existsSync(system.path('etc/grapevine-finished'))) return;
     const { ReplicatedTokenIndex } = await api.json<{ ReplicatedTokenIndex: number }>('/v1/acl/replication');
-    if (ReplicatedTokenIndex < CreateIndex || (await api.get(`/v1/acl/token/${AccessorID}`)).status === 200)
-      return;
+    if (ReplicatedTokenIndex < CreateIndex) return;
+    if (!(await api.get(`/v1/acl/token/${AccessorID}`)).text.includes('ACL not found')) return;
     console.log(`The Consul of ${datacenter} has skipped a token. Another token makes it replicate again.`);
     await this.#first('dc1').api.json('/v1/acl/token', {});
   }
