@@ -137,7 +137,13 @@ export class MergedLists {
       });
       // Another side may answer for some of the keys.
       const offPhases = this.#context.phases.onChange(() => resolve());
+      const offLocks = asked.context.freshness.whileWaiting(
+        [{ kind: 'prefix', prefix }],
+        asked.options,
+        resolve,
+      );
       unsubscribe = () => {
+        offLocks?.();
         offCommit();
         offPhases();
       };
