@@ -9,8 +9,12 @@ import { unpooled } from '../wire/unpooled.ts';
 
 /** What one request with `?cached` does with the cache. */
 export interface CacheEntry {
-  /** Keeps a response, and returns it. */
-  keep(reply: GatewayReply): Promise<GatewayReply>;
+  /** Whether there is a last response. */
+  readonly isKept: boolean;
+  /** The client would rather have the last response than wait long for a new one. */
+  readonly isImpatient: boolean;
+  /** Keeps a response, and returns it. For a failure of the servers it returns the last response, if the client accepts that. */
+  keep(reply: GatewayReply): Promise<ProxiedReply>;
   /** The last response, for a request that no gateway answers. */
   last(): Promise<ProxiedReply | undefined>;
 }
@@ -30,7 +34,7 @@ const waitMs = 2000;
 
 const ofOneResponse: ReadonlySet<string> = new Set(['x-cache', 'age', 'date']);
 
-/** The last answers to requests with `?cached`, in memory. They are used only while no gateway responds. */
+/** The last answers to requests with `?cached`, in memory. They are used only while a new one fails or is late. */
 export class CachedAnswers {
   readonly #kept = new RecentValues<Kept>(bytesMax);
   readonly #monoMs: () => number;
@@ -45,8 +49,15 @@ export class CachedAnswers {
     if (method !== 'GET' || !query.has('cached')) return undefined;
     const asked = without(without(query.raw, 'index'), 'wait');
     const key = JSON.stringify([token, path, asked, request.header('accept-encoding')]);
-    return {
+    const known = this.#kept.get(key) !== undefined;
+    const entry: CacheEntry = {
+      isKept: known,
+      isImpatient: known && !Number(query.get('index')) && request.header('cache-control') === undefined,
       keep: async (reply) => {
+        if (reply.status >= 500 || reply.status === 429) {
+          const failure = { ...reply, body: await bodyOf(reply, answerBytesMax) };
+          return (await entry.last()) ?? failure;
+        }
         const header = (name: string): string | undefined => headerOf(reply.headers, name);
         // Only endpoints that Consul caches send X-Cache.
         const isKept =
@@ -75,6 +86,7 @@ export class CachedAnswers {
         };
       },
     };
+    return entry;
   }
 }
 

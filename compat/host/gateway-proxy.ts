@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
@@ -9,11 +10,14 @@ import { afterWriteHeader, failure, nodeHeader, servedByHeader, type ApiRequest 
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
-import { CachedAnswers } from './cached-answers.ts';
+import { CachedAnswers, type CacheEntry } from './cached-answers.ts';
 import type { GatewayClient } from './gateway-client.ts';
 import { OwnWrites } from './own-writes.ts';
 import { settingsHeader, settingsText, type HostSettings } from '../light/host-settings.ts';
 import { connectionSilenceMsMax } from '../http/multiplex/silence.ts';
+import { isRateRefusal } from '../http/request/request-limits.ts';
+import { signOfLife } from '../wire/signs-of-life.ts';
+import { backoffMs } from '../../src/kernel/backoff.ts';
 
 export interface GatewayProxyOptions {
   readonly client: GatewayClient;
@@ -36,8 +40,17 @@ export interface OwnAnswer {
 /** Consul's text, which clients look for. */
 export const noServers = 'No known Consul servers';
 
-/** For the agent's own requests: Consul's `rpc_hold_timeout`. */
+/** For the agent's own requests, and for asking again after a rate limit: Consul's `rpc_hold_timeout`. */
 const ownMsMax = 7000;
+const rateLimitBackoff = { firstMs: 200, ceilingMs: 2000 };
+/**
+ * Clients give up a lock at an error of its monitor or renewal. So these wait for a gateway until so long after the last one was
+ * heard. It must not be longer: Vault needs another 10 s to step down, and the successor of a lost host may begin after 25 s.
+ */
+const holdMs = 15_000;
+const holdLookMs = 100;
+/** After this time a `?cached` read gets the last response. */
+const cachedMs = 1000;
 /** A gateway that the agent has left gets this long to show that its writes are worth waiting for. */
 const graceMs = 1000;
 /** How long a write that is under way waits while no gateway responds. */
@@ -61,8 +74,14 @@ class Journey {
   isIdempotent = false;
   /** `#lookForSlowRequests` has seen it before. */
   isOld = false;
+  /** It waits for a gateway: see `holdMs`. */
+  isHeld = false;
+  /** Its client was served from the cache, which still needs the response. */
+  isForCache = false;
+  hasSucceeded = false;
 
   readonly cancel = (): void => {
+    if (this.isForCache) return;
     this.isCancelled = true;
     this.call?.cancel();
   };
@@ -93,9 +112,10 @@ export class GatewayProxy {
     const writes = left.filter((journey) => !journey.isIdempotent);
     for (const gateway of new Set(writes.map((write) => write.gateway))) {
       void this.#recovers(gateway, fault).then((recovers) => {
-        if (recovers) return;
-        for (const write of writes)
-          if (write.gateway === gateway && this.#waiting.short.has(write)) write.call?.cancel();
+        const there = writes.filter((write) => write.gateway === gateway);
+        // A gateway that still commits is only busy.
+        if (recovers || there.some((write) => write.hasSucceeded)) return;
+        for (const write of there) if (this.#waiting.short.has(write)) write.call?.cancel();
       });
     }
   }
@@ -105,7 +125,11 @@ export class GatewayProxy {
     for (const dueMs = performance.now() + graceMs; performance.now() < dueMs;) {
       const leftMs = (): number => Math.max(1, dueMs - performance.now());
       const answer = await this.#options.client.readiness(gateway, leftMs());
-      if (answer.kind === 'ready' ? fault === 'silent' || answer.isSound !== false : answer.responds)
+      if (
+        answer.kind === 'ready'
+          ? fault === 'silent' || (answer.commits ?? answer.isSound) !== false
+          : answer.responds
+      )
         return true;
       await delay(Math.min(graceMs / 4, leftMs()));
     }
@@ -114,17 +138,35 @@ export class GatewayProxy {
 
   pass(request: ApiRequest): ProxiedRequest {
     const journey = new Journey();
-    return { kind: 'proxied', reply: this.#pass(request, journey), cancel: journey.cancel };
+    const cached = this.#options.usesCache ? this.#cache.entryOf(request) : undefined;
+    const fresh = this.#pass(request, journey, cached);
+    const reply = cached?.isImpatient === true ? this.#freshOrLast(fresh, journey, cached) : fresh;
+    return { kind: 'proxied', reply, cancel: journey.cancel };
   }
 
-  async #pass(request: ApiRequest, journey: Journey): Promise<ProxiedReply> {
+  async #freshOrLast(
+    fresh: Promise<ProxiedReply>,
+    journey: Journey,
+    cached: CacheEntry,
+  ): Promise<ProxiedReply> {
+    const inTime = await Promise.race([fresh, delay(cachedMs, undefined, { ref: false })]);
+    const last = inTime === undefined ? await cached.last() : undefined;
+    if (last === undefined) return fresh;
+    journey.isForCache = true;
+    void fresh.then(({ body }) => body instanceof Readable && body.destroy());
+    return this.#withHeaders(last);
+  }
+
+  async #pass(request: ApiRequest, journey: Journey, cached: CacheEntry | undefined): Promise<ProxiedReply> {
     const { method, path, blocksMs, ...given } = upstreamRequest(request, Infinity);
     const headers = this.#withOwnHeaders(given.headers, request.token);
     for (const name of ofBrowsers) {
       const value = request.header(name);
       if (value !== undefined) headers[name] = value;
     }
-    const cached = this.#options.usesCache ? this.#cache.entryOf(request) : undefined;
+    const sign = signOfLife(method, path);
+    journey.isHeld =
+      cached?.isKept !== true && (blocksMs !== undefined || sign === 'renewal' || sign === 'monitor');
     try {
       let { body } = given;
       if (body !== undefined && !(body instanceof Uint8Array)) {
@@ -133,7 +175,7 @@ export class GatewayProxy {
         if (length !== undefined) headers['content-length'] = length;
         if (Number(length) <= repeatableBytesMax) body = await buffer(body);
       }
-      let reply = await this.#send({ method, path, headers, body, blocksMs }, journey);
+      let reply = await this.#despiteRateLimit({ method, path, headers, body, blocksMs }, journey);
       if (typeof reply === 'string')
         return this.#withHeaders((await cached?.last()) ?? ownReply(failure(500, reply)));
       if (reply.isRebuilt && acceptsGzip({ headers })) reply = await compressed(reply);
@@ -158,7 +200,10 @@ export class GatewayProxy {
     if (signal.aborted) return undefined;
     signal.addEventListener('abort', journey.cancel);
     try {
-      const reply = await this.#send({ method: 'GET', path, headers, body: undefined, blocksMs }, journey);
+      const reply = await this.#despiteRateLimit(
+        { method: 'GET', path, headers, body: undefined, blocksMs },
+        journey,
+      );
       if (typeof reply === 'string') return undefined;
       const body = await bodyOf(reply, ownBytesMax).catch(() => undefined);
       return (
@@ -197,16 +242,38 @@ export class GatewayProxy {
     return { ...reply, headers: [...withoutHeaders(reply.headers, names), ...own.flat()] };
   }
 
+  /** Waits and asks again while the servers refuse a request for their rate limit, as Consul's agent does. */
+  async #despiteRateLimit(request: OutgoingRequest, journey: Journey): Promise<GatewayReply | string> {
+    let dueMs: number | undefined;
+    for (let attempt = 0; ; attempt++) {
+      const reply = await this.#send(request, journey);
+      if (typeof reply === 'string' || (reply.status !== 429 && reply.status !== 503)) return reply;
+      const body = await bodyOf(reply, ownBytesMax).catch(() => undefined);
+      if (body === undefined) return 'rpc error making call: the response broke off';
+      dueMs ??= performance.now() + ownMsMax;
+      if (!isRateRefusal(body.toString()) || !hasWholeBody(request) || performance.now() >= dueMs)
+        return { ...reply, body };
+      await delay(backoffMs(attempt, rateLimitBackoff, Math.random()));
+    }
+  }
+
+  /** Whether a request goes on waiting for a gateway. */
+  #holds({ isHeld, isCancelled }: Journey): boolean {
+    const { isAttached, isStopping, servedMs } = this.#options.link;
+    return isHeld && !isCancelled && !isAttached && !isStopping && performance.now() - servedMs < holdMs;
+  }
+
   /** Returns the text of the error if there is no response. A write is sent again only if no gateway can have seen it. */
-  async #send(
-    request: UpstreamRequest & { readonly headers: Record<string, string> },
-    journey: Journey,
-  ): Promise<GatewayReply | string> {
+  async #send(request: OutgoingRequest, journey: Journey): Promise<GatewayReply | string> {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isIdempotent = isIdempotent(request);
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
+      if (gateway === undefined && this.#holds(journey)) {
+        await delay(holdLookMs);
+        continue;
+      }
       if (gateway === undefined || journey.isCancelled) return noServers;
       request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
       journey.gateway = gateway;
@@ -218,6 +285,7 @@ export class GatewayProxy {
       this.#slowTimer ??= setTimeout(this.#lookForSlowRequests, slowMs).unref();
       const sent = await call.sent;
       waiting.delete(journey);
+      journey.hasSucceeded = sent.kind === 'response' && sent.reply.status === 200;
       if (sent.kind === 'response' && !journey.isIdempotent)
         this.#ownWrites.acknowledged(gateway, performance.now());
       // The node is being removed, and programs such as consul-template exit if their own node is missing.
@@ -230,10 +298,11 @@ export class GatewayProxy {
       else if (sent.kind === 'response') return sent.reply;
       if (sent.kind === 'response' || journey.isCancelled) return noServers;
       // A blocking query may follow any number of moves.
-      if (link.gateway === gateway) failures += 1;
+      if (link.gateway === gateway && this.#holds(journey)) await delay(slowMs);
+      else if (link.gateway === gateway) failures += 1;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.
       if (link.gateway === gateway && link.isAttached) await link.beat();
-      const isRepeatable = sent.unsent || request.body === undefined || request.body instanceof Uint8Array;
+      const isRepeatable = sent.unsent || hasWholeBody(request);
       if (!journey.isIdempotent && !sent.unsent)
         return `rpc error making call: ${gateway}: ${sent.why}; the write may have been applied`;
       if (!isRepeatable || failures === attemptsMax)
@@ -248,6 +317,12 @@ export class GatewayProxy {
     for (const journey of waiting) journey.isOld = true;
     this.#slowTimer = waiting.length === 0 ? undefined : this.#slowTimer?.refresh();
   };
+}
+
+type OutgoingRequest = UpstreamRequest & { readonly headers: Record<string, string> };
+
+function hasWholeBody({ body }: UpstreamRequest): boolean {
+  return body === undefined || body instanceof Uint8Array;
 }
 
 interface OwnOptions {

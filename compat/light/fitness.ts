@@ -13,7 +13,7 @@ export interface FitnessOptions {
   /** What else keeps this gateway from serving writes; undefined if nothing does. */
   readonly obstacle: () => string | undefined;
   readonly hasSlowDisk: () => boolean;
-  /** A gateway is hindered if its last good probe began longer ago than an election takes. Left out: the default timing. */
+  /** A gateway is hindered if its last good probe is longer ago than an election takes. Left out: the default timing. */
   readonly electionMs?: number;
   readonly ports: Pick<RunnerPorts, 'monoMs'>;
 }
@@ -32,7 +32,9 @@ export class Fitness {
 
   /** Why hosts should look for another gateway; undefined if they should stay. */
   get hindrance(): string | undefined {
-    const isLate = this.#since('beganMs') > (this.#options.electionMs ?? leaderlessMsMax);
+    // Late successes mean a busy gateway or leader. A host that left would only take its load to the next one.
+    const moment = this.#options.hasSlowDisk() ? 'beganMs' : 'endedMs';
+    const isLate = this.#since(moment) > (this.#options.electionMs ?? leaderlessMsMax);
     return isLate
       ? 'it cannot write: it reaches no majority of its group, or its disk hangs'
       : this.#obstacle;

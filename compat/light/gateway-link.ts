@@ -122,6 +122,7 @@ export class GatewayLink {
   #wake = (): void => undefined;
   #running: Promise<void> | undefined;
   #isStopping = false;
+  #servedMs = -Infinity;
 
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
@@ -136,6 +137,11 @@ export class GatewayLink {
 
   get isStopping(): boolean {
     return this.#isStopping;
+  }
+
+  /** When a gateway that could serve this host last responded to it. */
+  get servedMs(): number {
+    return this.#servedMs;
   }
 
   get isAttached(): boolean {
@@ -259,7 +265,9 @@ export class GatewayLink {
       [failed, this.#problem] = [gateway, problem];
       this.#sent.push(...this.#waiting.splice(0));
       this.#tell({ kind: 'failed', problem });
-      await this.#sleep(backoffMs(failures++, retries, ports.random()));
+      // An attempt that has waited for silent gateways was a pause in itself, and held requests need the first one that is back.
+      const spentMs = gateway === undefined ? ports.monoMs() - beganMs : 0;
+      await this.#sleep(Math.max(0, backoffMs(failures++, retries, ports.random()) - spentMs));
     }
   }
 
@@ -429,6 +437,7 @@ export class GatewayLink {
     const { onEvent, gateways, secret, log } = this.#options;
     const { tokenProblem } = this;
     this.#attached = answer;
+    if (answer.hindrance === undefined) this.#servedMs = this.#options.ports.monoMs();
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
     if (answer.isConsulOff === true) this.#options.keptNode?.onConsulOff();
     if (answer.peers !== undefined) {

@@ -80,6 +80,7 @@ export class LightAgents implements LightAgentsPort {
       hosts: this.attachments.size,
       region: this.attachments.region,
       isSound: this.#fitness.isSound,
+      commits: this.#fitness.hindrance === undefined,
       hasSlowDisk: this.#options.hasSlowDisk(),
     };
   }

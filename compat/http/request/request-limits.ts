@@ -30,6 +30,11 @@ const refusals: Readonly<Record<Access, Reply>> = {
   ),
 };
 
+/** Whether this is the text of such a refusal, by a gateway or by Consul. The request has had no effect then. */
+export function isRateRefusal(text: string): boolean {
+  return /^(rpc error making call: )*rate limit exceeded\b/.test(text);
+}
+
 /** `limits.request_limits`: one token bucket for all reads of this gateway's HTTP clients, and one for all writes. */
 export class RequestLimits {
   readonly #options: RequestLimitsOptions;
