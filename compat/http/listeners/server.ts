@@ -303,6 +303,7 @@ export class HttpServer {
   }
 
   #onConnection(socket: Socket, isTls: boolean): void {
+    this.#options.dispatcher.accepted();
     const client = socket.remoteAddress ?? '';
     const limit = this.#connectionsPerClientMax;
     const held = this.#perClient.get(client) ?? 0;
