@@ -14,11 +14,6 @@ export function clientHost(node: unknown, forwardedFor: unknown, address: string
   return first !== '' && isIP(first) !== 0 ? first : address;
 }
 
-/** Requests with the same host and token count as one client where clients take turns. */
-export function clientKey(node: unknown, forwardedFor: unknown, address: string, token: string): string {
-  return `${clientHost(node, forwardedFor, address)} ${token}`;
-}
-
 /** A result of `clientHost`, for people. */
 export function hostName(host: string): string {
   return unescape(host).replace(/^::ffff:/, '') || localSocket;

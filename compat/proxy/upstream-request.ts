@@ -1,8 +1,9 @@
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
-import type { ApiRequest, Method } from '../wire/http.ts';
+import { nodeHeader, type ApiRequest, type Method } from '../wire/http.ts';
 import { encodeKeyPath } from '../wire/key-path.ts';
 import { parseIndex } from '../wire/read-options.ts';
+import { clientKey } from '../wire/client-key.ts';
 
 /** A request as it goes to the source. */
 export interface UpstreamRequest {
@@ -13,6 +14,8 @@ export interface UpstreamRequest {
   readonly body: Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** How long the source may wait before it answers. Undefined: the request is no blocking query. */
   readonly blocksMs: number | undefined;
+  /** Who asks, for taking turns. It is not sent. */
+  readonly client?: string;
 }
 
 /** The client's headers that mean something to Consul. */
@@ -71,6 +74,12 @@ export function upstreamRequest(request: ApiRequest, highWater: number): Upstrea
     method,
     path: `${encodeKeyPath(request.path)}${raw === '' ? '' : `?${raw}`}`,
     headers,
+    client: clientKey(
+      request.header(nodeHeader),
+      request.header('x-forwarded-for'),
+      request.remoteAddress,
+      request.token,
+    ),
     body: body.length > 0 ? body : request.stream,
     blocksMs: method === 'GET' && !strip && blocks(request) ? blocksMs(query.get('wait')) : undefined,
   };

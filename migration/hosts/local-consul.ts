@@ -25,6 +25,8 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   #stopListening: (() => void) | undefined;
   #servedMs: number;
   #isServing = false;
+  /** Probes that have failed in a row. A single one may have failed because this gateway stalled. */
+  #misses = 0;
 
   constructor(context: ConsulContext, server: SwappedServer) {
     this.#context = context;
@@ -41,7 +43,7 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   /** Whether this gateway needs its Consul, and cannot use it. */
   get isDown(): boolean {
     const silentMs = this.#context.gateway.clock.monoMs() - this.#servedMs;
-    return !this.#isServing && silentMs > downMs && followsConsul(this.#server.state);
+    return this.#misses > 1 && silentMs > downMs && followsConsul(this.#server.state);
   }
 
   start(): void {
@@ -67,10 +69,14 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   async #probe(): Promise<number> {
     const { gateway, proxy } = this.#context;
     const over = new AbortController();
+    const { responses } = proxy;
     const asked = proxy.ask({ method: 'GET', path: probePath, token: '', signal: over.signal });
     const answer = await inTime(gateway.clock, downMs / 2, asked);
     over.abort();
-    this.#isServing = answer?.kind === 'answer' && isServing(answer.status, answer.body.toString());
+    // A Consul that is late with the probe, but responds to others, is only busy.
+    if (answer !== undefined || proxy.responses === responses)
+      this.#isServing = answer?.kind === 'answer' && isServing(answer.status, answer.body.toString());
+    this.#misses = this.#isServing ? 0 : this.#misses + 1;
     if (this.#isServing) this.#servedMs = gateway.clock.monoMs();
     if (answer?.kind !== 'unsent' || answer.why !== 'ECONNREFUSED' || !isFinishedWithSessions(this.#context))
       return probeMs;

@@ -6,7 +6,7 @@
 
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
-import { clientKey } from '../../incident/client-host.ts';
+import { clientKey } from '../../wire/client-key.ts';
 import { nodeHeader } from '../../wire/http.ts';
 import { signOfLife } from '../../wire/signs-of-life.ts';
 import type { HttpRequest } from '../exchange.ts';

@@ -4,6 +4,8 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply, unreachable } from '../../../compat/proxy/replies.ts';
 import { jitterFraction, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { isNewer, pollOf, watchOf, type WatchQuestion } from './watch-question.ts';
+import { turnOf, type Turn } from './lane-of.ts';
+import { WatchQueue } from './watch-queue.ts';
 
 /** How one blocking query at Consul ended. */
 export type PollOutcome =
@@ -31,7 +33,7 @@ export interface SharedWaitsOptions {
   readonly isStrict: (places: number) => boolean;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Forwards a request for one client. */
-  readonly alone: (request: UpstreamRequest, signal: AbortSignal) => Promise<ProxiedReply>;
+  readonly alone: (request: UpstreamRequest, signal: AbortSignal, turn: Turn) => Promise<ProxiedReply>;
 }
 
 interface Waiter {
@@ -58,6 +60,8 @@ interface Poll {
 interface Watch {
   readonly key: string;
   readonly question: WatchQuestion;
+  /** That of its first client. */
+  readonly turn: Turn;
   readonly waiters: Set<Waiter>;
   poll: Poll | undefined;
 }
@@ -87,8 +91,8 @@ const waitMsMax = 25_000;
 export class SharedWaits {
   readonly #options: SharedWaitsOptions;
   readonly #watches = new Map<string, Watch>();
-  /** The watches that wait for a connection, and those that have one. The oldest come first. */
-  readonly #queue = new Set<Watch>();
+  readonly #queue = new WatchQueue<Watch>();
+  /** The watches that have a place. The oldest come first. */
   readonly #polling = new Set<Watch>();
   readonly #count: Readonly<Record<'polls' | 'turns' | 'shared' | 'alone', (by?: number) => void>>;
   /** Queries that nobody waits for, and that keep their places. */
@@ -123,7 +127,12 @@ export class SharedWaits {
 
   /** Whether changes arrive late, because watches wait for a place. */
   get takesTurns(): boolean {
-    return this.#watches.size > this.#options.placesMax(this.#watches.size);
+    return this.#watches.size > this.#options.placesMax(this.wanted) || this.#isAbroadFull;
+  }
+
+  /** How many places the watches need. Those of other datacenters leave as many free as they take. */
+  get wanted(): number {
+    return this.#watches.size + this.#queue.abroad;
   }
 
   get polling(): number {
@@ -136,9 +145,11 @@ export class SharedWaits {
     if (asked === undefined || this.#closed) return undefined;
     const { key, question, index, waitMs, unblocked } = asked;
     const { gateway, alone } = this.#options;
+    // Without its index, the monitor of a semaphore would pass for a list.
+    const turn = turnOf({ ...request, blocksMs: undefined }, gateway.datacenter);
     let watch = this.#watches.get(key);
     if (watch === undefined) {
-      watch = { key, question, waiters: new Set(), poll: undefined };
+      watch = { key, question, turn, waiters: new Set(), poll: undefined };
       this.#watches.set(key, watch);
     }
     const joined = watch;
@@ -154,7 +165,7 @@ export class SharedWaits {
         if (joined.waiters.size === 0) this.#drop(joined);
         if (reply === 'gone') return resolve(ownReply(unreachable('nobody waits for it')));
         this.#count[reply === 'alone' ? 'alone' : 'shared']();
-        resolve(reply === 'alone' ? alone(unblocked, signal) : reply);
+        resolve(reply === 'alone' ? alone(unblocked, signal, turn) : reply);
       };
       const gone = (): void => end('gone');
       const waiter: Waiter = { index, joinedMs, dueMs, unblocked, end };
@@ -191,6 +202,11 @@ export class SharedWaits {
     return this.#polling.size + this.#abandoned.size;
   }
 
+  /** Places are free, but the waiting watches are for datacenters that have their share. */
+  get #isAbroadFull(): boolean {
+    return this.#queue.size > 0 && this.#taken < this.#places;
+  }
+
   #drop(watch: Watch): void {
     this.#watches.delete(watch.key);
     this.#queue.delete(watch);
@@ -202,8 +218,10 @@ export class SharedWaits {
     const { poll } = watch;
     watch.poll = undefined;
     this.#polling.delete(watch);
-    if (poll !== undefined && this.#isStrict && !this.#closed) this.#abandoned.add(poll);
-    else poll?.control.abort();
+    if (poll === undefined) return;
+    if (this.#isStrict && !this.#closed) return void this.#abandoned.add(poll);
+    this.#queue.count(watch, -1);
+    poll.control.abort();
   }
 
   #again(watch: Watch): void {
@@ -215,11 +233,11 @@ export class SharedWaits {
   #pump(): void {
     clearTimeout(this.#turn);
     if (this.#closed) return;
-    this.#places = this.#options.placesMax(this.#watches.size);
+    this.#places = this.#options.placesMax(this.wanted);
     this.#isStrict = this.#options.isStrict(this.#places);
-    for (const watch of this.#queue) {
-      if (this.#taken >= this.#places) break;
-      this.#queue.delete(watch);
+    while (this.#taken < this.#places) {
+      const watch = this.#queue.take(this.#places);
+      if (watch === undefined) break;
       this.#begin(watch);
     }
     if (this.#queue.size > 0 && this.#canEndQueries()) this.#takeTurns();
@@ -239,7 +257,8 @@ export class SharedWaits {
     const turnMs = this.#turnMs();
     for (const watch of this.#polling) {
       const { poll } = watch;
-      if (poll === undefined || poll.isTurn) continue;
+      if (poll === undefined || poll.isTurn || this.#queue.keepsPlace(watch, this.#places)) continue;
+      if (this.#isAbroadFull && watch.turn.lane !== 'abroad') continue;
       const leftMs = poll.startedMs + turnMs - nowMs;
       if (leftMs > 0) {
         this.#turn = setTimeout(() => this.#pump(), leftMs);
@@ -267,9 +286,14 @@ export class SharedWaits {
       if (waiter.dueMs > dueMs) dueMs = waiter.dueMs;
     }
     if (index === undefined) return;
-    const crowded = this.#queue.size > 0 && this.#watches.size > this.#places;
+    this.#queue.count(watch, 1);
+    const isAbroad = watch.turn.lane === 'abroad';
+    const crowded =
+      this.#queue.size > 0 &&
+      (isAbroad ? this.wanted : this.#watches.size) > this.#places &&
+      !this.#queue.keepsPlace(watch, this.#places);
     const wantedMs = Math.min(waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
-    const isShort = crowded || (this.#isStrict && 2 * (this.#taken + 1) > this.#places);
+    const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#places);
     const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
     const control = new AbortController();
     const poll: Poll = { index, startedMs, waitMs, isTurn: crowded, control };
@@ -288,6 +312,7 @@ export class SharedWaits {
   }
 
   #ended(watch: Watch, poll: Poll, outcome: PollOutcome): void {
+    if (!poll.control.signal.aborted) this.#queue.count(watch, -1);
     if (this.#abandoned.delete(poll)) this.#pump();
     if (watch.poll !== poll) return;
     watch.poll = undefined;

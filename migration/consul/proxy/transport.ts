@@ -14,6 +14,7 @@ import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
 import { RestartHold } from './restart-hold.ts';
+import { requestsMax } from './connection-shares.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
 const blockSlackMs = 15_000;
@@ -69,7 +70,10 @@ export class Transport {
   readonly #countUnreachable: (by?: number) => void;
   readonly #tookMs: (value: number) => void;
   readonly #countMoved: (by?: number) => void;
+  /** Each aborts one request. As listeners of one signal, thousands of them would make every further request slow. */
+  readonly #underWay = new Set<() => void>();
   #trouble: string | undefined;
+  #answeredMs = -Infinity;
 
   constructor(
     gateway: GatewayPort,
@@ -83,6 +87,7 @@ export class Transport {
     this.#gateway = gateway;
     this.#settings = settings;
     this.#stopping = stopping;
+    stopping.addEventListener('abort', () => this.#underWay.forEach((abort) => abort()));
     this.sawIndex = onIndex;
     this.#countUnreachable = gateway.metrics.counter('proxy.unreachable');
     this.#tookMs = gateway.metrics.histogram('proxy.time');
@@ -228,7 +233,10 @@ export class Transport {
       if (isMoved && !open.includes(this.health.current)) open.push(this.health.current);
       if (open.length > 0) this.#countMoved();
     }
-    if (last.code !== movedOn) this.#failed(last.code);
+    // If Consul has responded to others meanwhile, only this request was stuck, as one for a silent datacenter is.
+    const isStuck =
+      last.code === tooLate && this.#gateway.clock.monoMs() - this.#answeredMs < this.#settings.timeoutMs / 2;
+    if (last.code !== movedOn && !isStuck) this.#failed(last.code);
     return last;
   }
 
@@ -254,10 +262,10 @@ export class Transport {
     };
     watched.signal?.addEventListener('abort', giveUp, { once: true });
     signal.addEventListener('abort', abort, { once: true });
-    this.#stopping.addEventListener('abort', abort, { once: true });
+    this.#underWay.add(abort);
     const done = (): void => {
       signal.removeEventListener('abort', abort);
-      this.#stopping.removeEventListener('abort', abort);
+      this.#underWay.delete(abort);
     };
     try {
       if (signal.aborted || this.#stopping.aborted) throw new Error(aborted);
@@ -327,6 +335,7 @@ export class Transport {
 
   #answered(at: number): void {
     this.#hold?.responded();
+    this.#answeredMs = this.#gateway.clock.monoMs();
     if (this.#trouble === undefined) return;
     this.#gateway.log.info({ address: this.#targets[at]?.shown }, 'Consul responds again');
     this.#trouble = undefined;
@@ -397,7 +406,8 @@ function targetOf(address: string, settings: SourceSettings): Target {
   const { baseUrl, socketPath, shown } = target.value;
   const { protocol, hostname, port, pathname } = new URL(baseUrl);
   const isTls = protocol === 'https:';
-  const kept = { lookup, keepAlive: true, maxSockets: Infinity, maxFreeSockets: settings.connectionsMax };
+  const maxFreeSockets = settings.connectionsMax + (settings.awaitsRestart ? requestsMax : 0);
+  const kept = { lookup, keepAlive: true, maxSockets: Infinity, maxFreeSockets };
   const agent = isTls
     ? new https.Agent({ ...kept, ...clientTls('migration', settings.tls) })
     : new http.Agent(kept);

@@ -5,7 +5,7 @@ import { blocks, loses, note, type Finding } from '../findings.ts';
 import { textOf } from '../processes.ts';
 import type { Self } from '../running-agent.ts';
 import { isReached, openings, safeAccessText } from './openings.ts';
-import { connectionsBehind, connectionsWanted, type ServerFiles } from './server-files.ts';
+import { connectionsBehind, type ServerFiles } from './server-files.ts';
 
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
 
@@ -92,13 +92,16 @@ export function grpcFindings(
   ];
 }
 
+/** Enough for about 3,000 watches of clients. */
+const connectionsMin = 4096;
+
 /** Over plain HTTP, each blocking query that the gateway forwards needs a connection. `filesMax`: see `connectionsBehind`. */
 export function connectionFindings({ consul, behind }: ServerFiles, filesMax: number): readonly Finding[] {
   const limit = connectionsBehind(consul, filesMax);
-  if (behind.scheme === 'https' || limit === 0 || limit >= connectionsWanted) return [];
+  if (behind.scheme === 'https' || limit === 0 || limit >= connectionsMin) return [];
   return [
     note(
-      `Consul will allow the gateway only ${limit} connections, because its limit of open files (LimitNOFILE) is below ${2 * connectionsWanted} or cannot be read. ` +
+      `Consul will allow the gateway only ${limit} connections, because its limit of open files (LimitNOFILE) is below ${2 * connectionsMin} or cannot be read. ` +
         'If clients have too many different watches for that, changes reach them seconds late, and "grapevine status" says so',
     ),
   ];

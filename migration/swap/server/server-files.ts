@@ -33,7 +33,8 @@ export interface ServerFiles {
 
 /** The gateways gossip on 8311 and 8312 if Consul does on 8301 and 8302. */
 export const gossipPortOffset = 10;
-export const connectionsWanted = 4096;
+/** Enough for 10,000 watches of clients, and as many of replication. */
+const connectionsWanted = 32_768;
 
 /** Keys about Consul's own cluster and process. */
 const notInherited = [

@@ -70,11 +70,11 @@ test("the gateway has the server's settings, but not those of Consul's cluster a
 });
 
 test.each([
-  [200, 65_536, 4096],
+  [200, 524_288, 32_768],
   [200, 4096, 2048],
   [200, 1024, 512],
   [900, 1024, 900],
-  [9000, 65_536, 9000],
+  [9000, 16_384, 9000],
   [0, 1024, 0],
 ])(
   'behind the gateway, a limit of %i connections with %i open files becomes %i',

@@ -1,0 +1,125 @@
+import { FairQueue } from '../../../src/kernel/fair-queue.ts';
+import type { Release } from '../../../src/kernel/slots.ts';
+import { lanes, type Lane, type Turn } from './lane-of.ts';
+
+/** For one client in one lane. So a flood gets only its own requests refused. */
+const waitingMax = 4096;
+
+interface Waiter extends Turn {
+  readonly end: (release: Release | undefined) => void;
+}
+
+class LaneState {
+  taken = 0;
+  readonly takenBy = new Map<string, number>();
+  readonly waiting = new FairQueue<Waiter>();
+}
+
+/**
+ * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all lanes, so a lane is never
+ * stopped by the others. The rest are common, and each goes to the waiting lane that has the fewest.
+ *
+ * In the lanes `long` and `abroad` a request may keep its place for a long time. A client or datacenter there gets no further place
+ * once it has as many as are free, so it leaves about half for the next one.
+ */
+export class RequestPlaces {
+  readonly #size: (wanted: number) => number;
+  readonly #lanes = Object.fromEntries(lanes.map((lane) => [lane, new LaneState()])) as Record<
+    Lane,
+    LaneState
+  >;
+  #taken = 0;
+  #waiting = 0;
+
+  /** `size`: the number of places while so many requests want one. It may change at any time. */
+  constructor(size: (wanted: number) => number) {
+    this.#size = size;
+  }
+
+  get taken(): number {
+    return this.#taken;
+  }
+
+  get waiting(): number {
+    return this.#waiting;
+  }
+
+  /** Undefined: the client has too many requests waiting, `waitMs` is over, or the signal has aborted. */
+  take(turn: Turn, signal: AbortSignal, waitMs: number): Release | Promise<Release | undefined> {
+    if (this.#waiting === 0 && this.#mayTake(turn, this.#free(turn.lane))) return this.#grant(turn);
+    const { waiting } = this.#lanes[turn.lane];
+    if (signal.aborted || waiting.sizeOf(turn.client) >= waitingMax) return Promise.resolve(undefined);
+    return new Promise((resolve) => {
+      const end: Waiter['end'] = (release) => {
+        clearTimeout(timer);
+        signal.removeEventListener('abort', giveUp);
+        waiting.delete(turn.client, waiter);
+        this.#waiting -= 1;
+        resolve(release);
+      };
+      const giveUp = (): void => end(undefined);
+      const waiter = { ...turn, end };
+      const timer = setTimeout(giveUp, waitMs);
+      signal.addEventListener('abort', giveUp);
+      waiting.add(turn.client, waiter);
+      this.#waiting += 1;
+      this.#serve();
+    });
+  }
+
+  /** How many more places a lane can get now. */
+  #free(lane: Lane): number {
+    const size = this.#size(this.#taken + this.#waiting);
+    const half = Math.floor(size / 2);
+    let [common, own] = [size, 0];
+    for (const [rank, each] of lanes.entries()) {
+      // What cannot be divided evenly goes to the most urgent lanes.
+      const reserved = Math.floor(half / lanes.length) + Number(rank < half % lanes.length);
+      const { taken } = this.#lanes[each];
+      common -= Math.max(reserved, taken);
+      if (each === lane) own = reserved - taken;
+    }
+    return Math.max(0, common) + Math.max(0, own);
+  }
+
+  #mayTake({ lane, client }: Turn, free: number): boolean {
+    const isSlow = lane === 'long' || lane === 'abroad';
+    return free > (isSlow ? (this.#lanes[lane].takenBy.get(client) ?? 0) : 0);
+  }
+
+  #serve(): void {
+    for (let next = this.#next(); next !== undefined; next = this.#next()) next.end(this.#grant(next));
+  }
+
+  #next(): Waiter | undefined {
+    if (this.#waiting === 0) return undefined;
+    const wanting = lanes.filter((lane) => this.#lanes[lane].waiting.size > 0);
+    for (const lane of wanting.toSorted((a, b) => this.#lanes[a].taken - this.#lanes[b].taken)) {
+      const free = this.#free(lane);
+      const waiter =
+        free > 0 ? this.#lanes[lane].waiting.take((each) => this.#mayTake(each, free)) : undefined;
+      if (waiter !== undefined) return waiter;
+    }
+    return undefined;
+  }
+
+  #grant(turn: Turn): Release {
+    this.#count(turn, 1);
+    let isReleased = false;
+    return () => {
+      if (isReleased) return;
+      isReleased = true;
+      this.#count(turn, -1);
+      this.#serve();
+    };
+  }
+
+  #count({ lane, client }: Turn, by: number): void {
+    const state = this.#lanes[lane];
+    const ofClient = (state.takenBy.get(client) ?? 0) + by;
+    if (ofClient === 0) state.takenBy.delete(client);
+    else state.takenBy.set(client, ofClient);
+    state.taken += by;
+    this.#taken += by;
+  }
+}
