@@ -9,12 +9,15 @@
 // Rules:
 // D1. Consul is written first, and only Consul's response decides the outcome.
 // D2. The transaction checks the term key, so Consul refuses a gateway that has missed a cutover. A write that fits no
-//     transaction needs a lease instead (leased-writes.ts).
+//     transaction, or whose token may not read the term key, needs a lease instead (leased-writes.ts).
 // D3. A failure at the gateway never fails the client's write. The key becomes a repair.
 // D4. If Consul refuses an index that this replica has shown, the key is read there, so that the client's next attempt can succeed.
 //     After a rollback every index of the gateways is such a one. The write is never sent again with another index.
+// D5. Where clients read at this gateway, a response waits until the write, its repair or its intent is on disk. So no crash
+//     makes the gateway serve the value from before an acknowledged write.
 
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
@@ -95,7 +98,7 @@ export class DualWriter {
     this.termKeys = new TermKeys(consul, context.identity);
     const refuseMissedStep = refuseMissedSteps(gateway);
     const writes = { gateway, phases, consul, proxy, termKeys: this.termKeys, refuseMissedStep };
-    const txns = new TermCheckedTxns(writes);
+    const txns = new TermCheckedTxns(writes, (rules, write) => this.#leased.during(rules, write));
     this.#commits = new SharedCommits(gateway.clock, shareMsMax);
     this.#batches = new TxnBatches(gateway.clock, (plan) => txns.send(plan));
     this.#leased = new LeasedWrites(writes);
@@ -186,35 +189,39 @@ export class DualWriter {
     }
     let answered: Answered;
     try {
-      // The intent is written to disk while Consul is asked. If the gateway crashes before that, replication finds the write like
-      // any other change at Consul.
-      const noted = readsHere(plan) ? this.#intents.begin(targets) : this.#intents.beginInMemory(targets);
-      const [asked] = await Promise.allSettled([this.#atSource(plan), noted]);
-      if (asked.status === 'rejected') throw asked.reason;
-      answered = asked.value;
+      this.#intents.begin(targets);
+      answered = await this.#atSource(plan);
     } catch (error) {
-      // A defect, or a disk that fails: Consul may have taken the write.
+      // A defect: Consul may have taken the write.
       this.#intents.addRepairs(targets, 'unknown');
       release();
       throw error;
     }
     // The next write of the key begins once this one is stored.
     const stored = this.#tracked(answered.stored.finally(release));
-    if (readsHere(plan)) await this.#storedInTime(stored);
-    for (const target of targets) this.#unstored.set(target, stored);
-    void stored.finally(() => {
-      for (const target of targets) this.#unstored.delete(target);
-    });
+    const isStored = readsHere(plan) && (await this.#storedInTime(stored));
+    if (!isStored) {
+      for (const target of targets) this.#unstored.set(target, stored);
+      void stored.finally(() => {
+        for (const target of targets) this.#unstored.delete(target);
+      });
+    }
+    // Rule D5.
+    if (readsHere(plan) && (!isStored || targets.some((target) => this.#intents.repairs.has(target))))
+      await this.#intents.untilDurable(targets);
     this.#tookMs(this.#context.gateway.clock.monoMs() - plan.startedMs);
     return answered.reply;
   }
 
-  /** Waits for at most `storeMsMax`. The client gets its response in any case, because Consul has the write (rule D3). */
-  async #storedInTime(stored: Promise<void>): Promise<void> {
-    const done = new AbortController();
-    void stored.then(() => done.abort());
-    await this.#context.gateway.clock.sleep(storeMsMax, done.signal);
-    if (!done.signal.aborted) this.#count.late();
+  /** False: `storeMsMax` has passed. The client gets its response in any case, because Consul has the write (rule D3). */
+  async #storedInTime(stored: Promise<void>): Promise<boolean> {
+    const isStored = await inTime(
+      this.#context.gateway.clock,
+      storeMsMax,
+      stored.then(() => true),
+    );
+    if (isStored === undefined) this.#count.late();
+    return isStored === true;
   }
 
   async #atSource(plan: WritePlan): Promise<Answered> {
@@ -222,7 +229,7 @@ export class DualWriter {
     const txn = await this.#batches.send(plan);
     switch (txn.kind) {
       case 'done': {
-        this.#count.txn();
+        this.#count[txn.isLeased ? 'plain' : 'txn']();
         for (const prefix of treesOf(plan.targets)) this.ownWrites.noteTree(prefix, txn.deletedIndex);
         const written = plan.done(txn.results, txn.deletedIndex);
         this.ownWrites.noteUnindexed(written.unclear, afterIndex);
@@ -291,11 +298,9 @@ export class DualWriter {
     // In `dual` nobody reads this replica, so the write can wait for a shared commit. Later phases compare it with Consul.
     const isUnread = plan.rules.every(({ phase }) => phase === 'dual');
     if (isUnread && !this.#mutexes.isAwaited(plan.targets)) await this.#commits.next();
-    const relayed = relay(gateway, phases, records, plan.rules);
-    // Proposed at once, so that the intents end in the commit that has the records.
-    this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
-    const problem = await relayed;
+    const problem = await relay(gateway, phases, records, plan.rules);
     if (problem !== undefined) return this.#notStored(plan, problem);
+    this.#intents.resolve(plan.targets.filter((target) => !unclear.includes(target)));
     const hereMs = gateway.clock.monoMs();
     for (const { key, stamp, value } of records.slice(0, acknowledgedMax)) {
       evidence.acknowledged({

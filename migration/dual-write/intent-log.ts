@@ -1,4 +1,3 @@
-import { errorText } from '../../src/kernel/error-text.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import { decodeValue, encodeValue } from '../../src/state/values.ts';
@@ -35,20 +34,21 @@ const repairsMax = 100_000;
 const treesLookedAt = 256;
 
 /**
- * Before `local-reads`, how long an intent may stay in memory only, milliseconds. Most writes are stored by then. After an
- * earlier crash, replication finds the write like any other change at Consul. Guess.
+ * An intent goes to disk after one to two of these times, milliseconds. Most writes are stored by then. After an earlier crash,
+ * replication finds the write like any other change at Consul. Guess.
  */
-const unwrittenMsMax = 50;
+const unwrittenMs = 125;
+
+/** `aged`: it was open at the last round of the timer. `written`: it is in a register, or on its way there. */
+type Intent = 'new' | 'aged' | 'written';
 
 /**
  * The write-ahead log of dual writes, in local registers: intents of writes that are under way, and repairs, which are keys
- * to be read at Consul again. Where clients read here, an intent is durable before its client is answered. Intents that
- * are found at a start become repairs.
+ * to be read at Consul again. Intents that are found at a start become repairs.
  */
 export class IntentLog {
   readonly #gateway: GatewayPort;
-  /** Whether they are in a register, or on their way there. */
-  readonly #intents = new Map<WriteTarget, boolean>();
+  readonly #intents = new Map<WriteTarget, Intent>();
   #isTimed = false;
   readonly #repairs = new Map<WriteTarget, Repair>();
   #onRepair: () => void = () => undefined;
@@ -117,34 +117,40 @@ export class IntentLog {
     this.#onRepair = listener;
   }
 
-  /** Resolves once the intents are durable. */
-  async begin(targets: readonly WriteTarget[]): Promise<void> {
-    const problem = await this.#write(targets);
-    if (problem !== undefined) throw new Error(`the intent of a write could not be stored: ${problem}`);
+  /** Opens the intents of a write. They cost a flush, so they go to disk only if the write takes long. */
+  begin(targets: readonly WriteTarget[]): void {
+    for (const target of targets) if (!this.#intents.has(target)) this.#intents.set(target, 'new');
+    this.#ageSoon();
   }
 
-  /** As `begin`, for a write whose client reads at Consul: its intents go to disk only if it takes long. */
-  beginInMemory(targets: readonly WriteTarget[]): void {
-    for (const target of targets) if (!this.#intents.has(target)) this.#intents.set(target, false);
+  /** Resolves once the intents and repairs that these targets have now are on disk, or the disk has refused them. */
+  async untilDurable(targets: readonly WriteTarget[]): Promise<void> {
+    const intent: StoredEntry = { cause: 'intent', sinceMs: this.#gateway.clock.fleetMs() };
+    const open = targets.filter((target) => this.#intents.has(target) || this.#repairs.has(target));
+    for (const target of open) if (this.#intents.has(target)) this.#intents.set(target, 'written');
+    if (open.length > 0)
+      await this.#propose({ puts: open.map((target) => put(target, this.#repairs.get(target) ?? intent)) });
+  }
+
+  #ageSoon(): void {
     if (this.#isTimed) return;
     this.#isTimed = true;
-    void this.#gateway.clock.sleep(unwrittenMsMax).then(() => {
+    void this.#gateway.clock.sleep(unwrittenMs).then(() => {
       this.#isTimed = false;
-      const unwritten = [...this.#intents].flatMap(([target, isWritten]) => (isWritten ? [] : [target]));
-      if (unwritten.length > 0) void this.#write(unwritten);
+      const aged: WriteTarget[] = [];
+      for (const [target, intent] of this.#intents) {
+        if (intent === 'aged') aged.push(target);
+        if (intent !== 'new') continue;
+        this.#intents.set(target, 'aged');
+        this.#ageSoon();
+      }
+      return this.untilDurable(aged);
     });
-  }
-
-  /** Returns why it could not; undefined: the intents are durable. */
-  #write(targets: readonly WriteTarget[]): Promise<string | undefined> {
-    for (const target of targets) this.#intents.set(target, true);
-    const sinceMs = this.#gateway.clock.fleetMs();
-    return this.#propose({ puts: targets.map((key) => put(key, { cause: 'intent', sinceMs })) });
   }
 
   /** Ends the intents of a write whose outcome is known and stored. Earlier repairs of its targets stay. */
   resolve(targets: readonly WriteTarget[]): void {
-    const written = targets.filter((target) => this.#intents.get(target) === true);
+    const written = targets.filter((target) => this.#intents.get(target) === 'written');
     for (const target of targets) this.#intents.delete(target);
     this.#forget(written.filter((target) => !this.#repairs.has(target)));
     this.#storeRepairs(targets.filter((target) => this.#repairs.has(target)));
@@ -175,7 +181,7 @@ export class IntentLog {
   /** Ends a repair that was made. */
   repaired(target: WriteTarget): void {
     this.#repairs.delete(target);
-    if (!this.#intents.has(target)) this.#forget([target]);
+    if (this.#intents.get(target) !== 'written') this.#forget([target]);
   }
 
   #storeRepairs(targets: readonly WriteTarget[]): void {
@@ -191,20 +197,11 @@ export class IntentLog {
     void this.#propose({ deletes: targets.map((key) => ({ kind: Kind.openDualWrite, key })) });
   }
 
-  /** Returns why the change was refused; undefined: it is durable. */
-  async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<string | undefined> {
-    try {
-      const outcome = await this.#gateway.propose({
-        kind: 'local',
-        puts: [],
-        deletes: [],
-        catalog: [],
-        ...change,
-      });
-      return outcome.kind === 'refused' ? outcome.message : undefined;
-    } catch (error) {
-      return errorText(error);
-    }
+  /** Never rejects: if the change is lost, replication still finds the write. */
+  async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<void> {
+    await this.#gateway
+      .propose({ kind: 'local', puts: [], deletes: [], catalog: [], ...change })
+      .catch(() => undefined);
   }
 }
 

@@ -9,12 +9,15 @@ import type { WritePlan } from './write-plans.ts';
 import type { KeyReading } from '../consul/read/key-reading.ts';
 
 /**
- * How long a gateway may write without a transaction after it has read the current term of a rule, milliseconds. If a gateway is
+ * How long a gateway may write without a check of the term key after it has read the current term of a rule, milliseconds. If a gateway is
  * left out of a cutover, the cutover waits this long after raising the term key.
  */
 export const leaseMs = 500;
 
 const attemptsMax = 3;
+
+/** The outcomes of a write that has certainly changed nothing, and tells its client nothing about a key. */
+const unwritten: ReadonlySet<string> = new Set(['unsent', 'refused', 'no-txn']);
 
 /** `untilMs`: monotonic. `refused`: why the gateway may not write now. */
 type Lease =
@@ -22,30 +25,40 @@ type Lease =
   | { readonly kind: 'refused'; readonly reply: Reply };
 
 /**
- * Sends writes as their clients sent them, where no transaction can check the term key: the value is too large, or the
- * client's token may not use the key. A lease bounds them in time instead.
+ * Fences writes by time, where no transaction can check the term key: the value is too large, or the client's token may not use
+ * the key.
  */
 export class LeasedWrites {
   readonly #context: SourceWriteContext;
   /** By prefix. */
   readonly #leases = new Map<string, { readonly term: number; readonly untilMs: number }>();
+  /** By term and prefix: the reads that are under way. */
+  readonly #renewals = new Map<string, Promise<Lease>>();
 
   constructor(context: SourceWriteContext) {
     this.#context = context;
   }
 
+  /** Makes a write under a lease for all of its rules. */
+  async during<Sent extends { readonly kind: string }>(
+    rules: readonly PhaseRule[],
+    write: () => Promise<Sent>,
+  ): Promise<Sent | NotAcknowledged> {
+    const lease = await this.#lease(rules);
+    if (lease.kind === 'refused') return lease;
+    const sent = await write();
+    if (unwritten.has(sent.kind) || this.#context.gateway.clock.monoMs() <= lease.untilMs) return sent;
+    // The write may have reached Consul after a cutover that did not wait for it, so the term is checked again.
+    const again = await this.#lease(rules, true);
+    return again.kind === 'refused' ? { kind: 'unknown', reply: again.reply } : sent;
+  }
+
+  /** Sends a write as its client sent it. */
   async send(
     plan: WritePlan,
   ): Promise<{ readonly kind: 'written'; readonly reply: Reply } | NotAcknowledged> {
-    const { proxy, gateway } = this.#context;
-    const lease = await this.#lease(plan.rules);
-    if (lease.kind === 'refused') return lease;
-    const sent = await proxy.passWhole(plan.plain());
-    if (sent.kind !== 'unsent' && gateway.clock.monoMs() > lease.untilMs) {
-      // The write may have reached Consul after a cutover that did not wait for it, so the term is checked again.
-      const again = await this.#lease(plan.rules, true);
-      if (again.kind === 'refused') return { kind: 'unknown', reply: again.reply };
-    }
+    const sent = await this.during(plan.rules, () => this.#context.proxy.passWhole(plan.plain()));
+    if ('reply' in sent) return sent;
     if (sent.kind !== 'answer') {
       return { kind: sent.kind === 'unsent' ? 'refused' : 'unknown', reply: unreachable(sent.why) };
     }
@@ -89,12 +102,20 @@ export class LeasedWrites {
         untilMs = Math.min(untilMs, validUntilMs);
         continue;
       }
-      const lease = await this.#read(rule);
+      const lease = await (anew ? this.#read(rule) : this.#renew(rule));
       if (lease.kind === 'refused') return lease;
       this.#leases.set(rule.prefix, { term: rule.term, untilMs: lease.untilMs });
       untilMs = Math.min(untilMs, lease.untilMs);
     }
     return { kind: 'valid', untilMs };
+  }
+
+  /** The writes that find a lease expired share one read. */
+  #renew(rule: PhaseRule): Promise<Lease> {
+    const name = `${rule.term} ${rule.prefix}`;
+    const renewal = this.#renewals.get(name) ?? this.#read(rule).finally(() => this.#renewals.delete(name));
+    this.#renewals.set(name, renewal);
+    return renewal;
   }
 
   /** Takes a lease by a new read. A read that is already under way may have been served before this call. */

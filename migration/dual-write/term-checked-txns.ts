@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
@@ -23,8 +23,13 @@ import { gatewayKey } from '../consul/rules/gateway-keys.ts';
 
 /** What came of a transaction at Consul. */
 export type TxnOutcome =
-  /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. */
-  | { readonly kind: 'done'; readonly results: readonly JsonObject[]; readonly deletedIndex: number }
+  /** `deletedIndex`: the index of the transaction; 0 where nothing was deleted. `isLeased`: it checked no term key. */
+  | {
+      readonly kind: 'done';
+      readonly results: readonly JsonObject[];
+      readonly deletedIndex: number;
+      readonly isLeased?: true;
+    }
   /** Operations of the client failed: nothing was written. */
   | { readonly kind: 'failed'; readonly errors: readonly TxnError[] }
   /** The write cannot be made as a transaction: nothing was written. */
@@ -47,14 +52,20 @@ export interface SourceWriteContext {
   readonly refuseMissedStep: RefuseMissedStep;
 }
 
-/** How long a token is remembered as lacking permission for the gateways' keys at Consul, milliseconds. */
-const withoutRightsMs = 60_000;
+/** See `LeasedWrites.during`. */
+type UnderLease = (rules: TxnPlan['rules'], write: () => Promise<TxnOutcome>) => Promise<TxnOutcome>;
+
+/** What Consul has denied a token: the gateways' keys, or the endpoint for transactions as a whole. */
+type Denied = 'gateway-keys' | 'transactions';
+
+/** How long a denial is remembered, milliseconds. */
+const deniedMs = 60_000;
 const tokensMax = 10_000;
 const attemptsMax = 3;
 
 /**
  * Writes at Consul as transactions that check the term keys of their rules: Consul itself refuses a gateway that
- * missed a step.
+ * missed a step. Most tokens may not read those keys, and their transactions are sent under a lease instead.
  */
 export class TermCheckedTxns {
   readonly #gateway: GatewayPort;
@@ -62,10 +73,15 @@ export class TermCheckedTxns {
   readonly #consul: Consul;
   readonly #termKeys: TermKeys;
   readonly #refuseMissedStep: RefuseMissedStep;
-  /** Hashes of tokens that may not use the gateways' keys, and until when that is believed (monotonic). */
-  readonly #withoutRights = new Map<string, number>();
+  readonly #underLease: UnderLease;
+  /** By the hash of a token. `untilMs` is monotonic. */
+  readonly #denials = new Map<string, { readonly what: Denied; readonly untilMs: number }>();
 
-  constructor({ gateway, phases, consul, termKeys, refuseMissedStep }: SourceWriteContext) {
+  constructor(
+    { gateway, phases, consul, termKeys, refuseMissedStep }: SourceWriteContext,
+    underLease: UnderLease,
+  ) {
+    this.#underLease = underLease;
     this.#gateway = gateway;
     this.#phases = phases;
     this.#consul = consul;
@@ -74,8 +90,20 @@ export class TermCheckedTxns {
   }
 
   async send(plan: TxnPlan): Promise<TxnOutcome> {
-    const { ops, token, rules } = plan;
-    if (ops === undefined || this.#lacksRights(token)) return { kind: 'no-txn' };
+    if (this.#deniedTo(plan.token) === undefined) {
+      const checked = await this.#send(plan, plan.rules);
+      if (checked.kind !== 'no-txn') return checked;
+    }
+    // Only the mark key tells the index of a deletion. Without it the key is read back, and a transaction gains nothing.
+    if (this.#deniedTo(plan.token) !== 'gateway-keys' || plan.deletes) return { kind: 'no-txn' };
+    const leased = await this.#underLease(plan.rules, () => this.#send(plan, []));
+    return leased.kind === 'done' ? { ...leased, isLeased: true } : leased;
+  }
+
+  /** `rules`: those whose term keys the transaction checks. */
+  async #send(plan: TxnPlan, rules: TxnPlan['rules']): Promise<TxnOutcome> {
+    const { ops, token } = plan;
+    if (ops === undefined) return { kind: 'no-txn' };
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const checks: IndexCheck[] = [];
       for (const rule of rules) {
@@ -111,7 +139,7 @@ export class TermCheckedTxns {
       if (said.kind === 'other') {
         if (answer.status === 200)
           return { kind: 'unknown', reply: unreachable('its response is not valid') };
-        if (answer.status === 403 || isDenied(text)) this.#noteWithoutRights(token);
+        if (answer.status === 403 || isDenied(text)) this.#noteDenied(token, 'transactions');
         return { kind: 'no-txn' };
       }
       if (said.kind === 'done') {
@@ -137,7 +165,7 @@ export class TermCheckedTxns {
         };
       }
       if (added.some(({ what }) => isDenied(what))) {
-        this.#noteWithoutRights(token);
+        this.#noteDenied(token, 'gateway-keys');
         return { kind: 'no-txn' };
       }
       for (const rule of rules) this.#termKeys.forget(rule.prefix);
@@ -158,19 +186,19 @@ export class TermCheckedTxns {
       .map(({ prefix, term }) => ({ prefix, term, key: gatewayKey.term(prefix) }));
   }
 
-  #lacksRights(token: string): boolean {
-    const untilMs = this.#withoutRights.get(hashOf(token));
-    return untilMs !== undefined && untilMs > this.#gateway.clock.monoMs();
+  #deniedTo(token: string): Denied | undefined {
+    const denial = this.#denials.get(hashOf(token));
+    return denial !== undefined && denial.untilMs > this.#gateway.clock.monoMs() ? denial.what : undefined;
   }
 
-  #noteWithoutRights(token: string): void {
-    if (this.#withoutRights.size >= tokensMax) this.#withoutRights.clear();
-    this.#withoutRights.set(hashOf(token), this.#gateway.clock.monoMs() + withoutRightsMs);
+  #noteDenied(token: string, what: Denied): void {
+    if (this.#denials.size >= tokensMax) this.#denials.clear();
+    this.#denials.set(hashOf(token), { what, untilMs: this.#gateway.clock.monoMs() + deniedMs });
   }
 }
 
 function hashOf(token: string): string {
-  return token === '' ? '' : createHash('sha256').update(token).digest('base64');
+  return token === '' ? '' : hash('sha256', token, 'base64');
 }
 
 function modifyIndexOf(result: JsonObject | undefined): number | undefined {

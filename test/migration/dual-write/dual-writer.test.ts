@@ -5,7 +5,7 @@ import { decodeKv, encodeValue } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { until } from '../../support/until.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
-import { FakeServer } from '../fake-consul/server.ts';
+import { FakeServer, type Seen } from '../fake-consul/server.ts';
 
 let source: FakeServer;
 let phases: FakePhases;
@@ -101,35 +101,25 @@ test('in dual an intent goes to disk if the source takes long', async () => {
   await until(() => open().length === 0);
 });
 
-test('in local-reads an intent is proposed before the source is asked, and durable before the client is answered', async () => {
+test.each([
+  ['is not stored in time', holdStoring],
+  [
+    'cannot be stored',
+    () => {
+      migrating.gateway.refuse = ({ kind }) =>
+        kind === 'mirror-apply' ? { kind: 'refused', status: 500, message: 'not today' } : undefined;
+      return () => void (migrating.gateway.refuse = () => undefined);
+    },
+  ],
+])('in local-reads a write that %s is acknowledged only when its key is on disk as open', async (_, harm) => {
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
-  const proposed: string[] = [];
-  let noted: () => void = () => {};
-  const isNoted = new Promise<void>((resolve) => {
-    noted = resolve;
-  });
-  migrating.gateway.delay = (command) => {
-    if (command.kind !== 'local' || command.puts.length === 0) return undefined;
-    proposed.push(...command.puts.map(({ key }) => key));
-    return isNoted;
-  };
-  let asked: () => void = () => {};
-  const isAsked = new Promise<readonly string[]>((resolve) => {
-    asked = () => resolve([...proposed]);
-  });
-  source.bend = ({ url, body }) => {
-    if (url === '/v1/txn' && body.includes('app/a"')) asked();
-    return undefined;
-  };
-  let answered = false;
-  const write = put('app/a', 'one').then(() => {
-    answered = true;
-  });
-  expect(await isAsked).toEqual(['k/app/a']);
-  await until(() => source.entries.has('app/a'));
-  expect(answered).toBe(false);
-  noted();
-  await write;
+  const heal = harm();
+  const { delay } = migrating.gateway;
+  const slowDisk = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 200));
+  migrating.gateway.delay = (command) => (command.kind === 'local' ? slowDisk() : delay(command));
+  expect([(await put('app/a', 'one')).text, open()]).toEqual(['true', ['k/app/a']]);
+  heal();
+  await until(() => stored('app/a') === 'one' && open().length === 0);
 });
 
 test('a write whose answer is lost fails as at Consul, and its key is repaired', async () => {
@@ -264,23 +254,28 @@ test('the deletion of all keys sets the term keys again in the same transaction'
   expect(source.seen.length).toBe(before + 1);
 });
 
-test('a token that may not use term keys writes without a transaction, and the next time at once', async () => {
-  source.bend = ({ url, headers }) => {
-    if (url !== '/v1/txn' || headers['x-consul-token'] !== 'poor') return undefined;
-    return { status: 409, body: '{"Results":null,"Errors":[{"OpIndex":0,"What":"Permission denied"}]}' };
-  };
+const denial = { status: 409, body: '{"Results":null,"Errors":[{"OpIndex":0,"What":"Permission denied"}]}' };
+
+test.each([
+  ['term keys sends transactions without them', '_gw/', denial, { txns: 3, lookUps: 0 }],
+  [
+    'transactions sends plain writes',
+    '',
+    { status: 403, body: 'Endpoint is blocked' },
+    { txns: 1, lookUps: 2 },
+  ],
+])('a token that may not use %s, and the next time at once', async (_, denied, response, expected) => {
+  const isTxn = ({ url, headers }: Seen): boolean =>
+    url === '/v1/txn' && headers['x-consul-token'] === 'poor';
+  source.bend = (seen) => (isTxn(seen) && seen.body.includes(denied) ? response : undefined);
   const options = { method: 'PUT', body: 'one', headers: { 'X-Consul-Token': 'poor' } };
   for (const key of ['a', 'b'])
     expect((await migrating.http.request(`/v1/kv/app/${key}`, options)).text).toBe('true');
   await migrating.settled();
   expect([stored('app/a'), stored('app/b')]).toEqual(['one', 'one']);
-  const txns = source.seen.filter(
-    ({ url, headers }) => url === '/v1/txn' && headers['x-consul-token'] === 'poor',
-  );
-  expect(txns.length).toBe(1);
   expect(count('dual.writes plain')).toBe(2);
-  const gets = source.seen.filter(({ method, url }) => method === 'GET' && url.includes('app/a?consistent'));
-  expect(gets.length).toBe(1);
+  const lookUps = source.seen.filter(({ method, url }) => method === 'GET' && url.startsWith('/v1/kv/app/'));
+  expect({ txns: source.seen.filter(isTxn).length, lookUps: lookUps.length }).toEqual(expected);
 });
 
 test('writes of one key are made one after the other, and beside those of other keys', async () => {

@@ -11,7 +11,12 @@ import type { Life } from './virtual-time.ts';
 /** Sends a request to the source, and calls `reply` with its answer. Answers how to give the request up. */
 export type AskSource = (
   gateway: string,
-  request: { readonly method: Method; readonly path: string; readonly body: Uint8Array | undefined },
+  request: {
+    readonly method: Method;
+    readonly path: string;
+    readonly body: Uint8Array | undefined;
+    readonly token?: unknown;
+  },
   reply: (answer: SourceReply) => void,
 ) => () => void;
 
@@ -42,6 +47,8 @@ export class SourceLinks {
   onRequest: (gateway: string, request: string) => void = () => {};
   /** A proxy before the source: it may respond in its place, or hold the request for so many milliseconds. */
   proxy: (gateway: string, request: string) => SourceReply | number | undefined = () => undefined;
+  /** Clients may not use the gateways' keys at Consul, as with most real tokens. */
+  hasOrdinaryTokens = false;
   readonly #options: SourceLinksOptions;
   readonly #cutUntilMs = new Map<string, number>();
 
@@ -57,13 +64,15 @@ export class SourceLinks {
     this.#cutUntilMs.clear();
   }
 
-  readonly ask: AskSource = (name, { method, path, body }, reply) => {
+  readonly ask: AskSource = (name, { method, path, body, token }, reply) => {
     const { queue, rng, source, gateways, lifeOf, enter } = this.#options;
     const gateway = gateways.find((each) => each.name === name);
     const life = gateway && lifeOf(gateway);
     const request = `${method} ${path} ${Buffer.from(body ?? []).toString()}`;
     this.onRequest(name, request);
-    const fault = this.proxy(name, request);
+    // The simulated migration has no token of its own.
+    const isOrdinaryTxn = this.hasOrdinaryTokens && token !== undefined && path === '/v1/txn';
+    const fault = (isOrdinaryTxn ? denialOf(body) : undefined) ?? this.proxy(name, request);
     let isGivenUp = false;
     let leave = (): void => {};
     const pass = (work: () => void, heldMs = 0): void => {
@@ -109,6 +118,16 @@ export class SourceLinks {
   }
 }
 
+/** Consul's response to a transaction that names keys of the gateways. Undefined: it names none. */
+function denialOf(body: Uint8Array | undefined): SourceReply | undefined {
+  const ops = JSON.parse(Buffer.from(body ?? []).toString()) as readonly { KV?: { Key: string } }[];
+  const Errors = ops.flatMap(({ KV }, OpIndex) =>
+    KV?.Key.startsWith('_gw/') === true ? { OpIndex, What: 'Permission denied' } : [],
+  );
+  const denial = { status: 409, headers: {}, body: Buffer.from(JSON.stringify({ Results: null, Errors })) };
+  return Errors.length > 0 ? denial : undefined;
+}
+
 /** As much of a request of `node:http` as the gateway uses. */
 class SimRequest extends EventEmitter {
   readonly reusedSocket = true;
@@ -124,9 +143,12 @@ class SimRequest extends EventEmitter {
 
   end(body?: Uint8Array): void {
     const { host, method, path, signal } = this.#options;
+    const token = Object.entries(this.#options.headers ?? {}).find(([name]) =>
+      /^x-consul-token$/i.test(name),
+    )?.[1] as unknown;
     this.#leave = this.#ask(
       String(host).slice(0, -domain.length),
-      { method: method as Method, path: String(path), body },
+      { method: method as Method, path: String(path), body, token },
       ({ status, headers, body: answer }) => {
         const stream = Readable.from(answer.length === 0 ? [] : [Buffer.from(answer)]);
         this.emit(
