@@ -186,7 +186,12 @@ export function openMigrator(
   const bypass = openBypass(context, { own: requests.dual?.ownWrites, isOpen });
   if (requests.dual !== undefined) requests.dual.onRefreshed = (record) => bypass.refreshed(record);
   const replication =
-    reading && openConsulReplication(reading, { isOpen, applying: (records) => bypass.applying(records) });
+    reading &&
+    openConsulReplication(reading, {
+      isOpen,
+      isBypassed: (prefix) => bypass.bypass(prefix).count > 0,
+      applying: (records) => bypass.applying(records),
+    });
   // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
   const reverse = openKeyReverseReplication(context, (rule) => untilApplied(gateway, rule));
   const exported =

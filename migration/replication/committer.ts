@@ -34,6 +34,8 @@ export interface CommitterOptions {
 /** Stores what the parts of a rule have found, in order, and the records of several parts in one batch. */
 export class Committer {
   counts: ReplicationCounts;
+  /** Whether a batch is being committed. At other times, what a commit changes comes from the gateways' own writes. */
+  isCommitting = false;
   readonly #deps: ReplicationDeps;
   readonly #options: CommitterOptions;
   #queue: Job[] = [];
@@ -103,13 +105,16 @@ export class Committer {
     applying(
       records.filter(({ kind, key, value }) => value !== null || gateway.view.get(kind, key)?.value !== null),
     );
-    const outcome = await gateway.propose({
-      kind: 'mirror-apply',
-      source: source().id,
-      timeline,
-      records,
-      cursors: cursors(counts),
-    });
+    this.isCommitting = true;
+    const outcome = await gateway
+      .propose({
+        kind: 'mirror-apply',
+        source: source().id,
+        timeline,
+        records,
+        cursors: cursors(counts),
+      })
+      .finally(() => (this.isCommitting = false));
     if (outcome.kind !== 'mirror')
       throw new Error('message' in outcome ? outcome.message : `not stored: ${outcome.kind}`);
     this.counts = counts;

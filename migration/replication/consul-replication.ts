@@ -53,6 +53,8 @@ export interface ReplicationOptions {
   readonly limits?: Partial<ReplicationLimits>;
   /** Whether a dual write of the key is under way here, or waits for a repair. */
   readonly isOpen?: (key: string) => boolean;
+  /** See `ReplicationDeps`. */
+  readonly isBypassed?: (prefix: string) => boolean;
   /** Called before records of keys are stored. */
   readonly applying?: (records: readonly MirrorRecord[]) => void;
   /** In place of the reader over HTTP. */
@@ -328,6 +330,7 @@ class LiveConsulReplication implements ConsulReplication {
       noteLag: this.#noteLag,
       paused: () => this.#paused?.over,
       isOpen: this.#options.isOpen ?? (() => false),
+      isBypassed: this.#options.isBypassed ?? (() => false),
       applying: this.#options.applying ?? (() => undefined),
     });
     this.#run.start();

@@ -43,6 +43,8 @@ export interface ReplicationDeps {
   readonly noteLag: (ms: number) => void;
   /** Whether a dual write of the key is under way here, or waits for a repair. */
   readonly isOpen: (key: string) => boolean;
+  /** Whether a write below the prefix has bypassed the gateways lately. */
+  readonly isBypassed: (prefix: string) => boolean;
   /** To be called before records of keys are stored. */
   readonly applying: (records: readonly MirrorRecord[]) => void;
 }

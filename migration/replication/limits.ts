@@ -9,6 +9,8 @@ export interface ReplicationLimits {
   readonly waitMs: number;
   /** The least time between two looks at a part. Several changes within it are read at once. */
   readonly restMs: number;
+  /** The longest rest of a part that the gateways' own writes keep waking. A direct write to that part waits so long. */
+  readonly ownRestMs: number;
   /** How soon a part is read again after a response that did not show everything. */
   readonly doubtMs: number;
   /** What polling may read in a second for each table, and what a single part that changes all the time may read. */
@@ -34,6 +36,7 @@ export const defaultReplicationLimits: ReplicationLimits = {
   tickMs: 500,
   waitMs: 25_000,
   restMs: 75,
+  ownRestMs: 1000,
   doubtMs: 2000,
   pollBytesPerSecond: 2_000_000,
   scanBytesPerSecond: 300_000,

@@ -29,7 +29,7 @@ import { ReadSlots } from './read-slots.ts';
 
 export interface ReplicationRunOptions extends Pick<
   ReplicationDeps,
-  'limits' | 'throttles' | 'noteLag' | 'isOpen' | 'applying'
+  'limits' | 'throttles' | 'noteLag' | 'isOpen' | 'isBypassed' | 'applying'
 > {
   readonly context: ConsulContext;
   /** The requests of the reader must end when the signal aborts. */

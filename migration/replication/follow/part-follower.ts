@@ -12,6 +12,12 @@
 // W3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
 //     only on W1 and W2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
 // W4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
+// W5. A part that the gateways' own writes keep waking is read about once a second, since those writes are stored already. It ages
+//     meanwhile, and a pass does not wait. A leaf rests before its reading, which lets the write's own relay arrive first:
+//
+//         0 ms      its watch wakes, for the second time within three seconds
+//         75 ms     no gateway has stored a key of the leaf: it was a direct write, and the leaf is read now
+//         925 ms    otherwise the leaf is read now, with all writes since
 
 import { Task } from '../../../src/kernel/task.ts';
 import type { ReplicationDeps } from '../deps.ts';

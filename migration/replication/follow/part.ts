@@ -17,6 +17,8 @@ export type LookOptions = ReadOptions & {
   readonly signal: AbortSignal;
   /** Given with `waiting`. Counts a watch that outlasts this look among those that are running. */
   readonly keepWatch?: <T>(watch: () => Promise<T>) => Promise<T>;
+  /** Whether the part keeps changing, and nothing waits for this look. It may then leave a change unread (rule W5). */
+  readonly mayPostpone?: () => boolean;
 };
 
 /** A piece of Consul's data that has a cheap *probe*, and is read only when the response to that probe changes. */
@@ -29,6 +31,8 @@ export interface Part {
   readonly waitIndex: number;
   /** Its last look has left a watch running, which the next look that waits takes over. */
   readonly hasWatch?: boolean;
+  /** It rests between a probe and the reading, and so not after the reading (rule W5). */
+  readonly postpones?: boolean;
   /** The size of a response to its probe, and of all its data. */
   readonly probeBytes: number;
   readonly bytes: number;
@@ -41,6 +45,8 @@ export interface Part {
 export interface Look {
   /** The response to the probe was not the same as before. */
   readonly isChanged: boolean;
+  /** The change was not read, so the look proves nothing. */
+  readonly isPostponed?: true;
   /** False: Consul hid something. Permissions change without any index, so the part is read again soon. */
   readonly isCertain: boolean;
   /** What was read from Consul. */

@@ -52,7 +52,7 @@ export class DeletedTrees implements Part {
     const changed = await reader.changedKeys(oldest, options);
     const doubted = changed.flatMap((witness) => siblings.get(parentOf(witness)) ?? []);
     const found = doubted.length > changed.length ? await reader.changedKeys(doubted, options) : changed;
-    await this.#parts.lookAt(found.map(({ leaf }) => leaf));
+    await this.#parts.lookAt(found.map(({ leaf }) => leaf).filter((leaf) => !leaf.isPostponed));
     const restMs = Math.max(limits.restMs, restMsPerKey * oldest.length);
     return { isChanged: false, isCertain: true, bytes: 0, restMs };
   }

@@ -74,6 +74,7 @@ export class NameScan implements Part {
     const look = ++this.#looksBegun;
     const before = new Map(table.all.map((leaf) => [leaf, leaf.fingerprint]));
     const list = await reader.keys(rule.prefix, undefined, options);
+    const indexBefore = this.#index;
     this.#index = list.kind === 'keys' ? provenIndex(list.meta, `${rule.prefix}*`) : 0;
     this.isFiltered = list.kind === 'keys' && list.meta.filtered;
     const there = list.kind === 'keys' ? list.names : await namesAtConsul(deps, rule.prefix);
@@ -102,7 +103,7 @@ export class NameScan implements Part {
     const restMs =
       Math.max(limits.restMs, (limits.tickMs * Math.min(bytes, smallBytes)) / smallBytes) +
       (1000 * Math.max(0, bytes - smallBytes)) / limits.scanBytesPerSecond;
-    return { isChanged: false, isCertain: !this.isFiltered, bytes, restMs };
+    return { isChanged: this.#index !== indexBefore, isCertain: !this.isFiltered, bytes, restMs };
   }
 
   /** Gives every name a leaf. */
