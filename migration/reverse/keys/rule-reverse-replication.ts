@@ -42,6 +42,8 @@ import { firstProblem, unknownCause, type Cause } from '../../ports/problem.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
+/** A batch costs two flushes and a transaction, however few keys it has. So batches that are not full begin this far apart. */
+const gatherMs = 200;
 /** The locks of a rollback are handed over in its write pause, by parallel transactions. */
 const locksPerBatch = 1024;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
@@ -115,6 +117,9 @@ export class RuleReverseReplication {
   readonly #task: Task;
   #failures = 0;
   #nextBatch = 1;
+  /** Until when changed keys wait for others to share their batch. */
+  #gatherUntilMs = -Infinity;
+  #hurryUntilMs = -Infinity;
   #forStep: Consul | undefined;
 
   constructor(options: RuleReverseOptions) {
@@ -163,10 +168,28 @@ export class RuleReverseReplication {
     this.#task.wake();
   }
 
+  /** For the next moment no key waits for others, because a step waits for the queue. */
+  hurry(): void {
+    const wasGathering = this.#gatherMs > 0;
+    this.#hurryUntilMs = this.#options.gateway.clock.monoMs() + gatherMs;
+    if (wasGathering) this.#wake();
+  }
+
+  /** How long the queued keys still wait for others. */
+  get #gatherMs(): number {
+    const nowMs = this.#options.gateway.clock.monoMs();
+    const isUrgent =
+      this.#queue.queued >= keysPerBatch || nowMs < this.#hurryUntilMs || this.locks.isRollingBack;
+    return isUrgent ? 0 : Math.max(0, this.#gatherUntilMs - nowMs);
+  }
+
   /** To be called when a key of the rule may differ from Consul. */
   touched(key: string): void {
     if (this.#queue.add(key)) {
-      this.#wake();
+      // A client of Consul could take a lock that the keeper does not hold yet.
+      if (this.#gatherMs > 0 && this.#options.gateway.view.get(Kind.kv, key)?.ix)
+        this.#gatherUntilMs = -Infinity;
+      if (this.#queue.queued === 1 || this.#gatherMs === 0) this.#wake();
       return;
     }
     if (!this.#lost) {
@@ -341,7 +364,7 @@ export class RuleReverseReplication {
     if (this.#queue.isHalfEmpty && this.locks.isSettled && (!this.#swept || isDue))
       this.#sweeping ??= this.#sweepBeside();
     await this.#noteProgress();
-    if (this.#queue.queued === 0) {
+    if (this.#queue.queued === 0 || this.#gatherMs > 0) {
       if (this.drained) await this.#continuity.caughtUp();
       await this.#idle();
       return;
@@ -457,6 +480,7 @@ export class RuleReverseReplication {
     const { gateway } = this.#options;
     const waitMs = Math.min(
       this.#swept ? sweepEveryMs : backoff.firstMs,
+      this.#queue.queued > 0 ? this.#gatherMs : Infinity,
       this.locks.nextMs - gateway.clock.monoMs(),
       Math.max(backoff.firstMs, this.#mark.dueMs - gateway.clock.monoMs()),
     );
@@ -464,19 +488,21 @@ export class RuleReverseReplication {
     this.#wake = () => idle.abort();
     const stop = (): void => idle.abort();
     this.#abort.signal.addEventListener('abort', stop, { once: true });
-    if (this.#queue.queued > 0 || waitMs <= 0 || this.#abort.signal.aborted) idle.abort();
+    if (waitMs <= 0 || this.#abort.signal.aborted) idle.abort();
     return gateway.clock
       .sleep(Math.max(0, waitMs), idle.signal)
       .finally(() => this.#abort.signal.removeEventListener('abort', stop));
   }
 
   async #copySome(termCheck: IndexCheck): Promise<void> {
-    const { view } = this.#options.gateway;
+    const { view, clock } = this.#options.gateway;
     const taken = this.#queue.take(
       keysPerBatch,
       txnValueBytesMax,
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
     );
+    // Keys that did not fit into this batch go next, at once.
+    this.#gatherUntilMs = this.#queue.queued > 0 ? -Infinity : clock.monoMs() + gatherMs;
     try {
       const writes = await this.#writesOf(taken.keys);
       const isDone = await this.#writeAll(
