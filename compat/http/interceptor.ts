@@ -45,6 +45,8 @@ export interface AnsweredRequest {
 export interface Interceptor {
   /** While true, this gateway answers every request itself, and nobody looks at the answers. Default: false. */
   readonly isIdle?: boolean;
+  /** Whether Consul serves the default reads of this datacenter's catalog. Default: true, unless `isIdle`. */
+  readonly forwardsCatalog?: boolean;
   /** Where responses to clients are counted; undefined while no report needs them. */
   responses(): ResponseSink | undefined;
   /** Undefined: the route answers. */

@@ -79,6 +79,9 @@ export function openMigration(parts: MigrationOptions): Migration {
       get isIdle() {
         return running === undefined ? loading === undefined : running.interceptor.isIdle === true;
       },
+      get forwardsCatalog() {
+        return running?.interceptor.forwardsCatalog !== false;
+      },
       responses: () => running?.interceptor.responses(),
       intercept: (...asked) => running?.interceptor.intercept(...asked),
       proxiesUnknownPath: (path) => running?.interceptor.proxiesUnknownPath?.(path) === true,

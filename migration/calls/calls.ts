@@ -33,13 +33,17 @@ export type CallingGateway = Pick<
 >;
 export type ServingGateway = Pick<GatewayPort, 'serve' | 'clock' | 'random'>;
 
-/** Handles a call at this gateway. An error that the handler throws reaches the caller with its message. */
+/**
+ * Handles a call at this gateway. An error that the handler throws reaches the caller with its message. `from` is the caller's node
+ * id, which a long call lacks.
+ */
 export function serve<Request extends z.ZodType, Reply extends z.ZodType>(
   gateway: ServingGateway,
   call: Call<Request, Reply>,
-  handler: (request: z.output<Request>) => z.input<Reply> | Promise<z.input<Reply>>,
+  handler: (request: z.output<Request>, from?: string) => z.input<Reply> | Promise<z.input<Reply>>,
 ): void {
-  const checked = async (body: unknown): Promise<unknown> => handler(call.request.parse(body));
+  const checked = async (body: unknown, from?: string): Promise<unknown> =>
+    handler(call.request.parse(body), from);
   if (call.isLong) serveLong(gateway, call.topic, checked);
   else gateway.serve(call.topic, checked);
 }

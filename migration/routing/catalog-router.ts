@@ -21,6 +21,7 @@ import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { NewerAtConsul } from './newer-at-consul.ts';
+import type { DoubtedReads } from './doubted-reads.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { wholeCatalog } from '../../compat/wire/read-scope.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
@@ -38,6 +39,7 @@ export interface CatalogRouterParts {
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly peers: GroupPeers;
+  readonly doubted: DoubtedReads;
   readonly newerAtConsul: NewerAtConsul;
 }
 
@@ -62,12 +64,12 @@ export class CatalogRouter {
       if (!isHere()) return source.pass(asked, [catalog], isHere);
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(
+      return this.#parts.doubted.route({
         asked,
-        [catalog],
-        source.passUnobserved(asked, [catalog]),
-        peers.catalogArrives(),
-      );
+        rules: [catalog],
+        forward: () => source.passUnobserved(asked, [catalog]),
+        isCaughtUp: peers.catalogArrives(),
+      });
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)

@@ -5,6 +5,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls, writtenMsMax } from '../calls/table.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { Task } from '../../src/kernel/task.ts';
 import type { Row } from '../../src/state/store.ts';
 import { compareVersions } from '../../src/crdt/version.ts';
@@ -16,8 +17,18 @@ type Register = Pick<Row, 'kind' | 'key'>;
 const arrivalMsMax = 250;
 /** How long Consul serves a key whose write does not arrive. Replication from Consul brings it by then. */
 const awaitedMsMax = 5000;
-/** The pause between the calls of rule 3. */
-const contactEveryMs = 200;
+/** The time between the calls of rule 3. They overlap, so a server is late only if its replies take the rest of a second. */
+const contactEveryMs = 250;
+/** The writes of one commit share an announcement, up to about this many keys. */
+const sharedPathsMax = 256;
+
+/** Another server of the group. Times are monotonic. */
+interface Peer {
+  /** When that server's latest call of rule 3 has arrived. */
+  calledMs: number;
+  /** Resolves when the announcements for which no write has waited are answered, or have timed out. */
+  unawaited?: Promise<unknown>;
+}
 
 /**
  * Lets any server of a group serve a client in `local-reads`, so that a load balancer may send each request to another server.
@@ -32,14 +43,21 @@ const contactEveryMs = 200;
  *    An announcement that is lost with a broken connection is not repeated: replication alone brings that write.
  * 4. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
+ * 5. A server that has made no call of rule 3 for a second no longer trusts its copy, so writes do not wait for it. The reply to
+ *    its next call waits in their place.
  */
 export class GroupPeers {
   readonly #context: PartContext;
   /** Each with the end of its wait. */
   readonly #awaited = new Map<Written, Promise<void>>();
   readonly #contact: Task;
+  /** By node name. */
+  readonly #peers = new Map<string, Peer>();
   /** When this server last made a call to which all others replied. */
   #contactMs = -Infinity;
+  #isLateLogged = false;
+  /** The announcement that further writes can still join. */
+  #shared: { readonly targets: WriteTarget[]; readonly told: Promise<void> } | undefined;
   /** The rules in `local-reads` for which rule 4 is still open. */
   #unsettled: readonly PhaseRule[] = [];
   #settled: ReadonlySet<string> = new Set();
@@ -49,15 +67,11 @@ export class GroupPeers {
     this.#context = context;
     const { gateway } = context;
     serve(gateway, calls.written, (written) => this.#expect(written));
-    serve(gateway, calls.contact, () => null);
+    serve(gateway, calls.contact, (_, from) => this.#called(from));
     this.#contact = new Task(gateway.clock, {
       round: () => this.#makeContact(),
       retryMs: contactEveryMs,
-      onProblem: (why) =>
-        gateway.log.info(
-          { why },
-          'a server of the group does not respond: in local-reads, Consul serves default reads meanwhile',
-        ),
+      onProblem: (why) => this.#logLate(why),
     });
   }
 
@@ -91,7 +105,21 @@ export class GroupPeers {
   }
 
   /** Rule 1. `isStored`: whether this server has the write. */
-  async announce(targets: readonly WriteTarget[], isStored: boolean): Promise<void> {
+  announce(targets: readonly WriteTarget[], isStored: boolean): Promise<void> {
+    if (!isStored) return this.#announce(targets, false);
+    if (this.#shared === undefined || this.#shared.targets.length >= sharedPathsMax) {
+      const all: WriteTarget[] = [];
+      const told = Promise.resolve().then(() => {
+        this.#shared = undefined;
+        return this.#announce(all, true);
+      });
+      this.#shared = { targets: all, told };
+    }
+    this.#shared.targets.push(...targets);
+    return this.#shared.told;
+  }
+
+  async #announce(targets: readonly WriteTarget[], isStored: boolean): Promise<void> {
     const { gateway } = this.#context;
     const paths = targets.map((target) => {
       const path = pathOf(target);
@@ -136,9 +164,33 @@ export class GroupPeers {
   }
 
   async #tell(written: Written): Promise<void> {
-    await Promise.allSettled(
-      this.names().map((name) => ask(this.#context.gateway, name, calls.written, written)),
-    );
+    const { gateway } = this.#context;
+    const awaited: Promise<unknown>[] = [];
+    for (const name of this.names()) {
+      const peer = this.#peer(name);
+      const told = ask(gateway, name, calls.written, written).catch(() => undefined);
+      if (gateway.clock.monoMs() - peer.calledMs < writtenMsMax) awaited.push(told);
+      else peer.unawaited = Promise.all([peer.unawaited, told]).then(() => undefined);
+    }
+    await Promise.all(awaited);
+  }
+
+  /** Rule 5. */
+  async #called(from: string | undefined): Promise<null> {
+    const { gateway } = this.#context;
+    const caller = gateway.gateways().find(({ nodeId }) => nodeId === from);
+    if (caller === undefined) return null;
+    const peer = this.#peer(caller.nodeName);
+    peer.calledMs = gateway.clock.monoMs();
+    await peer.unawaited;
+    return null;
+  }
+
+  /** A server that is new to this process may just have had a reply from the process before. */
+  #peer(name: string): Peer {
+    const peer = this.#peers.get(name) ?? { calledMs: this.#context.gateway.clock.monoMs() };
+    this.#peers.set(name, peer);
+    return peer;
   }
 
   /** The calls begin in `shadow`, where probes are served as in `local-reads`. */
@@ -147,9 +199,23 @@ export class GroupPeers {
     if (!phases.rules.some(({ phase }) => isCompared(phase))) return Infinity;
     if (this.#unsettled.length > 0) await this.#settle();
     const askedMs = gateway.clock.monoMs();
-    await Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null)));
-    this.#contactMs = askedMs;
+    Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null))).then(
+      () => {
+        this.#contactMs = Math.max(this.#contactMs, askedMs);
+        this.#isLateLogged = false;
+      },
+      (error: unknown) => this.#logLate(errorText(error)),
+    );
     return contactEveryMs;
+  }
+
+  #logLate(why: string): void {
+    if (this.#isLateLogged) return;
+    this.#isLateLogged = true;
+    this.#context.gateway.log.info(
+      { why },
+      'a server of the group does not respond: in local-reads, default reads are checked at Consul meanwhile',
+    );
   }
 
   async #settle(): Promise<void> {
@@ -174,7 +240,7 @@ export class GroupPeers {
 
   async #expect(written: Written): Promise<null> {
     const { gateway } = this.#context;
-
+    if (written.head !== null && !needsLog(written) && this.#hasRows(written)) return null;
     const arrived = this.#untilArrived(written).finally(() => this.#awaited.delete(written));
     this.#awaited.set(written, arrived);
 
@@ -183,34 +249,41 @@ export class GroupPeers {
   }
 
   /** The writer's log is not enough: the replication from Consul may have brought the write to the writer first. */
-  async #untilArrived({ paths, rows, head }: Written): Promise<void> {
+  async #untilArrived(written: Written): Promise<void> {
     const { gateway } = this.#context;
+    const { head } = written;
     if (head === null) return gateway.clock.sleep(awaitedMsMax);
-    const hasRow = (row: Written['rows'][number]): boolean => {
-      const held = gateway.view.get(row.kind, row.key);
-      return held !== undefined && compareVersions(held, row) >= 0;
-    };
-    const hasKeys = (): boolean =>
-      rows.length > 0
-        ? rows.every(hasRow)
-        : paths.every(
-            ({ path, stamp }) => stamp === null || (gateway.view.get(Kind.kv, path)?.stamp ?? 0) >= stamp,
-          );
     let stop = (): void => undefined;
     const keys = new Promise<void>((resolve) => {
-      if (hasKeys()) resolve();
-      else stop = gateway.onCommit(() => (hasKeys() ? resolve() : undefined));
+      if (this.#hasRows(written)) resolve();
+      else stop = gateway.onCommit(() => (this.#hasRows(written) ? resolve() : undefined));
     });
-    const needsLog = paths.some(({ stamp }) => stamp === null);
-    const log = needsLog ? gateway.untilSeen(head.origin, head.seq, awaitedMsMax) : undefined;
+    const log = needsLog(written) ? gateway.untilSeen(head.origin, head.seq, awaitedMsMax) : undefined;
     await inTime(gateway.clock, awaitedMsMax, Promise.allSettled([keys, log]));
     stop();
+  }
+
+  #hasRows({ paths, rows }: Written): boolean {
+    const { view } = this.#context.gateway;
+    if (rows.length === 0)
+      return paths.every(
+        ({ path, stamp }) => stamp === null || (view.get(Kind.kv, path)?.stamp ?? 0) >= stamp,
+      );
+    return rows.every((row) => {
+      const held = view.get(row.kind, row.key);
+      return held !== undefined && compareVersions(held, row) >= 0;
+    });
   }
 
   /** The names of the other live servers of this server's groups, with their spares. */
   names(): readonly string[] {
     return this.#context.gateway.fellowServers();
   }
+}
+
+/** No version shows that the deletion of a tree has arrived. */
+function needsLog({ paths }: Written): boolean {
+  return paths.some(({ stamp }) => stamp === null);
 }
 
 function stepOf({ of, prefix, phase, step }: PhaseRule): string {

@@ -35,6 +35,7 @@ import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { ConsulIndexes } from './consul-indexes.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
+import type { DoubtedReads } from './doubted-reads.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from '../locks/lent-lock-delays.ts';
@@ -57,6 +58,7 @@ export interface KeyRouterParts {
   readonly dual: DualWriter | undefined;
   readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
   readonly peers: GroupPeers;
+  readonly doubted: DoubtedReads;
   readonly newerAtConsul: NewerAtConsul;
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
@@ -107,9 +109,9 @@ export class KeyRouter {
     if (this.#isReadHere(asked, routing)) {
       if (routing.authority === 'here' || this.#parts.newerAtConsul(keysRead(request), asked) === 'no')
         return undefined;
-      const atConsul =
+      const forward = (): ProxiedRequest | DeferredReply | Reply =>
         routing.authority === undefined ? this.#list(asked) : source.passUnobserved(asked, routing.rules);
-      return source.orOwnCopy(asked, routing.rules, atConsul);
+      return this.#parts.doubted.route({ asked, rules: routing.rules, forward });
     }
     if (routing.authority === undefined) return this.#list(asked);
     const isHere = (): boolean => this.#isReadHere(asked, this.#routingOfRead(request));
@@ -179,7 +181,7 @@ export class KeyRouter {
       const pass = (): ProxiedRequest | Reply =>
         this.#translated(asked, own.command, (now) => source.pass(now, rules)) ?? source.pass(asked, rules);
       if (reader === 'here' && !isConsistent(asked) && hasKnownRights(request) && newer !== 'yes')
-        return newer === 'no' ? undefined : source.orOwnCopy(asked, rules, pass());
+        return newer === 'no' ? undefined : this.#parts.doubted.route({ asked, rules, forward: pass });
       const passed = pass();
       if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));

@@ -9,7 +9,7 @@ import type { GroupPeers } from './group-peers.ts';
  * Whether, in `local-reads`, Consul has a newer state of some scopes than this gateway's copy.
  *
  * - `yes`: a key is locked, or has an acknowledged write that is not stored here. Only Consul may serve the read.
- * - `perhaps`: Consul serves it, and the copy does if Consul is silent. This never applies to a stale read, or to a blocking query,
+ * - `perhaps`: the copy is checked at Consul (doubted-reads.ts). This never applies to a stale read, or to a blocking query,
  *   which is woken when the write arrives.
  */
 export type NewerAtConsul = (scopes: readonly ReadScope[], asked: RoutedRequest) => 'yes' | 'perhaps' | 'no';

@@ -24,6 +24,7 @@ import {
   authorityOf,
   clientRules,
   isCompared,
+  readerOf,
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
@@ -38,6 +39,7 @@ import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
 import { completeBackup } from './complete-backup.ts';
 import { consulLocks } from './consul-locks.ts';
+import { DoubtedReads } from './doubted-reads.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
@@ -111,6 +113,7 @@ export class PhaseInterceptor implements Interceptor {
       writes,
       underWay,
       peers,
+      doubted: new DoubtedReads(context, underWay),
       newerAtConsul: newerAtConsul(peers, this.#locked, parts.dual),
     };
     this.keys = new KeyRouter(context, shared);
@@ -172,6 +175,11 @@ export class PhaseInterceptor implements Interceptor {
   get isIdle(): boolean {
     const { phases } = this.#context;
     return phases.rules.length === 0 && phases.known;
+  }
+
+  get forwardsCatalog(): boolean {
+    const { catalog } = this.#context.phases;
+    return catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
   }
 
   intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {

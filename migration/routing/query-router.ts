@@ -56,7 +56,12 @@ export class QueryRouter {
     if (isHere()) {
       if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
         return undefined;
-      return source.orOwnCopy(asked, [catalog], source.pass(asked), this.#parts.peers.catalogArrives());
+      return this.#parts.doubted.route({
+        asked,
+        rules: [catalog],
+        forward: () => source.pass(asked),
+        isCaughtUp: this.#parts.peers.catalogArrives(),
+      });
     }
     const isExecution = /\/(execute|explain)$/.test(request.path);
     const passed = source.pass(asked, [], isExecution ? undefined : isHere);

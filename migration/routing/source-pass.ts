@@ -1,9 +1,7 @@
-import { Readable } from 'node:stream';
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
-import type { ApiRequest, DeferredReply, Reply } from '../../compat/wire/http.ts';
+import type { ApiRequest, Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
-import { ownReply } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { renewed } from '../../compat/acl/rights.ts';
@@ -14,12 +12,6 @@ import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import type { Route } from '../../compat/routes/route.ts';
-import { inTime } from '../../src/kernel/clock.ts';
-import { ownIfSame } from './same-answer.ts';
-import { readKindOf } from '../report/shadow/answers/question.ts';
-
-/** How long Consul may take with a read that this gateway's copy could serve too. */
-const preferredMsMax = 1000;
 
 /** Forwards requests of clients to Consul. */
 export class SourcePass {
@@ -75,7 +67,7 @@ export class SourcePass {
     return this.#pass(asked, rules, true, isHere);
   }
 
-  /** For `orOwnCopy`, after which the client may not get this response. So the report does not count it yet. */
+  /** For `DoubtedReads`, where the client may not get this response. So the report does not count it yet. */
   passUnobserved(asked: RoutedRequest, rules: readonly PhaseRule[]): ProxiedRequest | Reply {
     return this.#pass(asked, rules, false);
   }
@@ -108,47 +100,6 @@ export class SourcePass {
       waits && isHere !== undefined
         ? this.#untilHere(asked, passed, isHere, cancel)
         : passed.finally(this.#underWay.begin(waits ? [] : rules));
-    return { kind: 'proxied', reply, cancel };
-  }
-
-  /**
-   * Prefers Consul's response to a read in `local-reads`. The copy serves it if it says the same, if no response comes soon, or
-   * if `rules` were cut over meanwhile: a server that has stalled may get the request before the step.
-   * `isCaughtUp` resolves with whether the copy has got what it lacked. It is then preferred: Consul has other names for swapped nodes.
-   */
-  orOwnCopy(
-    asked: RoutedRequest,
-    rules: readonly PhaseRule[],
-    atConsul: ProxiedRequest | DeferredReply | Reply,
-    isCaughtUp?: Promise<boolean>,
-  ): Routed {
-    if (atConsul.kind === 'reply') return undefined;
-    const { gateway, phases } = this.#context;
-    const isCutOver = ({ of, prefix }: PhaseRule): boolean =>
-      authorityOf((of === 'kv' ? phases.ofKey(prefix) : phases.catalog)?.phase ?? 'passthrough') === 'here';
-    const cancel = (): void => atConsul.cancel?.();
-    const passed = atConsul.kind === 'proxied' ? atConsul.reply : atConsul.reply.then(ownReply);
-    const startedMs = gateway.clock.monoMs();
-    const reply = inTime(gateway.clock, preferredMsMax, passed).then(async (response) => {
-      // A denial stands: this gateway may not know yet that the token has lost a permission.
-      const isUsable = response !== undefined && response.status < 500 && response.status !== 429;
-      const prefersCopy = (await isCaughtUp) === true || (rules.length > 0 && rules.every(isCutOver));
-      if (isUsable && (response.status === 403 || !prefersCopy)) {
-        // Consul's response proves that an equal copy is fresh.
-        const stale = { ...asked, options: { ...asked.options, consistency: 'stale' as const } };
-        const own = await ownIfSame(gateway, asked.request, response, () => ownReplyOf(stale, gateway));
-        if (
-          own === undefined &&
-          atConsul.kind === 'proxied' &&
-          readKindOf(asked.request, gateway.datacenter) !== undefined
-        )
-          this.#observer.follow(asked.request, rules, startedMs, passed);
-        return own ?? response;
-      }
-      cancel();
-      passed.then(({ body }) => body instanceof Readable && body.destroy()).catch(() => undefined);
-      return ownReplyOf(asked, gateway);
-    });
     return { kind: 'proxied', reply, cancel };
   }
 

@@ -33,7 +33,7 @@ async function send(
 async function forwarded(scene: Scene, at: SimGateway, ...queries: readonly string[]): Promise<number> {
   let count = 0;
   scene.fleet.migration.links.onRequest = (name, text) => {
-    if (name === at.name && text.startsWith(`GET ${url}`)) count += 1;
+    if (name === at.name && text.includes(key)) count += 1;
   };
   for (const query of queries) expect(await send(scene, at, 'GET', url + query)).toContain(btoa('old'));
   return count;
@@ -71,8 +71,42 @@ describe.each<[string, (scene: Scene) => unknown]>([
   });
 });
 
+test.each([0, 100, 300, 600])(
+  'writes wait for a silent server only at first, and %d ms after its return it shows the last of them',
+  async (afterMs) => {
+    await inGroup(async (scene) => {
+      const { fleet, owner, other, pass } = scene;
+      const pair = new Set<unknown>([owner, other]);
+      const heal = fleet.network.cut((a, b) => pair.has(a) && pair.has(b));
+      loseEntries(fleet, other, 4000);
+      await send(scene, owner, 'PUT', url, 'first');
+      let writes = 0;
+      for (const endMs = fleet.nowMs + 1000; fleet.nowMs < endMs;)
+        expect(await send(scene, owner, 'PUT', url, `write ${++writes}`)).toContain('true');
+      expect(writes).toBeGreaterThan(10);
+      heal();
+      await pass(afterMs);
+      expect(await send(scene, other, 'GET', url)).toContain(btoa(`write ${writes}`));
+    });
+  },
+);
+
+test('a server whose replies take 600 ms makes no read go to Consul', async () => {
+  await inGroup(async (scene) => {
+    const { fleet, other, pass } = scene;
+    const late = must(fleet.gateways.find((each) => each !== other && each !== fleet.group.leader));
+    const receive = late.receive.bind(late);
+    late.receive = (...parcel) => fleet.queue.after(600, () => receive(...parcel));
+    for (let read = 0; read < 30; read++) {
+      await pass(100);
+      expect(await forwarded(scene, other, '')).toBe(0);
+    }
+    late.receive = receive;
+  });
+});
+
 describe('when another server dies', () => {
-  test('Consul serves default reads until that server counts as failed, but no stale read or blocking query', async () => {
+  test('default reads are checked at Consul until that server counts as failed, but no stale read or blocking query', async () => {
     await inGroup(async (scene) => {
       const { fleet, other, pass } = scene;
       expect(await forwarded(scene, other, '')).toBe(0);
@@ -97,7 +131,11 @@ describe('when another server dies', () => {
       const serve = source.serve.bind(source);
       const refusal = { status, body: Buffer.from('refused by Consul') };
       source.serve = (method, path, body, reply) =>
-        serve(method, path, body, (answer) => reply(path === url ? { ...answer, ...refusal } : answer));
+        serve(method, path, body, (answer) =>
+          reply(
+            `${path}${Buffer.from(body ?? []).toString()}`.includes(key) ? { ...answer, ...refusal } : answer,
+          ),
+        );
       expect(await send(scene, other, 'GET', url)).toContain(text);
       source.serve = serve;
     });
@@ -195,48 +233,51 @@ test('a deregistration is stored before its response, also on a node that has lo
 test.each([
   ['the copy', 100, '"Node":"db"'],
   ['Consul', 900, 'as Consul has it'],
-])('%s serves a read of the catalog while a registration is %d ms from arriving', async (_, lateMs, text) => {
-  const script = async (scene: Scene): Promise<void> => {
-    const { fleet, pass } = scene;
-    await pass(2000);
-    const owner = must(fleet.group.leader);
-    const other = must(fleet.gateways.find((each) => each !== owner));
+])(
+  '%s serves a read of the catalog while a registration is %d ms from arriving',
+  async (server, lateMs, text) => {
+    const script = async (scene: Scene): Promise<void> => {
+      const { fleet, pass } = scene;
+      await pass(2000);
+      const owner = must(fleet.group.leader);
+      const other = must(fleet.gateways.find((each) => each !== owner));
 
-    const path = '/v1/catalog/node/db?pretty=';
-    const { source } = fleet.migration;
-    const serve = source.serve.bind(source);
-    let isAsked = false;
-    source.serve = (method, asked, body, reply) => {
-      if (!asked.includes('pretty')) return serve(method, asked, body, reply);
-      isAsked = true;
-      return serve(method, asked, body, (answer) =>
-        reply({ ...answer, body: Buffer.from('as Consul has it') }),
-      );
-    };
-    const receive = other.receive.bind(other);
-    const held: Parameters<typeof receive>[] = [];
-    other.receive = (from, payload) => {
-      const parcel = payload as { readonly messages: readonly { readonly family: string }[] };
-      const part = (isEntry: boolean) => ({
-        ...parcel,
-        messages: parcel.messages.filter(({ family }) => (family === 'replication') === isEntry),
+      const path = '/v1/catalog/node/db?pretty=';
+      const { source } = fleet.migration;
+      const serve = source.serve.bind(source);
+      let isAsked = false;
+      source.serve = (method, asked, body, reply) => {
+        if (!asked.includes('pretty')) return serve(method, asked, body, reply);
+        isAsked = true;
+        return serve(method, asked, body, (answer) =>
+          reply({ ...answer, body: Buffer.from('as Consul has it') }),
+        );
+      };
+      const receive = other.receive.bind(other);
+      const held: Parameters<typeof receive>[] = [];
+      other.receive = (from, payload) => {
+        const parcel = payload as { readonly messages: readonly { readonly family: string }[] };
+        const part = (isEntry: boolean) => ({
+          ...parcel,
+          messages: parcel.messages.filter(({ family }) => (family === 'replication') === isEntry),
+        });
+        held.push([from, part(true)]);
+        receive(from, part(false));
+      };
+
+      const body = JSON.stringify({ Node: 'db', Address: '192.0.2.1' });
+      await send(scene, owner, 'PUT', '/v1/catalog/register', body);
+      fleet.queue.after(lateMs, () => {
+        other.receive = receive;
+        for (const parcel of held) receive(...parcel);
       });
-      held.push([from, part(true)]);
-      receive(from, part(false));
+      expect((await send(scene, other, 'GET', path)).replaceAll(': ', ':')).toContain(text);
+      expect(isAsked).toBe(server === 'Consul');
+      source.serve = serve;
     };
-
-    const body = JSON.stringify({ Node: 'db', Address: '192.0.2.1' });
-    await send(scene, owner, 'PUT', '/v1/catalog/register', body);
-    fleet.queue.after(lateMs, () => {
-      other.receive = receive;
-      for (const parcel of held) receive(...parcel);
-    });
-    expect((await send(scene, other, 'GET', path)).replaceAll(': ', ':')).toContain(text);
-    expect(isAsked).toBe(true);
-    source.serve = serve;
-  };
-  await play(script, 3, { gateways: 3, migratesCatalog: true });
-});
+    await play(script, 3, { gateways: 3, migratesCatalog: true });
+  },
+);
 
 test.each<[string, (scene: Scene) => unknown]>([
   ['Consul is slow', ({ fleet }) => (fleet.migration.links.proxy = () => 400)],
