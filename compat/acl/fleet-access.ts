@@ -10,7 +10,6 @@ import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
 import { callerWith, type AccessControl, type Resolution } from './access-control.ts';
-import type { DownPolicy } from './acl-settings.ts';
 import type { AgentTokens } from './agent-tokens.ts';
 import { authorizerOf, type DefaultPolicy } from './authorizer.ts';
 import type { CatchUp } from './catch-up.ts';
@@ -22,7 +21,6 @@ import { globalManagementId, rightsOf, type PolicyRecord, type Scene } from './t
 export interface FleetAccessOptions extends Scene {
   readonly view: ReadView;
   readonly nodeName: string;
-  readonly downPolicy: DownPolicy;
   readonly tokens: Pick<AgentTokens, 'get'>;
   readonly catchUp: Pick<CatchUp, 'isAlone' | 'round'>;
   /** Undefined: the lists count however long this gateway is cut off. */
@@ -56,6 +54,7 @@ const incomplete: Resolution = { kind: 'unavailable', message: incompleteText };
 /**
  * What the fleet's own ACLs allow a token, by this gateway's replica of them: so a gateway that is cut off goes on. What is
  * missing here may exist elsewhere: before a token is refused, or a policy passed over, this replica catches up with the others.
+ * If that fails, the token is `unavailable`. As at Consul's servers, which store the tokens too, `acl.down_policy` does not apply.
  */
 export class FleetAccess implements AccessControl {
   readonly #options: FleetAccessOptions;
@@ -137,7 +136,10 @@ export class FleetAccess implements AccessControl {
       // Where not all answer, what was missing may still have come from those that do.
       catchUp
         .round()
-        .then((problem) => this.#look(secret, problem === undefined) ?? this.#whileDown(problem ?? ''))
+        .then(
+          (problem) =>
+            this.#look(secret, problem === undefined) ?? { kind: 'unavailable', message: problem ?? '' },
+        )
     );
   }
 
@@ -201,13 +203,6 @@ export class FleetAccess implements AccessControl {
       this.#resolved.delete(secret);
       return;
     }
-  }
-
-  #whileDown(why: string): Resolution {
-    const { downPolicy } = this.#options;
-    if (downPolicy !== 'allow' && downPolicy !== 'deny') return { kind: 'unavailable', message: why };
-    const rights = authorizerOf([], downPolicy);
-    return { kind: 'caller', caller: callerWith(rights, '') };
   }
 }
 

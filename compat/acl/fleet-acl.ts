@@ -136,7 +136,6 @@ export function openAcl(parts: AclParts): Acl {
     get defaultPolicy() {
       return defaultPolicy;
     },
-    downPolicy: config.acl.downPolicy,
     keyListPolicy: config.acl.keyListPolicy,
     fleetMs: fleet.clock.fleetMs,
     staleLimit,

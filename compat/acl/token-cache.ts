@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { AclSettings } from './acl-settings.ts';
+import { errorText } from '../../src/kernel/error-text.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 import { callerWith, type Resolution } from './access-control.ts';
 import { authorizerOf } from './authorizer.ts';
@@ -22,6 +23,12 @@ export interface TokenStore {
   /** Whether this token needs the permission `list` on a prefix to list its keys there. */
   keyListPolicy(secret: string): Promise<boolean>;
 }
+
+/**
+ * A gateway is reachable, but cannot tell what a token may do. One of Consul's servers would know that without a leader, so the
+ * down policies `allow` and `deny` do not apply.
+ */
+export class TokenUndecided extends Error {}
 
 type Lifetimes = Pick<AclSettings, 'tokenTtlMs' | 'policyTtlMs' | 'roleTtlMs' | 'downPolicy'>;
 
@@ -165,7 +172,7 @@ export class TokenCache {
       return resolution;
     } catch (error) {
       this.#isSilent = true;
-      return this.#whileDown(secret, error instanceof Error ? error.message : String(error));
+      return this.#whileDown(secret, error);
     }
   }
 
@@ -194,15 +201,16 @@ export class TokenCache {
     };
   }
 
-  #whileDown(secret: string, why: string): Resolution {
-    const { downPolicy, monoMs, tokenTtlMs } = this.#options;
+  #whileDown(secret: string, error: unknown): Resolution {
+    const { monoMs, tokenTtlMs } = this.#options;
+    const downPolicy = error instanceof TokenUndecided ? 'extend-cache' : this.#options.downPolicy;
     const held = this.#tokens.get(keyOf(secret));
     const keeps = downPolicy === 'extend-cache' || downPolicy === 'async-cache';
     if (keeps && held !== undefined) {
       this.#keep(secret, { ...held, untilMs: monoMs() + tokenTtlMs });
       return held.resolution;
     }
-    if (keeps) return { kind: 'unavailable', message: why };
+    if (keeps) return { kind: 'unavailable', message: errorText(error) };
     const rights = authorizerOf([], downPolicy);
     return { kind: 'caller', caller: callerWith(rights, '') };
   }

@@ -8,8 +8,9 @@ import {
 } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
 import { recoveryRules } from '../acl/identities.ts';
-import { TokenCache } from '../acl/token-cache.ts';
+import { TokenCache, TokenUndecided } from '../acl/token-cache.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
+import type { GatewayLink } from '../light/gateway-link.ts';
 import { hostAuthorizer, type HostRights } from '../light/host-rights.ts';
 import { agentsPath } from '../light/protocol.ts';
 import { noServers, type GatewayProxy } from './gateway-proxy.ts';
@@ -18,14 +19,21 @@ import { noServers, type GatewayProxy } from './gateway-proxy.ts';
  * What tokens may do at the agent's own endpoints. As in Consul, a client enforces ACLs only with `acl.enabled`; its gateway
  * checks whatever is forwarded or published. `config.acl` has the agent's tokens as they are at each time.
  */
-export function gatewayAccess(config: AgentConfig, proxy: GatewayProxy): AccessControl {
+export function gatewayAccess(
+  config: AgentConfig,
+  proxy: GatewayProxy,
+  link: Pick<GatewayLink, 'gateway'>,
+): AccessControl {
   const { acl, fleetAcl, nodeName, datacenter } = config;
   const { defaultPolicy } = fleetAcl;
   const ask = async (secret: string): Promise<Resolution | null> => {
     const askedMs = Date.now();
     const answer = await proxy.get(`${agentsPath}rights`, secret);
+    if (answer === undefined && link.gateway === undefined) throw new Error(noServers);
     if (answer?.status === 403) return null;
-    if (answer?.status !== 200) throw new Error(answer?.body ?? noServers);
+    // A gateway may look for an unknown token for longer than this agent waits.
+    if (answer?.status !== 200)
+      throw new TokenUndecided(answer?.body ?? 'the gateway has not resolved the token in time');
     const told = JSON.parse(answer.body) as HostRights;
     const rights = hostAuthorizer(told);
     const expiresMs = told.expiresInMs === undefined ? undefined : askedMs + told.expiresInMs;

@@ -55,7 +55,6 @@ export class HomeRights {
         defaultPolicy,
         keyListPolicy,
         nodeName: '',
-        downPolicy: 'extend-cache',
         tokens: { get: () => '' },
         catchUp: { isAlone: false, round: () => Promise.resolve('ask the home') },
       });

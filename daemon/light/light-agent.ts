@@ -187,7 +187,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   });
   const { metrics, stop: stopMetrics } = openLightMetrics(() => config, link, log);
   const certificates = new CertificateExpiry(config, metrics, log, Date.now);
-  const access = gatewayAccess(config, proxy);
+  const access = gatewayAccess(config, proxy, link);
   let serving:
     | { readonly http: HttpServer; readonly dns: DnsServer | undefined; readonly watches: Watches }
     | undefined;

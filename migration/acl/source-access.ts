@@ -9,6 +9,8 @@
 // Rules:
 // A1. While a migration has rules, a gateway enforces Consul's ACLs for everything that it serves itself.
 // A2. If the stored default policy and Consul's differ, the stricter one applies.
+// A3. While Consul does not respond, a token keeps the permissions that were read last, and an unknown token gets an error. A
+//     gateway stands in for Consul's servers, which never apply the down policies `allow` and `deny` to their own tokens.
 
 import {
   callerWith,
@@ -112,10 +114,10 @@ export class SourceAccess implements AccessControl {
     return this.#resolve(secret, this.#cached);
   }
 
-  /** Resolves by tokens and policies as they are now. Without a response a token is `unavailable`, whatever the down policy. */
+  /** Resolves by tokens and policies as they are now. Without a response a token is `unavailable`. */
   uncached(): AccessControl['resolve'] {
     let tokens: TokenCache | undefined;
-    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl, 'extend-cache')));
+    return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl)));
   }
 
   #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
@@ -192,15 +194,16 @@ export class SourceAccess implements AccessControl {
   readonly #cached = (acl: DefaultPolicy): TokenCache => {
     const id = this.#options.phases.source?.id;
     if (this.#cache?.acl !== acl || this.#cache.id !== id)
-      this.#cache = { acl, id, tokens: this.#newCache(acl) };
+      this.#cache = { acl, id, tokens: this.#newCache(acl, this.#options.acl.downPolicy === 'async-cache') };
     return this.#cache.tokens;
   };
 
-  #newCache(acl: DefaultPolicy, downPolicy = this.#options.acl.downPolicy): TokenCache {
+  /** Rule A3. */
+  #newCache(acl: DefaultPolicy, isAsync = false): TokenCache {
     const { gateway, phases, acl: lasting } = this.#options;
     return new TokenCache({
       ...lasting,
-      downPolicy,
+      downPolicy: isAsync ? 'async-cache' : 'extend-cache',
       store: this.#notingStore(),
       // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,

@@ -39,7 +39,6 @@ describe("the fleet's own tokens", () => {
       nodeName: 'gateway',
       defaultPolicy: 'deny',
       keyListPolicy: false,
-      downPolicy: 'extend-cache',
       fleetMs: () => nowMs,
       tokens: new AgentTokens({ agent_recovery: 'rescue' }, undefined),
       catchUp: new CatchUp({

@@ -63,6 +63,20 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
     });
   });
 
+  test.each(['allow', 'deny'] as const)(
+    'while Consul is silent, down_policy = "%s" changes no permission',
+    async (downPolicy) => {
+      const gateway = cluster.gateway('server', { stored: 'deny', acl: { downPolicy, tokenTtlMs: 0 } });
+      const { secret } = await cluster.token(readsKeys);
+      const mayRead = async (token: string): Promise<boolean> =>
+        (await gateway.rights(token)).allows('key', 'a', 'read');
+      expect([await mayRead(secret), await mayRead('')]).toEqual([true, false]);
+      gateway.proxy.ask = () => Promise.resolve({ kind: 'unknown', why: 'ECONNRESET' });
+      expect([await mayRead(secret), await mayRead('')]).toEqual([true, false]);
+      await expect(mayRead('made-up')).rejects.toThrow('ECONNRESET');
+    },
+  );
+
   test('a token that logs out before any one request of its comparison is no difference', async () => {
     for (let nth = 1, isRevoked = true; isRevoked; nth++) {
       const [gateway, token] = [cluster.gateway('server'), await cluster.token(readsKeys)];
