@@ -166,15 +166,18 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'limits.kv_max_value_size': ['Largest value of the KV store, in bytes.', '`524288`'],
   'limits.txn_max_req_len': ['Largest body of a transaction, in bytes.', '`524288`'],
 
-  'tls.defaults.ca_file': [
-    'The default of `tls.https.ca_file`. A light agent verifies its gateways with this CA.',
-    '',
+  'tls.defaults.ca_file': ['The default of `tls.https.ca_file` and `tls.internal_rpc.ca_file`.', ''],
+  'tls.defaults.ca_path': ['The default of `tls.https.ca_path` and `tls.internal_rpc.ca_path`.', ''],
+  'tls.defaults.cert_file': ['The default of `tls.https.cert_file` and `tls.internal_rpc.cert_file`.', ''],
+  'tls.defaults.key_file': ['The default of `tls.https.key_file` and `tls.internal_rpc.key_file`.', ''],
+  'tls.defaults.tls_min_version': [
+    'The default of `tls.https.tls_min_version` and `tls.internal_rpc.tls_min_version`.',
+    '`TLSv1_2`',
   ],
-  'tls.defaults.ca_path': ['The default of `tls.https.ca_path`.', ''],
-  'tls.defaults.cert_file': ['The default of `tls.https.cert_file`.', ''],
-  'tls.defaults.key_file': ['The default of `tls.https.key_file`.', ''],
-  'tls.defaults.tls_min_version': ['The default of `tls.https.tls_min_version`.', '`TLSv1_2`'],
-  'tls.defaults.verify_incoming': ['The default of `tls.https.verify_incoming`.', '`false`'],
+  'tls.defaults.verify_incoming': [
+    'The default of `tls.https.verify_incoming` and `tls.internal_rpc.verify_incoming`.',
+    '`false`',
+  ],
   'tls.https.ca_file': [
     'CAs that sign the certificates of clients, in a PEM file. An intermediate CA needs no root.',
     '',
@@ -204,12 +207,39 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
       ],
     ]),
   ),
+  'tls.internal_rpc.ca_file': [
+    'CAs of the listener for hosts, of the gateways that a light agent uses, and of checks with `enable_agent_tls_for_checks`.',
+    '',
+  ],
+  'tls.internal_rpc.ca_path': ['As `tls.internal_rpc.ca_file`, as a directory of PEM files.', ''],
+  'tls.internal_rpc.cert_file': [
+    'Certificate of the listener for hosts, of a light agent, and of those checks.',
+    '',
+  ],
+  'tls.internal_rpc.key_file': ['Key of that certificate.', ''],
+  'tls.internal_rpc.tls_min_version': ['Oldest version of TLS on those connections.', '`TLSv1_2`'],
+  'tls.internal_rpc.verify_incoming': [
+    '**Guards the listener for hosts** (port 8310): a host must show a certificate of the CA.',
+    '`false`',
+  ],
+  'tls.internal_rpc.verify_outgoing': ['Overrides `tls.defaults.verify_outgoing`.', '`false`'],
+  'tls.internal_rpc.verify_server_hostname': ['Overrides `tls.defaults.verify_server_hostname`.', '`false`'],
+  verify_incoming_rpc: ['As `tls.internal_rpc.verify_incoming`.', '`false`'],
+  'auto_encrypt.allow_tls': [
+    'The listener for hosts takes a token with `node:write` in place of a certificate. No certificate is issued.',
+    '`false`',
+  ],
+  'auto_encrypt.tls': [
+    'A host that is swapped reaches its gateways over HTTPS, and gets no certificate.',
+    '`false`',
+  ],
   verify_incoming: ['As `tls.defaults.verify_incoming`.', '`false`'],
   verify_incoming_https: ['As `tls.https.verify_incoming`.', '`false`'],
 
   domain: ['Domain that DNS answers for.', '`consul`'],
   alt_domain: ['A second domain that DNS answers for.', ''],
   recursors: ['DNS servers for questions about other domains.', ''],
+  'http_config.use_cache': ['A light agent keeps the results of `?cached` reads.', '`true`'],
   'dns_config.use_cache': [
     'At a light agent, names that it has resolved keep resolving while no gateway responds.',
     '`false`',
@@ -378,7 +408,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'acl.policy_ttl': ['As `acl.token_ttl`, for policies.', '`30s`'],
   'acl.role_ttl': ['As `acl.token_ttl`, for roles.', '`30s`'],
   'acl.down_policy': [
-    'What applies while a token cannot be looked up: `allow`, `deny`, `extend-cache` (its cached permissions) or `async-cache`. As in Consul, `allow` does not open the ACLs.',
+    "What applies at a light agent's own endpoints while no gateway responds: `allow`, `deny`, `extend-cache` (a token's cached permissions) or `async-cache`. Like Consul's servers, gateways never apply `allow` or `deny`.",
     '`extend-cache`',
   ],
   'acl.enable_key_list_policy': [

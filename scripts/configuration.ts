@@ -162,12 +162,11 @@ Consul's other keys have no effect; most are about Raft, gRPC, the service mesh 
 that your files set.
 
 ${keys
-  .filter(({ name, ignored }) => ignored && name !== 'tls.internal_rpc')
+  .filter(({ ignored }) => ignored)
   .map(({ name }) => `\`${name}\``)
   .join(', ')}.
 
-Gateways encrypt their own traffic with the gossip key. So \`tls.internal_rpc\` has an effect only on checks (\`enable_agent_tls_for_checks\`), and on
-light agents (\`verify_outgoing\`, \`verify_server_hostname\`).
+Until \`swap -finish\`, the Consul of a swapped server reads the same files, and these keys keep their effect there.
 
 ## Flags of \`grapevine agent\`
 

@@ -40,6 +40,7 @@ const tlsKeys = {
   verify_server_hostname: ignored(flag()),
   use_auto_cert: ignored(flag()),
 };
+const rpcTlsKeys = { ...tlsKeys, verify_outgoing: flag(), verify_server_hostname: flag() };
 
 /**
  * The content of a configuration file. It has every key that any Consul from 1.8 to 1.22 accepts, so that files
@@ -117,7 +118,7 @@ export const fragmentSchema = block({
     block_endpoints: texts(),
     allow_write_http_from: texts(),
     response_headers: textMap(),
-    use_cache: ignored(flag()),
+    use_cache: flag(),
     max_header_bytes: int(),
     read_timeout: ignored(duration()),
     read_header_timeout: ignored(duration()),
@@ -160,9 +161,9 @@ export const fragmentSchema = block({
 
   // TLS. The top-level keys are those of Consul before 1.12.
   tls: block({
-    defaults: block({ ...tlsKeys, verify_outgoing: flag(), verify_server_hostname: flag() }),
+    defaults: block(rpcTlsKeys),
     https: block(tlsKeys),
-    internal_rpc: ignoredBlock(tlsKeys),
+    internal_rpc: block(rpcTlsKeys),
     grpc: ignoredBlock(tlsKeys),
   }),
   ca_file: text(),
@@ -172,9 +173,15 @@ export const fragmentSchema = block({
   tls_min_version: text('"tls12" or "tls13"'),
   verify_incoming: flag(),
   verify_incoming_https: flag(),
-  verify_incoming_rpc: ignored(flag()),
+  verify_incoming_rpc: flag(),
   verify_outgoing: flag(),
   verify_server_hostname: flag(),
+  auto_encrypt: block({
+    tls: flag(),
+    dns_san: ignored(texts()),
+    ip_san: ignored(texts()),
+    allow_tls: flag(),
+  }),
   server_name: ignored(text()),
   tls_cipher_suites: ignored(text()),
   tls_ecdh_curves: ignored(textOrTexts('names of curves')),

@@ -124,7 +124,7 @@ export async function loadAgentConfig(
     sharing,
     quotas,
     history,
-    ignoredKeys: [...ignoredKeys].flatMap((key) => partsWithoutEffect(key, merged)),
+    ignoredKeys: [...ignoredKeys].filter((key) => !turnsGrpcOff(key, merged)),
     warnings,
     sources: read.map((source) => source.name),
     given: merged,
@@ -132,21 +132,9 @@ export async function loadAgentConfig(
   });
 }
 
-/**
- * Turning gRPC off gives what was asked for. Checks and the listener for hosts can use the files of `tls.internal_rpc`, which otherwise has no effect as
- * a whole.
- */
-function partsWithoutEffect(key: string, given: Fragment): readonly string[] {
-  const isOff = (name: 'grpc' | 'grpc_tls'): boolean =>
-    key === `ports.${name}` && (given.ports?.[name] ?? 0) < 0;
-  if (isOff('grpc') || isOff('grpc_tls')) return [];
-  const ofListener = ['tls.internal_rpc', 'verify_incoming_rpc', 'auto_encrypt'];
-  if (given.grapevine?.listen_for_hosts === true && ofListener.includes(key)) return [];
-  if (key !== 'tls.internal_rpc' || given.enable_agent_tls_for_checks !== true) return [key];
-  const used = ['ca_file', 'ca_path', 'cert_file', 'key_file', 'tls_min_version'];
-  return Object.keys(given.tls?.internal_rpc ?? {}).flatMap((name) =>
-    used.includes(name) ? [] : [`${key}.${name}`],
-  );
+/** Such a key gives what was asked for. */
+function turnsGrpcOff(key: string, { ports }: Fragment): boolean {
+  return (['grpc', 'grpc_tls'] as const).some((name) => key === `ports.${name}` && (ports?.[name] ?? 0) < 0);
 }
 
 function isGatewayFile(source: ConfigSource): boolean {

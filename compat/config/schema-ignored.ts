@@ -24,7 +24,6 @@ export const ignoredKeys = {
   ae_interval: ignored(duration()),
   audit: ignored(opaqueMap()),
   auto_config: ignored(opaqueMap()),
-  auto_encrypt: ignoredBlock({ tls: flag(), dns_san: texts(), ip_san: texts(), allow_tls: flag() }),
   build_date: ignored(text()),
   cache: ignoredBlock({ entry_fetch_max_burst: int(), entry_fetch_rate: decimal() }),
   check_deregister_interval_min: ignored(duration()),

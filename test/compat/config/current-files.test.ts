@@ -48,11 +48,8 @@ describe('files that Consul 1.21 accepts', () => {
       { enable_debug: true, ports: { grpc: 8502 }, discovery_max_stale: '1s' },
       ['enable_debug', 'ports.grpc'],
     ],
-    [{ tls: { internal_rpc: { ca_file: 'a' } } }, ['tls.internal_rpc']],
-    [
-      { enable_agent_tls_for_checks: true, tls: { internal_rpc: { ca_file: 'a', verify_outgoing: true } } },
-      ['tls.internal_rpc.verify_outgoing'],
-    ],
+    [{ tls: { internal_rpc: { ca_file: 'a', use_auto_cert: true } } }, ['tls.internal_rpc.use_auto_cert']],
+    [{ verify_incoming_rpc: true, auto_encrypt: { allow_tls: true, ip_san: [] } }, ['auto_encrypt.ip_san']],
   ])('of %j, %j have no effect', async (given, keys) => {
     expect((await loadJson(given)).ignoredKeys).toEqual(keys);
   });
