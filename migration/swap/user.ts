@@ -30,13 +30,16 @@ export function userFindings({ dataDir = '', sources }: AgentConfig, ownFile: st
 export function asOwner({ uid, gid }: Pick<Stats, 'uid' | 'gid'>, work: () => void): void {
   if (process.geteuid?.() !== 0) return work();
   const ownGid = process.getegid?.() ?? 0;
+  const ownGroups = process.getgroups?.() ?? [];
   try {
+    process.setgroups?.([gid]);
     process.setegid?.(gid);
     process.seteuid?.(uid);
     return work();
   } finally {
     process.seteuid?.(0);
     process.setegid?.(ownGid);
+    process.setgroups?.(ownGroups);
   }
 }
 

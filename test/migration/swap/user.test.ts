@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { loadAgentConfig } from '../../../compat/config/load-config.ts';
 import { noOptions } from '../../../compat/config/load-options.ts';
-import { userFindings } from '../../../migration/swap/user.ts';
+import { asOwner, userFindings } from '../../../migration/swap/user.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeAsRoot } from '../../support/tools.ts';
@@ -73,5 +73,19 @@ describeAsRoot('a swap by root', () => {
     ['root has swapped the host before', { 'data/agent.db': 0, 'data/node-id': consulUser }, []],
   ])('is judged by the owners of the files: %s', async (_, owners, levels) => {
     expect(await levelsAt(machine(owners))).toEqual(levels);
+  });
+});
+
+describeAsRoot("work as a directory's owner", () => {
+  test("has none of root's groups, and root gets them back", () => {
+    const before = process.getgroups?.() ?? [];
+    let during: readonly number[] | undefined;
+    try {
+      process.setgroups?.([0, 6]);
+      asOwner({ uid: consulUser, gid: consulUser }, () => (during = process.getgroups?.()));
+      expect([during, process.getgroups?.()]).toEqual([[consulUser], [0, 6]]);
+    } finally {
+      process.setgroups?.(before);
+    }
   });
 });
