@@ -4,6 +4,7 @@ import type { SessionValue } from '../../src/state/values.ts';
 import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/id.ts';
 import { decodeInSlices } from '../consul/read/decode-in-slices.ts';
 import type { Consul } from '../consul/consul.ts';
+import { checksOfSession, sessionChecksForm, type SessionChecks } from '../consul/rules/session-checks.ts';
 
 /** A session as Consul 1.8 and later show it. */
 const sessionForm = z.object({
@@ -19,14 +20,12 @@ const sessionForm = z.object({
   LockDelay: z.number().nonnegative().default(0),
   Behavior: z.enum(['release', 'delete']).default('release'),
   TTL: z.string().max(64).default(''),
-  Checks: z.array(z.string()).nullish(),
-  NodeChecks: z.array(z.string()).nullish(),
-  ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
+  ...sessionChecksForm.shape,
 });
 
 const listForm = z.array(sessionForm);
 
-export interface SourceSession {
+export interface SourceSession extends SessionChecks {
   readonly id: string;
   readonly name: string;
   readonly node: string;
@@ -34,8 +33,6 @@ export interface SourceSession {
   readonly lockDelayNs: number;
   readonly behavior: SessionValue['behavior'];
   readonly ttl: string;
-  readonly nodeChecks: readonly string[];
-  readonly serviceChecks: readonly string[];
 }
 
 export type SessionList =
@@ -120,15 +117,14 @@ function decodeSessions(text: string): Result<readonly SourceSession[], string> 
   const parsed = listForm.safeParse(jsonOf(text));
   if (!parsed.success) return err('an answer that is no list of sessions');
   return ok(
-    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL, Checks, NodeChecks, ServiceChecks }) => ({
+    parsed.data.map(({ ID, Name, Node, LockDelay, Behavior, TTL, ...checks }) => ({
       node: Node,
       id: canonicalSessionId(ID),
       name: Name,
       lockDelayNs: LockDelay,
       behavior: Behavior,
       ttl: TTL,
-      nodeChecks: [...new Set([...(Checks ?? []), ...(NodeChecks ?? [])])],
-      serviceChecks: (ServiceChecks ?? []).map((check) => check.ID),
+      ...checksOfSession(checks),
     })),
   );
 }

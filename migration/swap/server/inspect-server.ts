@@ -153,9 +153,8 @@ export async function restartFindings(
     })
     .map(({ definition }) => definition);
   const sessions = await nodeSessions(consul, api);
-  const ending = sessions.flatMap(({ Name, NodeChecks, ServiceChecks }) => {
-    const ids = [...(NodeChecks ?? []), ...(ServiceChecks ?? []).map(({ ID }) => ID)];
-    const probe = probes.find(({ checkId }) => ids.includes(checkId));
+  const ending = sessions.flatMap(({ Name, checkIds }) => {
+    const probe = probes.find(({ checkId }) => checkIds.includes(checkId));
     return probe === undefined
       ? []
       : loses(

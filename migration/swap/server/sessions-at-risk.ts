@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { count } from '../../../compat/text/table.ts';
+import { checksOfSession, sessionChecksForm } from '../../consul/rules/session-checks.ts';
 import { loses, note, type Finding } from '../findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
 
@@ -15,11 +16,9 @@ const largeKeys = 50_000;
 const largeBytes = 10 * 1024 * 1024;
 
 const sessionsForm = z.array(
-  z.object({
-    ID: z.string(),
-    Name: z.string(),
-    NodeChecks: z.array(z.string()).nullish(),
-    ServiceChecks: z.array(z.object({ ID: z.string() })).nullish(),
+  sessionChecksForm.extend({ ID: z.string(), Name: z.string() }).transform(({ ID, Name, ...checks }) => {
+    const { nodeChecks, serviceChecks } = checksOfSession(checks);
+    return { ID, Name, checkIds: [...nodeChecks, ...serviceChecks] };
   }),
 );
 export type NodeSession = z.infer<typeof sessionsForm>[number];
@@ -43,9 +42,7 @@ export async function slowRestartFindings(
   const size = await largeSize(config, consul);
   if (size === undefined) return [];
   const risk = `Consul has ${size}, so its restart can take so long that the other servers count this one as failed`;
-  const bound = sessions.filter(
-    ({ NodeChecks, ServiceChecks }) => NodeChecks?.length || ServiceChecks?.length,
-  );
+  const bound = sessions.filter(({ checkIds }) => checkIds.length > 0);
   return [
     bound.length === 0
       ? note(`${risk}. Its services are then critical until it is back`)
