@@ -117,8 +117,8 @@ function clientTexts({ rules, gateways, hosts, settings }: StatusBody): Paramete
         locks > 0 &&
         `the session "${keeperName}" holds ${count(locks, 'lock')} that Consul owns, as after the restore of a backup from a cutover. ` +
           (problem === null
-            ? 'Each goes back to its last holder, or is freed after a lock-delay'
-            : `The gateways keep trying to return or free each: ${problem}`),
+            ? 'Each is freed within a minute, once its last holder has had the time to notice'
+            : `The gateways keep trying to free each: ${problem}`),
     ),
     late !== undefined &&
       late.count > 0 &&

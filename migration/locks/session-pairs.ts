@@ -173,7 +173,7 @@ class Pairs implements SessionPairs {
       if (!lock) return;
       throw new Error(
         `the session "${keeperName}" holds the lock ${JSON.stringify(lock.key)}, as after the restore of a backup from a cutover. ` +
-          'Try again in a minute, when the gateways have returned or freed it',
+          'Try again in a minute, when the gateways have freed it',
       );
     };
     // Earlier releases have given the keeper a twin.

@@ -4,10 +4,12 @@
 //
 // Cause: a snapshot of Consul from a cutover has the keeper as the holder of every lock, and may be restored after a rollback.
 //
-// Mechanism: the zone's owner returns the lock to its last known holder if Consul has that session. Otherwise it frees the lock after
-// a lock-delay, in which a holder whose session the restore has ended can notice that. The keeper itself stays, because it may hold the
-// locks of another prefix that is cut over. Each transaction checks the term key, so it fails once a cutover has begun.
+// Mechanism: the zone's owner frees the lock once its last holder has had the time to notice the loss. It never returns the lock to
+// that holder: the restored value may name an earlier leader, and clients find their leader by that value. The keeper itself stays,
+// because it may hold the locks of another prefix that is cut over. Each transaction checks the term key, so it fails once a cutover
+// has begun.
 
+import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { Task } from '../../src/kernel/task.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
@@ -21,13 +23,13 @@ import type { ConsulContext, MigrationPart } from '../ports/parts.ts';
 import type { PartsStatus } from '../status.ts';
 import { locksBelow } from './held-locks.ts';
 import { isKeeper } from './keeper.ts';
-import { SourceSessions } from './source-sessions.ts';
+import { SourceSessions, type SourceSession } from './source-sessions.ts';
 
 const lookMs = 2000;
 /** In `passthrough` the replica does not show who holds a lock, so Consul is asked this often. */
 const blindMs = 30_000;
-/** Consul's default. */
-const lockDelayMsMin = 15_000;
+/** A holder that is cut off meanwhile gets its first error after 17 s, and Vault gives up 10 s later. */
+const noticeMsMin = 30_000;
 
 interface Holders {
   readonly now: string;
@@ -50,7 +52,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
   readonly #holders = new Map<string, Holders>();
   /** The holders of the last round. A lock that is held for a moment only causes no request. */
   #lastHolders: ReadonlySet<string> = new Set();
-  /** The lock-delays of holders that are known not to be the keeper. */
+  /** For holders that are known not to be the keeper: see `noticeMsOf`. */
   #delaysMs: ReadonlyMap<string, number> = new Map();
   /** By key: since when it is known to be stranded. */
   #sinceMs = new Map<string, number>();
@@ -108,9 +110,9 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     const nowMs = this.#context.gateway.clock.monoMs();
     this.#sinceMs = new Map(stranded.map(({ entry: { key } }) => [key, this.#sinceMs.get(key) ?? nowMs]));
     const problems: string[] = [];
-    for (const { entry, heir, delayMs } of stranded) {
-      if (heir === undefined && nowMs - (this.#sinceMs.get(entry.key) ?? nowMs) < delayMs) continue;
-      const problem = await this.#handOver(entry, heir);
+    for (const { entry, delayMs } of stranded) {
+      if (nowMs - (this.#sinceMs.get(entry.key) ?? nowMs) < delayMs) continue;
+      const problem = await this.#free(entry);
       if (problem !== undefined) problems.push(`${JSON.stringify(entry.key)}: ${problem}`);
     }
     if (problems.length > 0) throw new Error(problems[0]);
@@ -118,8 +120,8 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     return lookMs + 2 * this.#sessions.listed;
   }
 
-  /** `heir`: the last known holder, if Consul has its session. */
-  async #find(): Promise<readonly { entry: KvEntry; heir: string | undefined; delayMs: number }[]> {
+  /** `delayMs`: how long the last holder may need to notice the loss. */
+  async #find(): Promise<readonly { entry: KvEntry; delayMs: number }[]> {
     const { gateway, consul } = this.#context;
     const isBlind = (key: string): boolean => this.#ruleOf(key)?.phase === 'passthrough';
     const own = [...this.#holders].filter(([key]) => this.#ruleOf(key) !== undefined);
@@ -137,9 +139,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     if (list.kind === 'untrusted') throw new Error(`Consul's sessions cannot be read: ${list.why}`);
     const keepers = new Set(list.sessions.filter(isKeeper).map(({ id }) => id));
     const alive = new Map(
-      list.sessions
-        .filter(({ id }) => !keepers.has(id))
-        .map(({ id, lockDelayNs }) => [id, lockDelayNs / 1e6]),
+      list.sessions.filter(({ id }) => !keepers.has(id)).map((session) => [session.id, noticeMsOf(session)]),
     );
     const needed = new Set(own.flatMap(([, { now, before }]) => [now, before]));
     this.#delaysMs = new Map([...this.#delaysMs, ...alive].filter(([id]) => needed.has(id)));
@@ -151,27 +151,21 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
         throw new Error(`a locked key cannot be read at Consul: ${reading.why}`);
       if (reading.kind === 'absent' || !keepers.has(reading.entry.session)) return [];
       const { entry } = reading;
-      const { now, before = '' } = this.#holders.get(entry.key) ?? {};
-      const isKnown = now === entry.session && !isBlind(entry.key);
-      const delayMs = Math.min(Math.max(this.#delaysMs.get(before) ?? 0, lockDelayMsMin), lockDelayMsMax);
-      return [{ entry, heir: isKnown && alive.has(before) ? before : undefined, delayMs }];
+      const { now = '', before = '' } = this.#holders.get(entry.key) ?? {};
+      const last = now === entry.session ? before : now;
+      return [{ entry, delayMs: this.#delaysMs.get(last) ?? noticeMsMin }];
     });
   }
 
-  /** Without an heir the lock is freed. Returns why that has failed. */
-  async #handOver(entry: KvEntry, heir: string | undefined): Promise<string | undefined> {
+  /** Returns why that has failed. */
+  async #free(entry: KvEntry): Promise<string | undefined> {
     const { gateway, consul, proxy } = this.#context;
     const { key, flags, value, session, modifyIndex } = entry;
     const rule = this.#ruleOf(key);
     if (rule === undefined || this.#parts.isStepping()) return undefined;
     const term = await this.#termKeys.check(rule);
     if (term.kind !== 'check') return term.kind === 'stale' ? 'a cutover has begun' : term.why;
-    const put = { kind: 'kv-put', key, flags } as const;
-    // A transaction has room for the largest locked value only once.
-    const ops = [
-      putOp({ ...put, value: heir ? new Uint8Array() : value, mode: { kind: 'release', session } }, 0n),
-      ...(heir ? [putOp({ ...put, value, mode: { kind: 'acquire', session: heir } }, 0n)] : []),
-    ];
+    const ops = [putOp({ kind: 'kv-put', key, flags, value, mode: { kind: 'release', session } }, 0n)];
     const answer = await consul.txn(txnBody([term.check, { key, index: modifyIndex }], ops, []));
     const written =
       answer.kind === 'answer' && answer.said.kind === 'done' && entryOf(answer.said.results.at(-1), value);
@@ -182,10 +176,12 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     proxy.sawIndex(written.modifyIndex);
     this.#parts.ownWrites?.note(key, { index: written.modifyIndex, deleted: false });
     this.#sinceMs.delete(key);
-    gateway.log.warn(
-      { key },
-      `the keeper held a lock that Consul owns, as after a restore: it was ${heir ? 'returned to its last holder' : 'freed'}`,
-    );
+    gateway.log.warn({ key }, 'the keeper held a lock that Consul owns, as after a restore: it was freed');
     return undefined;
   }
+}
+
+/** A holder that watches its lock stops within the lock-delay. One that polls, as Patroni does, reads it at least once in a TTL. */
+function noticeMsOf({ lockDelayNs, ttl }: SourceSession): number {
+  return Math.min(Math.max(lockDelayNs / 1e6, sessionTtlMs(ttl), noticeMsMin), lockDelayMsMax);
 }

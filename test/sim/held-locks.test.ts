@@ -138,12 +138,38 @@ test('after the restore of a backup from a cutover, the next cutover waits until
     await pass(4000);
     expect(JSON.stringify(answers)).toContain('as after the restore of a backup from a cutover');
     expect([fleet.migration.phaseOf(owner, prefix), lock.isKept()]).toEqual(['local-reads', true]);
-    await pass(20_000);
+    await pass(35_000);
     await scene.cutOver();
     expect(await lock.acquire(other, await lock.session(other))).toBe('true');
   }));
 
-test('in `passthrough`, a lock that such a restore gives to the keeper is freed after a lock-delay', () =>
+test.each([
+  [{}, 30_000],
+  [{ LockDelay: '45s' }, 45_000],
+  [{ TTL: '50s' }, 50_000],
+])('a restored lock never goes to its last holder %j, and is freed after %d ms', (fields, waitMs) =>
+  play(async (scene) => {
+    const { fleet, other, pass } = scene;
+    const { source } = fleet.migration;
+    const lock = lockOf(scene);
+    const [first, last] = [await lock.session(other), await lock.session(other, fields)];
+    await lock.acquire(other, first);
+    await scene.cutOver();
+    const backup = source.snapshot();
+    await lock.release(other, first);
+    expect(await lock.acquire(other, last)).toBe('true');
+    await lock.rollBack();
+    await pass(5000);
+    expect(source.holder(key)).toBe(last);
+    source.restore(backup);
+    await pass(waitMs);
+    expect(lock.isKept()).toBe(true);
+    await pass(15_000);
+    expect([source.holder(key), source.get(key)]).toEqual([null, first]);
+  }),
+);
+
+test('in `passthrough`, a lock that such a restore gives to the keeper is freed after 30 s', () =>
   play(async (scene) => {
     const { fleet, owner, pass } = scene;
     const lock = lockOf(scene);
@@ -154,7 +180,7 @@ test('in `passthrough`, a lock that such a restore gives to the keeper is freed 
     await pass(3000);
     expect(fleet.migration.phaseOf(owner, prefix)).toBe('passthrough');
     restore();
-    await pass(14_000);
+    await pass(29_000);
     expect(lock.isKept()).toBe(true);
     await pass(45_000);
     expect(fleet.migration.source.entry(key)).toMatchObject({ session: '' });

@@ -78,7 +78,7 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
     expect(await snapshot('save', 'backup')).toMatchObject({ code: 0, stderr: '' });
   });
 
-  test('after a rollback and its restore, each lock returns to its last holder, or is freed if that session is gone', async () => {
+  test('after a rollback and its restore, each lock is freed, whether or not the backup has its last holder', async () => {
     await site.migrate('shadow');
     // The backup has the first of these sessions, and lacks the second.
     await api().put(`/v1/kv/locks/changing?release=${late}`, 'me');
@@ -89,8 +89,9 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
     await eventually(async () =>
       (await site.command(['status'])).stdout.includes('"grapevine keeper" holds'),
     );
-    for (const { clients } of site.servers) await eventually(() => clients.holdsLock(api()));
-    await eventually(async () => (await holderOf('locks/changing')) === undefined, 60_000);
+    const keys = await api().json<string[]>('/v1/kv/locks/?keys&consistent');
+    expect(keys.length).toBeGreaterThan(3);
+    for (const key of keys) await eventually(async () => (await holderOf(key)) === undefined, 120_000);
     expect((await api().get('/v1/kv/locks/changing?raw')).text).toBe('me');
     expect(await api().json('/v1/session/list')).toContainEqual(
       expect.objectContaining({ Name: 'grapevine keeper' }),
