@@ -1,3 +1,4 @@
+import { ruleAssert } from '../../src/kernel/assert.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
@@ -6,6 +7,7 @@ import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { Keeper } from './keeper.ts';
+import { dueMsOf, LockRecords, type Progress } from './lock-records.ts';
 import { isAtSource, lockedBytesMax, locksBelow } from './held-locks.ts';
 import { Trouble, type SourceContinuityOptions } from '../reverse/keys/source-continuity.ts';
 import type { Write } from '../reverse/keys/source-writes.ts';
@@ -26,6 +28,15 @@ export interface SourceLocksOptions extends Pick<
  * - `restore`: Consul has each lock as the gateways have it.
  */
 type Goal = 'keep' | 'prepare' | 'restore';
+
+/** A violation is a defect of this program. It fails the round of reverse replication before anything is sent to Consul. */
+const assertRule = ruleAssert('locks at Consul', {
+  1: 'Until a rollback restores the locks, each write of a kept lock leaves it with the keeper.',
+  2: "Only a rollback gives a lock to a client's session, and only to the one that holds it at the gateways.",
+  3: 'After a cutover, the keeper takes a lock from its holder only once no gateway reads it at Consul.',
+  4: 'A rollback frees a held lock only if the operator accepts losing locks.',
+  5: 'A lock is postponed only before a rollback, and counted up only while one is prepared.',
+});
 
 /** How often the keeper retries a lock during its lock-delay. A contender at Consul waits for the end of the same delay. */
 const delayRetryMs = 250;
@@ -55,33 +66,20 @@ export class SourceLocks {
   readonly #options: SourceLocksOptions;
   readonly #keeper: Keeper;
   #goal: Goal = 'keep';
-  /** Keys that the keeper is to hold. */
-  readonly #kept = new Set<string>();
-  /** Other keys whose `LockIndex` may differ at Consul. */
-  readonly #miscounted = new Set<string>();
-  /** Keys whose lock may not have reached its goal, and when to check each (monotonic milliseconds; Infinity: after `untilApplied`). */
-  readonly #due = new Map<string, number>();
-  /** Why Consul refused the last write of a key that is due. */
-  readonly #refusals = new Map<string, string>();
-  /** The keys whose lock reaches its goal with a write that is under way. */
-  readonly #last = new Set<string>();
-  /** Keys that are due, and that the keeper holds between two transactions which count `LockIndex` up. */
-  readonly #counting = new Set<string>();
-  /** The locks that a rollback frees, if the operator accepts losing locks. Undefined: no lock may be lost. */
-  #lost: Set<string> | undefined;
-  /**
-   * For each key that may be locked at Consul: the contents that it can have at Consul after the session has ended. Null:
-   * deleted.
-   */
-  readonly #leftBehind = new Map<string, readonly (Content | null)[]>();
+  /** The operator accepts that this rollback loses locks. */
+  #mayLose = false;
+  readonly #locks = new LockRecords(({ progress: { state }, isLost }) => {
+    assertRule(4, !isLost || this.#mayLose);
+    assertRule(5, state !== 'postponed' || this.#goal === 'keep');
+    assertRule(5, state !== 'counting' || this.#goal === 'prepare');
+  });
   #applied: 'unasked' | 'asked' | 'yes' = 'unasked';
 
   constructor(options: SourceLocksOptions) {
     this.#options = options;
     this.#keeper = new Keeper(options.consul);
     for (const { key, session } of this.#heldHere()) {
-      this.#kept.add(key);
-      this.#due.set(key, 0);
+      this.#locks.change(key, { isKept: true, progress: { state: 'due' } });
       this.#note(key, this.#here(key) ?? null, session);
     }
   }
@@ -90,23 +88,24 @@ export class SourceLocks {
   explains(key: string, there: Content | null): boolean {
     const isThere = (left: Content | null): boolean =>
       left === null || there === null ? left === there : sameContent(left, there);
-    return this.#leftBehind.get(key)?.some(isThere) === true;
+    return this.#locks.get(key).leftBehind.some(isThere);
   }
 
   /** Whether the key must not be deleted at Consul, which would open its lock there. */
   keeps(key: string): boolean {
-    return this.#kept.has(key);
+    return this.#locks.get(key).isKept;
   }
 
   /** Whether the keeper is about to take a lock. Until then a contender at Consul may get it. */
   awaitsKeeper(key: string): boolean {
-    const refusal = this.#refusals.get(key);
-    return this.#kept.has(key) && this.#due.has(key) && (refusal === undefined || isDelay(refusal));
+    const { isKept, progress } = this.#locks.get(key);
+    return isKept && (progress.state === 'refused' ? isDelay(progress.why) : progress.state !== 'settled');
   }
 
   /** Whether all locks are at their goal, or Consul has refused that. */
   get isSettled(): boolean {
-    return this.#due.size === this.#refusals.size;
+    for (const { progress } of this.#locks.unsettled.values()) if (progress.state !== 'refused') return false;
+    return true;
   }
 
   get isRollingBack(): boolean {
@@ -116,35 +115,34 @@ export class SourceLocks {
   /** When `take` has keys next, in monotonic milliseconds. */
   get nextMs(): number {
     let nextMs = Infinity;
-    for (const dueMs of this.#due.values()) nextMs = Math.min(nextMs, dueMs);
+    for (const lock of this.#locks.unsettled.values()) nextMs = Math.min(nextMs, dueMsOf(lock));
     return nextMs;
   }
 
   /** For `migrate status`. */
   get status(): object {
-    const [refusal] = this.#refusals;
-    const problem = refusal && `the lock ${JSON.stringify(refusal[0])}: ${refusal[1]}`;
-    return { kept: this.#kept.size, waiting: this.#due.size, problem: problem ?? null };
+    const [refusal] = this.#refusals();
+    const problem = refusal && `the lock ${JSON.stringify(refusal.key)}: ${refusal.why}`;
+    return { kept: this.#keptKeys().length, waiting: this.#locks.unsettled.size, problem: problem ?? null };
   }
 
   /** To be called with each key that was read at Consul. */
   saw(key: string, there: KvEntry | undefined): void {
     const { session, lockIndex } = there ?? free;
-    if (session !== '') this.#kept.add(key);
-    if (!this.#kept.has(key)) {
-      if (lockIndex !== (this.#here(key) ?? free).lockIndex) this.#miscounted.add(key);
-    } else if (session !== this.#keeper.id && !this.#due.has(key)) {
-      this.#due.set(key, 0);
+    if (session !== '') this.#locks.change(key, { isKept: true });
+    const { isKept, progress } = this.#locks.get(key);
+    if (!isKept) {
+      if (lockIndex !== (this.#here(key) ?? free).lockIndex) this.#locks.change(key, { isMiscounted: true });
+    } else if (session !== this.#keeper.id && progress.state === 'settled') {
+      this.#lookAgain(key);
       this.#options.wake();
     }
   }
 
   /** To be called with each key that is about to be replicated. A plain write resets its `LockIndex` at Consul. */
   changed(key: string, here: LockState | undefined): void {
-    if ((here?.lockIndex ?? 0) > 0) this.#miscounted.add(key);
-    else this.#miscounted.delete(key);
     // If Consul has refused the write that was to take the lock, this one must not count in its place.
-    this.#last.delete(key);
+    this.#locks.change(key, { isMiscounted: (here?.lockIndex ?? 0) > 0, isLastWrite: false });
     if (this.#goal === 'restore') this.#lookAgain(key);
   }
 
@@ -152,10 +150,11 @@ export class SourceLocks {
   keeping(write: Write): Write {
     const { key, content } = write;
     const keeper = this.#keeper.id;
-    if (!this.#kept.has(key) || content === null) return write;
+    const { isKept, progress } = this.#locks.get(key);
+    if (!isKept || content === null) return write;
     this.#note(key, content, '');
     // The count of a lock that changes hands often would otherwise begin again each time, and never end.
-    const isTaken = !this.#due.has(key) || this.#counting.has(key);
+    const isTaken = progress.state === 'settled' || progress.state === 'counting';
     const isHeld = keeper !== undefined && this.#goal !== 'restore' && isTaken;
     return isHeld && content.value.length <= lockedBytesMax
       ? { ...write, ops: [{ verb: 'lock', session: keeper }] }
@@ -170,9 +169,9 @@ export class SourceLocks {
     if (this.#applied === 'unasked') this.#askApplied();
     if ((await this.#keeper.find()) === undefined && this.isRollingBack)
       gateway.log.warn({ why: noKeeper }, 'LockIndex cannot be restored at Consul');
-    this.#last.clear();
     const keys: string[] = [];
-    for (const [key, dueMs] of this.#due) if (dueMs <= nowMs && keys.push(key) === countMax) break;
+    for (const [key, lock] of this.#locks.unsettled)
+      if (dueMsOf(lock) <= nowMs && keys.push(key) === countMax) break;
     return keys;
   }
 
@@ -181,27 +180,27 @@ export class SourceLocks {
     const holder = (there ?? free).session;
     // A holder that still reads at Consul would see the keeper's id, and give up its lock.
     if (this.#goal === 'keep' && this.#applied !== 'yes' && holder !== '' && holder !== this.#keeper.id)
-      return this.#postpone(key);
+      return this.#become(key, { state: 'postponed' });
     const here = this.#here(key);
     const index = there?.modifyIndex ?? 0;
     const isContested = this.#options.store.isContested(key);
     if (this.#goal === 'restore' && here === undefined && (there === null || !isContested)) {
       if (there === null) return this.#settle(key);
-      this.#last.add(key);
+      this.#locks.change(key, { isLastWrite: true });
       this.#note(key, null, '');
       return { key, content: null, index };
     }
     const next = this.#opsOf(key, there ?? free, this.#wanted(key, here, there ?? free, isContested));
     if (next === undefined) return this.refused(key, noKeeper);
     if (next.ops.length === 0) {
-      if (there !== null && !isContested && this.#kept.has(key)) this.#note(key, there, '');
+      if (there !== null && !isContested && this.#locks.get(key).isKept) this.#note(key, there, '');
       return this.#settle(key);
     }
     const content = there ?? here ?? empty;
     if (content.value.length > lockedBytesMax)
       return this.refused(key, 'its value is too long for a transaction: shorten it, or delete the key');
-    if (next.isLast) this.#last.add(key);
-    else this.#kept.add(key);
+    this.#locks.change(key, next.isLast ? { isLastWrite: true } : { isLastWrite: false, isKept: true });
+    this.#assertWrite(key, next, holder, (here ?? free).session);
     if (!isContested) this.#note(key, content, this.#goal === 'restore' ? (here?.session ?? '') : '');
     return { key, content, index, ops: next.ops };
   }
@@ -210,38 +209,40 @@ export class SourceLocks {
   written(writes: readonly Write[]): void {
     for (const { key, content, ops } of writes) {
       const last = ops?.at(-1);
-      const isKept = last?.verb === 'lock' && last.session === this.#keeper.id;
-      if (isKept && this.#goal === 'prepare') this.#counting.add(key);
-      else this.#counting.delete(key);
-      if (isKept && this.explains(key, content)) this.#leftBehind.set(key, [content]);
-      else if (this.#goal === 'prepare' && !this.#kept.has(key)) this.#leftBehind.delete(key);
-      if (this.#last.delete(key)) this.#settle(key);
+      const isWithKeeper = last?.verb === 'lock' && last.session === this.#keeper.id;
+      const isPreparing = this.#goal === 'prepare';
+      const { isKept, isLastWrite, progress } = this.#locks.get(key);
+      if (isWithKeeper && this.explains(key, content)) this.#locks.change(key, { leftBehind: [content] });
+      else if (isPreparing && !isKept) this.#locks.change(key, { leftBehind: [] });
+      if (isLastWrite) this.#settle(key);
+      else if (isWithKeeper && isPreparing && progress.state !== 'settled')
+        this.#become(key, { state: 'counting' });
+      else if (progress.state === 'counting') this.#lookAgain(key);
     }
   }
 
   /** To be called when a write of `writeOf` or `keeping` cannot be made. */
   refused(key: string, why: string): undefined {
-    this.#counting.delete(key);
+    const { isLost, progress } = this.#locks.get(key);
     const { gateway } = this.#options;
     const keeper = this.#keeper.id;
     if (keeper !== undefined && why.includes('invalid session') && why.includes(keeper)) {
       this.#keeper.forget();
-      for (const each of [key, ...this.#kept]) this.#lookAgain(each);
-    } else if (this.#lost?.has(key) === false) {
-      this.#lost.add(key);
+      for (const each of [key, ...this.#keptKeys()]) this.#lookAgain(each);
+    } else if (this.#mayLose && !isLost) {
+      this.#locks.change(key, { isLost: true });
       this.#lookAgain(key);
     } else {
-      if (this.#refusals.get(key) !== why && !isDelay(why))
+      if ((progress.state !== 'refused' || progress.why !== why) && !isDelay(why))
         gateway.log.warn({ key, why }, 'cannot change a lock at Consul');
-      this.#refusals.set(key, why);
-      this.#due.set(key, gateway.clock.monoMs() + (isDelay(why) ? delayRetryMs : retryMs));
+      const waitMs = isDelay(why) ? delayRetryMs : retryMs;
+      this.#become(key, { state: 'refused', why, retryMs: gateway.clock.monoMs() + waitMs });
     }
   }
 
   /** In place of `writeOf`, for a key that must not or cannot be written at Consul. */
   leaveOut(key: string): void {
-    this.#kept.delete(key);
-    this.#miscounted.delete(key);
+    this.#locks.change(key, { isKept: false, isMiscounted: false });
     if (this.#goal === 'restore' && (this.#here(key) ?? free).session !== '')
       this.refused(key, 'the key cannot be replicated to Consul');
     else this.#settle(key);
@@ -249,7 +250,7 @@ export class SourceLocks {
 
   /** Begins the part of a rollback that needs no write pause. */
   prepare(): void {
-    this.#aim('prepare', [...this.#kept, ...this.#miscounted]);
+    this.#aim('prepare', this.#differingKeys());
   }
 
   /**
@@ -262,39 +263,41 @@ export class SourceLocks {
     const [first] = unknown;
     if (first !== undefined && !mayLose)
       throw notTaken(first.key, `Consul does not know session ${first.session}`);
-    this.#aim('restore', [...this.#kept, ...this.#miscounted, ...held.map(({ key }) => key)]);
+    this.#aim('restore', [...this.#differingKeys(), ...held.map(({ key }) => key)]);
     // In `prepare` the keeper has taken the kept locks without waiting for other gateways. After an abort it does not wait either.
     this.#applied = 'yes';
-    if (mayLose) this.#lost = new Set(unknown.map(({ key }) => key));
+    this.#mayLose = mayLose;
+    for (const { key } of unknown) this.#locks.change(key, { isLost: true });
   }
 
   /** @throws Trouble naming a lock that `restore` must not leave as it is at Consul */
   assertRestored(): void {
     if (this.#goal !== 'restore') throw new Trouble('the rollback was aborted');
-    for (const [key, why] of this.#refusals) {
+    for (const { key, why } of this.#refusals()) {
       // If a lock is free on both sides, a failure loses only its LockIndex. A lock is free at Consul during a lock-delay.
-      const isHeld = (this.#here(key) ?? free).session !== '' || (this.#kept.has(key) && !isDelay(why));
-      if (isHeld && this.#lost === undefined) throw notTaken(key, why);
+      const isHeld =
+        (this.#here(key) ?? free).session !== '' || (this.#locks.get(key).isKept && !isDelay(why));
+      if (isHeld && !this.#mayLose) throw notTaken(key, why);
       this.#options.gateway.log.warn({ key, why }, 'a lock is not the same at Consul after the rollback');
     }
   }
 
   /** Ends `prepare`, or aborts `restore`. The keeper takes back the locks that were already restored at Consul. */
   keep(): void {
-    if (this.#goal === 'restore') for (const { key } of this.#heldHere()) this.#kept.add(key);
-    const keys =
-      this.#goal === 'restore' ? this.#kept : [...this.#due.keys()].filter((key) => this.keeps(key));
-    this.#aim('keep', keys);
+    const wasRestoring = this.#goal === 'restore';
+    if (wasRestoring) for (const { key } of this.#heldHere()) this.#locks.change(key, { isKept: true });
+    this.#aim(
+      'keep',
+      this.#keptKeys().filter((key) => wasRestoring || this.#locks.unsettled.has(key)),
+    );
   }
 
-  #aim(goal: Goal, keys: Iterable<string>): void {
-    this.#goal = goal;
-    this.#lost = undefined;
-    this.#due.clear();
-    this.#refusals.clear();
-    this.#counting.clear();
-    this.#last.clear();
-    for (const key of keys) this.#due.set(key, 0);
+  /** Of all locks, only those of `keys` may differ from the new goal. */
+  #aim(goal: Goal, keys: readonly string[]): void {
+    for (const key of this.#locks.keysWhere(() => true))
+      this.#locks.change(key, { progress: { state: 'settled' }, isLastWrite: false, isLost: false });
+    [this.#goal, this.#mayLose] = [goal, false];
+    for (const key of keys) this.#lookAgain(key);
     this.#options.wake();
   }
 
@@ -302,7 +305,7 @@ export class SourceLocks {
   #wanted(key: string, here: LockState | undefined, there: LockState, isContested: boolean): LockState {
     const { session, lockIndex } = here ?? free;
     const isCounted = lockIndex <= lockIndexMax && (session !== '' || !isContested);
-    const holder = this.#lost?.has(key) === true ? '' : session;
+    const holder = this.#locks.get(key).isLost ? '' : session;
     if (lockIndex > lockIndexMax && this.#goal === 'restore')
       this.#options.gateway.log.warn({ key, lockIndex }, 'LockIndex is too high to be restored at Consul');
     const isNew = holder !== '' && holder !== there.session;
@@ -314,7 +317,7 @@ export class SourceLocks {
     const keeper = this.#keeper.id;
     const restoring = opsToRestore(there, wanted, keeper);
     if (this.#goal === 'restore' || (this.#goal === 'prepare' && !restoring.isLast)) return restoring;
-    if (this.#kept.has(key))
+    if (this.#locks.get(key).isKept)
       return keeper === undefined ? undefined : { ops: opsToKeep(there.session, keeper), isLast: true };
     // A free lock that gets its final state now needs no work during the write pause.
     const isFree = this.#goal === 'prepare' && wanted.session === '' && there.session === '';
@@ -327,29 +330,53 @@ export class SourceLocks {
     this.#applied = 'asked';
     void untilApplied().then(() => {
       this.#applied = 'yes';
-      for (const [key, dueMs] of this.#due) if (dueMs === Infinity) this.#due.set(key, 0);
+      for (const [key, { progress }] of this.#locks.unsettled)
+        if (progress.state === 'postponed') this.#lookAgain(key);
       return wake();
     });
   }
 
-  #postpone(key: string): undefined {
-    this.#refusals.delete(key);
-    this.#due.set(key, Infinity);
+  /** `there`, `here`: who holds the lock at Consul, and at the gateways. */
+  #assertWrite(key: string, { ops }: LockOps, there: string, here: string): void {
+    const keeper = this.#keeper.id;
+    const { isKept, isLost } = this.#locks.get(key);
+    const last = ops.findLast((op) => op.verb !== 'set');
+    const next = last === undefined ? there : last.verb === 'lock' ? last.session : '';
+    const isRestoring = this.#goal === 'restore';
+    assertRule(1, isRestoring || !isKept || next === keeper);
+    assertRule(2, next === '' || next === keeper || (isRestoring && next === here));
+    assertRule(3, this.#goal !== 'keep' || this.#applied === 'yes' || there === '');
+    assertRule(4, !isRestoring || next !== '' || here === '' || isLost);
+  }
+
+  #become(key: string, progress: Progress): undefined {
+    this.#locks.change(key, { progress, isLastWrite: false });
   }
 
   #lookAgain(key: string): void {
-    this.#counting.delete(key);
-    this.#refusals.delete(key);
-    this.#last.delete(key);
-    this.#due.set(key, 0);
+    this.#become(key, { state: 'due' });
   }
 
   #settle(key: string): undefined {
     // A later change of the key calls `changed`.
-    if (this.#goal === 'prepare' && (this.#here(key) ?? free).session === '') this.#miscounted.delete(key);
-    this.#due.delete(key);
-    this.#refusals.delete(key);
-    this.#counting.delete(key);
+    if (this.#goal === 'prepare' && (this.#here(key) ?? free).session === '')
+      this.#locks.change(key, { isMiscounted: false });
+    this.#become(key, { state: 'settled' });
+  }
+
+  #keptKeys(): readonly string[] {
+    return this.#locks.keysWhere(({ isKept }) => isKept);
+  }
+
+  /** The keys whose holder or `LockIndex` may differ at Consul. */
+  #differingKeys(): readonly string[] {
+    return this.#locks.keysWhere(({ isKept, isMiscounted }) => isKept || isMiscounted);
+  }
+
+  #refusals(): readonly { readonly key: string; readonly why: string }[] {
+    return [...this.#locks.unsettled].flatMap(([key, { progress }]) =>
+      progress.state === 'refused' ? { key, why: progress.why } : [],
+    );
   }
 
   /** `session`: who may hold the key at Consul, if its end may delete the key. */
@@ -357,7 +384,8 @@ export class SourceLocks {
     const row = session === '' ? undefined : getSession(this.#options.gateway.view, session);
     const deletes = row !== undefined && sessionValue(row).behavior === 'delete';
     const added = [content, ...(deletes ? [null] : [])].filter((each) => !this.explains(key, each));
-    this.#leftBehind.set(key, [...(this.#leftBehind.get(key) ?? []), ...added].slice(-contentsMax));
+    const leftBehind = [...this.#locks.get(key).leftBehind, ...added].slice(-contentsMax);
+    this.#locks.change(key, { leftBehind });
   }
 
   #here(key: string): KvValue | undefined {

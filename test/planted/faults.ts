@@ -132,7 +132,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'the way back drops held locks',
     file: sourceLocks,
-    change: ["this.#lost?.has(key) === true ? '' : session", "''"],
+    change: ["this.#locks.get(key).isLost ? '' : session", "''"],
     caughtBy: 'simulator',
   },
   {
@@ -162,7 +162,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'held locks: a kept key is deleted at Consul',
     file: sourceLocks,
-    change: ['return this.#kept.has(key);', 'return false;'],
+    change: ['return this.#locks.get(key).isKept;', 'return false;'],
     caughtBy: [heldLocks, 'keeps its holder'],
   },
   {

@@ -5,11 +5,11 @@ import { hasIntents, possibleLocks, putIntent } from '../../state/sessions/inten
 import { getSession } from '../../state/sessions/sessions.ts';
 import type { Row } from '../../state/store.ts';
 import { topic } from '../../state/topics.ts';
-import { encodeValue } from '../../state/values.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
 import { zoneOfKey } from '../../state/zones/zones.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
+import { nameNextOwner } from './next-owner.ts';
 
 const sessionsAtOnce = 128;
 const retryMs = 1000;
@@ -86,7 +86,7 @@ export class SessionHandover {
     for (const key of session.ttl === '' ? [] : possibleLocks(scope.view, row.key))
       if (zoneOfKey(this.#replica.zones, key)?.ownerId !== groupId)
         putIntent(scope, { session: row.key, key });
-    scope.put(Kind.session, row.key, encodeValue({ ...session, groupId }), row.ix);
+    nameNextOwner(scope, row, groupId, this.#replica.zones);
   }
 
   #note(id: string, { monoMs }: Instant): void {

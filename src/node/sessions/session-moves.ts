@@ -17,6 +17,7 @@ import type { Groups } from '../groups/groups.ts';
 import { allSpeak, movesProtocol } from '../protocol.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Confirmation } from '../requests/confirmation.ts';
+import { nameNextOwner } from './next-owner.ts';
 
 export interface SessionMovesOptions {
   readonly replica: Replica;
@@ -181,8 +182,7 @@ export class SessionMoves {
       if (row?.stamp !== stamp || !scope.isOwn(row)) continue;
       const home = this.#otherHome(row);
       const groupId = home && this.#nextOwner(row, home);
-      if (groupId !== undefined)
-        scope.put(Kind.session, key, encodeValue({ ...sessionValue(row), groupId }), row.ix);
+      if (groupId !== undefined) nameNextOwner(scope, row, groupId, this.#options.replica.zones);
     }
   }
 
