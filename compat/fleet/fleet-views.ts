@@ -121,8 +121,7 @@ export function quarantineViews(
   after: string,
   limit: number,
 ): readonly QuarantineView[] {
-  const { view } = machine.replica;
-  return view.setAside('quarantine', idOf(after), limit).map((kept) => ({
+  return machine.replica.quarantine.page(idOf(after), limit).map((kept) => ({
     id: String(kept.id),
     reason: kept.why,
     kind: kept.kind,
@@ -161,7 +160,7 @@ export function fleetCounters(
     healthScore: swim.health,
     divergence: { found: replication.divergences, repaired: replication.divergencesRepaired, lastMs: 0 },
     conflicts: view.setAsideCount('conflicts').now,
-    quarantined: view.setAsideCount('quarantine').ever,
+    quarantined: machine.replica.quarantine.count,
   };
 }
 

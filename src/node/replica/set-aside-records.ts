@@ -13,7 +13,7 @@ import { getKv } from '../../state/kv/kv.ts';
  * Why a record is in quarantine. Stored.
  * - `malformed`: it cannot be read;
  * - `beside-malformed`: a malformed record was in the same log entry;
- * - `forked`: it has the same version as the stored register, and other bytes;
+ * - `forked`: it has the same version as the stored register, and other bytes, although that version has one writer;
  * - `stranger`: its writer never owned the register at that term.
  */
 export type QuarantineReason = 'malformed' | 'beside-malformed' | 'forked' | 'stranger';
