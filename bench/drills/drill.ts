@@ -19,8 +19,12 @@ export interface Scene {
 
 export interface Drill {
   readonly name: string;
-  /** Whether the fault is on one machine. Then the goals for pauses, locks and health apply. */
+  /** Whether the fault is on one machine. Then the goals for pauses and health apply. */
   readonly isOfOneMachine: boolean;
+  /** The locks that clients on healthy machines may lose, by their keys. Any other lost lock fails the drill. */
+  readonly mayLoseLocks?: { readonly keys: RegExp; readonly because: string };
+  /** What must be on the PATH. Otherwise the drill is named as skipped. */
+  readonly programs?: readonly string[];
   readonly hasNoConsulRow?: boolean;
   /** The phase of a migration in which the drill begins. Without it there is no migration. */
   readonly phase?: 'dual' | 'local-reads';

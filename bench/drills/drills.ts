@@ -1,4 +1,6 @@
 import type { Drill } from './drill.ts';
+import { holderDrills } from './holder-drills.ts';
+import { patroniDrill } from './patroni-drill.ts';
 import { hostDrills } from './host-drills.ts';
 import { migrationDrills } from './migration-drills.ts';
 import { programDrill } from './program-drill.ts';
@@ -10,6 +12,8 @@ import { wanDrills } from './wan-drills.ts';
 export const drills: readonly Drill[] = [
   ...serverDrills,
   programDrill,
+  patroniDrill,
+  ...holderDrills,
   ...hostDrills,
   ...wanDrills,
   ...migrationDrills,

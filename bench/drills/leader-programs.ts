@@ -1,5 +1,6 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
 import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,6 +23,8 @@ export interface NodeAgent {
   readonly name: string;
   readonly url: string;
   readonly token?: string;
+  /** Of an `https` address, as PEM text. */
+  readonly ca?: string;
   readonly registers?: boolean;
 }
 
@@ -67,18 +70,28 @@ async function launch(
   return { child, output: () => output, leaderUrl: `http://${address(0)}${leaderPath}` };
 }
 
+function fileWith(text: string, path: string): string {
+  writeFileSync(path, text);
+  return path;
+}
+
 const idOfPostgres = (flag: string): number =>
   Number(execFileSync('id', [flag, 'postgres'], { encoding: 'utf8' }));
 
 export const patroniOf = (scope: string): Program => ({
   lockKey: `service/${scope}/leader`,
-  start: ({ name, url, token, registers }) =>
+  start: ({ name, url, token, ca, registers }) =>
     launch(
       ['patroni'],
       (address, place) => ({
         scope,
         name,
-        consul: { url, token, register_service: registers },
+        consul: {
+          url,
+          token,
+          register_service: registers,
+          cacert: ca && fileWith(ca, join(place, 'ca.pem')),
+        },
         restapi: { listen: address(0), connect_address: address(0) },
         bootstrap: {
           dcs: { ttl: 30, loop_wait: 2, retry_timeout: 10 },

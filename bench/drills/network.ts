@@ -54,6 +54,16 @@ export class Network implements Site {
     }
   }
 
+  /** As `isolate`, but the clients at the bridge still reach them. `sent`: the other machines' packets still arrive. */
+  cutFromMachines(side: readonly Machine[], lost: 'all' | 'sent' = 'all'): void {
+    const isOther = (field: string): string =>
+      `ip ${field} ${prefix}.1-${prefix}.253 ip ${field} != ${setOf(side)}`;
+    for (const machine of side) {
+      this.#filter(machine, `${isOther('daddr')} drop`, 'output');
+      if (lost === 'all') this.#filter(machine, `${isOther('saddr')} drop`);
+    }
+  }
+
   /** As a wrong firewall rule: the others cannot reach the machine's ports, but the machine's own connections work. */
   closePorts(machine: Machine, others: readonly Machine[]): void {
     this.#filter(machine, `ip saddr ${setOf(others)} th dport { 8300, 8301, 8302, 8501 } drop`);

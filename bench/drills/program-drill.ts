@@ -38,6 +38,7 @@ async function startPair({ fleet, hosts }: Scene, name: string, program: Program
  */
 export const programDrill: Drill = {
   name: 'patroni-and-vault',
+  programs: ['patroni', 'pg_ctl', 'vault'],
   isOfOneMachine: true,
   async setUp(scene) {
     for (const [name, program] of Object.entries({ patroni, vault }))

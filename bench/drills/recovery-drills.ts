@@ -74,6 +74,7 @@ const deletedTree: Drill = {
 
 const allServersLost: Drill = {
   name: 'mistake-all-servers-lost',
+  mayLoseLocks: { keys: /./, because: 'no server renews a session until the backup is restored' },
   isOfOneMachine: false,
   hasNoConsulRow: true,
   async run({ fleet, clients, harm }) {

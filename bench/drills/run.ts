@@ -6,7 +6,6 @@ import { Command, Option } from 'commander';
 import { consulVersion } from '../../test/support/real-consul.ts';
 import type { Drill, Outcome } from './drill.ts';
 import { drills } from './drills.ts';
-import { programDrill } from './program-drill.ts';
 import { brokenPromises, head, missedGoals, row } from './table.ts';
 import { inNamespaces, missing, namespacesProblem } from './namespaces.ts';
 
@@ -59,6 +58,8 @@ async function perform(drill: Drill, system: System): Promise<string | undefined
   }
   const outcome = JSON.parse(readFileSync(join(directory, 'outcome.json'), 'utf8')) as Outcome;
   if (system === 'consul') return row(drill, `Consul ${consulVersion()}`, outcome);
+  if (drill.mayLoseLocks !== undefined && outcome.lostLocks.length > 0)
+    notes.push(`note   ${drill.name} may lose locks, because ${drill.mayLoseLocks.because}`);
   const broken = brokenPromises(drill, outcome);
   if (broken.length > 0) process.exitCode = 1;
   notes.push(...broken.map((text) => `FAILED ${drill.name}: ${text}`));
@@ -67,7 +68,7 @@ async function perform(drill: Drill, system: System): Promise<string | undefined
 }
 
 const queue = chosenDrills(command.args).flatMap((drill) => {
-  const lacking = drill === programDrill ? missing('patroni', 'pg_ctl', 'vault') : [];
+  const lacking = missing(...(drill.programs ?? []));
   if (lacking.length > 0) notes.push(`skipped ${drill.name}: not on the PATH: ${lacking.join(', ')}`);
   return systems
     .filter((system) => lacking.length === 0 && (only ?? system) === system)

@@ -141,6 +141,10 @@ const ofAllServers: readonly Drill[] = [
   {
     // As an autoscaling group does it: a new server starts, an old one disappears, and nobody runs a command.
     name: 'all-replaced',
+    mayLoseLocks: {
+      keys: /^eu\/locks\/balancer/,
+      because: "a session that is created through the balancer ends with its server's node, as with Consul",
+    },
     isOfOneMachine: false,
     run: (scene) =>
       inTurn(scene, serversOfEu(scene), async (old) => {
@@ -181,6 +185,7 @@ const ofAllServers: readonly Drill[] = [
   {
     // One host loses power with the servers of its region, and is the last to return.
     name: 'all-power-cut',
+    mayLoseLocks: { keys: /^eu\//, because: 'eu has no majority for longer than a TTL' },
     isOfOneMachine: false,
     async run(scene) {
       const { network, clients } = scene;

@@ -38,13 +38,15 @@ export function row({ name }: Drill, system: string, outcome: Outcome): string {
 }
 
 /** The promises that Grapevine broke in a drill. They do not depend on the machine's speed, as pauses do. */
-export function brokenPromises({ isOfOneMachine }: Drill, outcome: Outcome): readonly string[] {
+export function brokenPromises({ isOfOneMachine, mayLoseLocks }: Drill, outcome: Outcome): readonly string[] {
   const { wrong, doubledLocks, needsPerson, lostLocks, wronglyCritical } = outcome;
   return [
     ...wrong.slice(0, 3),
     ...doubledLocks.map((lock) => `two holders of ${lock}`),
     ...(needsPerson ? ['the fleet did not recover by itself'] : []),
-    ...(isOfOneMachine ? lostLocks.map((lock) => `a lock was lost: ${lock}`) : []),
+    ...lostLocks
+      .filter((lock) => mayLoseLocks?.keys.test(lock) !== true)
+      .map((lock) => `a lock was lost: ${lock}`),
     ...(isOfOneMachine ? wronglyCritical.map((host) => `${host} was shown as critical`) : []),
   ];
 }
