@@ -1,5 +1,5 @@
 import type { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
-import { must } from '../../../src/kernel/assert.ts';
+import { assert, must } from '../../../src/kernel/assert.ts';
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
 import type { Message } from '../../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
@@ -9,6 +9,7 @@ import { check } from '../../node/machine.ts';
 import type { SimGateway } from './gateway.ts';
 import { QuietFleet } from './quiet-fleet.ts';
 import { Rng } from './rng.ts';
+import { contextOf, simHttp, type SimHttp } from './sim-http.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 export const [eu, us, ap] = [0, 1, 2];
@@ -90,6 +91,16 @@ export class ThreeRegions {
   /** Resolves as a client's renewal at that gateway does. */
   renewing(gateway: SimGateway, session: string): Promise<unknown> {
     return this.#inProcess(gateway, async (its) => (await its.find(session)) ?? its.renew(session));
+  }
+
+  /** The HTTP API of a gateway's present process. */
+  httpAt(gateway: SimGateway): SimHttp {
+    const life = { gateway, run: gateway.run, rng: new Rng(`http ${++this.#generation}`) };
+    gateway.enter = (work) => this.#time.run(life, work);
+    const sessions = this.quiet.renewals(gateway);
+    const context = { ...contextOf(life), sessions, sessionSearch: sessions };
+    const http = simHttp(life, { context, onDefect: (error) => assert(false, String(error)) });
+    return (...request) => this.#inProcess(gateway, () => http(...request));
   }
 
   /** What a gateway writes when a host attaches to it. */

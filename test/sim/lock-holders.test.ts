@@ -1,0 +1,158 @@
+import { afterEach, describe, expect, test } from '@jest/globals';
+import { nodeHeader } from '../../compat/wire/http.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { allHolderKinds, LockHolder, overlapTooLong, type HolderPlace } from '../support/lock-holders.ts';
+import type { Fleet } from './lib/fleet.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import type { Cut, Host } from './lib/network.ts';
+import { cutOff, prefix } from './lib/scene.ts';
+import type { HttpAnswer } from './lib/sim-http.ts';
+import { atSite, type Site } from './lib/site.ts';
+import { eu, ThreeRegions, us } from './lib/three-regions.ts';
+
+// The table of docs/consistency.md, in virtual time. `npm run drills -- holders-` measures it with processes, beside Consul.
+
+type Ask = (...request: Parameters<HolderPlace['ask']>) => Promise<HttpAnswer>;
+
+function placeAt({ queue }: Fleet, gateway: SimGateway, ask: Ask): HolderPlace {
+  return {
+    nowMs: () => queue.nowMs,
+    sleep: (ms) => new Promise<void>((resolve) => queue.after(ms, () => gateway.enter(resolve))),
+    ask: async (...request) => {
+      await new Promise<void>((resolve) => gateway.whenAwake(resolve));
+      const { status, headers, text } = await ask(...request);
+      return { status, text, index: new Headers(headers).get('x-consul-index') ?? '0' };
+    },
+  };
+}
+
+const directions: Readonly<Record<string, (isInside: (host: Host) => boolean) => Cut>> = {
+  'is cut off': (isInside) => (from, to) => isInside(from) !== isInside(to),
+  'cannot send': (isInside) => (from, to) => isInside(from) && !isInside(to),
+  'cannot receive': (isInside) => (from, to) => !isInside(from) && isInside(to),
+};
+
+describe('locks that a group grants', () => {
+  let world: ThreeRegions;
+  afterEach(() => world.close());
+
+  const standbys = (): readonly SimGateway[] => world.of(eu).filter((each) => each !== world.actor(eu));
+
+  function client(gateway: SimGateway, host?: string): HolderPlace {
+    const http = world.httpAt(gateway);
+    const headers = host === undefined ? {} : { [nodeHeader]: host };
+    return placeAt(world.quiet.fleet, gateway, (method, path, body) => http(method, path, body, { headers }));
+  }
+
+  /** A holder of each kind on the gateway's machine, and one on a host of that gateway. Each has a rival in eu. */
+  async function contend(gateway: SimGateway): Promise<readonly (readonly [LockHolder, LockHolder])[]> {
+    const { quiet } = world;
+    await quiet.do(gateway, world.attaching('db', gateway.region));
+    await quiet.do(gateway, world.attaching('web', gateway.region));
+    await quiet.pass(1000);
+    const holders = [undefined, 'db'].flatMap((host) => {
+      const place = client(gateway, host);
+      return allHolderKinds.map((kind) => new LockHolder(place, kind, `app/${host ?? 'server'}/${kind}`));
+    });
+    await quiet.pass(3000);
+    const place = client(must(standbys().find((each) => each !== gateway)));
+    const pairs = holders.map((each) => [each, new LockHolder(place, each.kind, each.key)] as const);
+    await quiet.pass(12_000);
+    expect(holders.filter(({ sinceMs, lastAnswer }) => sinceMs === Infinity || lastAnswer)).toEqual([]);
+    return pairs;
+  }
+
+  const sides = {
+    'a standby': () => standbys().slice(0, 1),
+    'the leader': () => [world.actor(eu)],
+    'another region': () => world.of(us),
+  };
+
+  describe.each(Object.entries(sides))('with holders at %s', (_side, sideOf) => {
+    test.each(Object.entries(directions))('are given up in time if that %s', async (direction, cutOf) => {
+      world = await ThreeRegions.start();
+      const { quiet } = world;
+      const side: readonly Host[] = sideOf();
+      const gateway = must(sideOf()[0]);
+      const pairs = await contend(gateway);
+      quiet.fleet.network.cut(cutOf((host) => side.includes(host)));
+      await quiet.pass(90_000);
+      expect(
+        pairs.filter(([holder, rival]) => holder.untilMs === Infinity || overlapTooLong(holder, rival)),
+      ).toEqual([]);
+      // No gateway here judges hosts, so the session of a host needs a TTL to end.
+      expect(
+        pairs.filter(([, { key, sinceMs }]) => sinceMs === Infinity && key !== 'app/db/without-ttl'),
+      ).toEqual([]);
+      // A gateway that still receives may see a session on its own node end before any doubt, and then knows no holder.
+      const ofOthers = direction === 'cannot send' ? 'app/db/' : 'app/';
+      const statuses = [
+        client(gateway, 'web').ask('GET', `/v1/kv/${ofOthers}?recurse`),
+        ...['keys', 'recurse&stale', 'recurse', 'recurse&cached'].map((query) =>
+          client(gateway, 'db').ask('GET', `/v1/kv/app/?${query}`),
+        ),
+        client(gateway, 'db').ask('PUT', '/v1/txn', '[{"KV":{"Verb":"get","Key":"app/db/go"}}]'),
+      ].map(async (answer) => (await answer).status);
+      expect(await quiet.result(Promise.all(statuses))).toEqual([200, 200, 200, 500, 500, 500]);
+    });
+
+    test.each(['1', '2', '3'])(
+      'are kept through a stall of 12 s at all servers of the group, seed %s',
+      async (seed) => {
+        world = await ThreeRegions.start(undefined, seed);
+        const pairs = await contend(must(sideOf()[0]));
+        for (const server of world.of(eu)) server.pausedUntilMs = world.quiet.fleet.nowMs + 12_000;
+        await world.quiet.pass(45_000);
+        expect(pairs.filter(([holder, rival]) => holder.lastAnswer ?? rival.sinceMs < Infinity)).toEqual([]);
+      },
+    );
+  });
+
+  test.each(['a standby', 'another region'] as const)('are kept at %s through an election', async (name) => {
+    world = await ThreeRegions.start();
+    const pairs = await contend(must(sides[name]()[0]));
+    world.actor(eu).crash('a test');
+    await world.quiet.pass(45_000);
+    expect(pairs.filter(([holder, rival]) => holder.lastAnswer ?? rival.sinceMs < Infinity)).toEqual([]);
+  });
+});
+
+describe('locks during a migration', () => {
+  /** The simulator's Consul ends no session, so there are no rivals. A real one frees a lock 37 s after the cut at the earliest. */
+  const successorMs = 37_000;
+
+  const stepsBack = ['shadow', 'dual', 'mirror', 'passthrough'];
+
+  async function holdIn(site: Site, phase: string): Promise<readonly LockHolder[]> {
+    const { fleet, other, pass, cutOver } = site.scene;
+    const process = must(fleet.migration.process(other));
+    const ask: Ask = (method, path, body) => new Promise((done) => process.request(method, path, body, done));
+    const holders = allHolderKinds.map(
+      (kind) =>
+        new LockHolder(placeAt(fleet, other, ask), kind, prefix + kind, { TTL: undefined, NodeChecks: [] }),
+    );
+    await pass(3000);
+    if (phase === 'cutover') await cutOver();
+    for (const back of stepsBack.slice(0, stepsBack.indexOf(phase) + 1)) await site.step(back);
+    await pass(12_000);
+    expect(holders.filter(({ sinceMs, lastAnswer }) => sinceMs === Infinity || lastAnswer)).toEqual([]);
+    return holders;
+  }
+
+  test.each([...stepsBack, 'local-reads', 'cutover'])(
+    'in %s are kept through 12 s without Consul, and are given up in time by a gateway that stays cut off',
+    (phase) =>
+      atSite(async (site) => {
+        const { fleet, other, pass } = site.scene;
+        const holders = await holdIn(site, phase);
+        await site.cutLinks(12_000);
+        expect(holders.filter(({ lastAnswer }) => lastAnswer)).toEqual([]);
+        const cutMs = fleet.nowMs;
+        fleet.migration.links.cut(other, 60_000);
+        if (phase === 'cutover') cutOff(fleet, other);
+        await pass(55_000);
+        expect(holders.filter(({ untilMs }) => untilMs - cutMs > successorMs)).toEqual([]);
+        for (const holder of holders) holder.stop();
+      }),
+  );
+});
