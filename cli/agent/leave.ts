@@ -14,10 +14,12 @@ export function registerLeave(program: Command): void {
     description:
       'Makes a running gateway leave the cluster and stop. The others then drop its node instead of waiting for it; ' +
       'to stop a gateway that will be back, send SIGTERM.\n\n' +
-      'Nobody can write to the zones of a gateway that left: delegate them first.',
+      'Nobody can write to the zones of a gateway that left: delegate them first. The gateway leaves only once another one has all its writes.',
     asks: 'agent',
     flagsAnywhere: true,
-    flags: [boolFlag('force', 'Leave even if this gateway still owns zones.')],
+    flags: [
+      boolFlag('force', 'Leave even if this gateway still owns zones, or has the only copy of a write.'),
+    ],
     after: `Example:
   $ grapevine zone delegate eu/ gw-paris && grapevine leave -http-addr=gw-frankfurt:8500`,
     run: async ({ flags, operands, api: open }) => {
@@ -30,7 +32,10 @@ export function registerLeave(program: Command): void {
             `${owned.join(', ')}. Delegate them to another gateway (\`grapevine help zone delegate\`), or add -force`,
         );
       }
-      await during('Error leaving', api.done('PUT', '/v1/agent/leave'));
+      await during(
+        'Error leaving',
+        api.done('PUT', `/v1/agent/leave${flags.force === true ? '?force' : ''}`),
+      );
       return { text: 'Graceful leave complete', json: true };
     },
   });

@@ -8,7 +8,7 @@ import { wholeStep } from '../../compat/client/interrupt.ts';
 import { jsonFlag, withGateway, type JsonFlag } from './fleet-client.ts';
 import { groupWarnings, renderGroups } from './render-groups.ts';
 import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
-import { delegate, readZones } from './zone.ts';
+import { delegate, ownerName, readZones, untilServed } from './zone.ts';
 
 interface CreateFlags extends ClientFlags, JsonFlag {
   readonly name?: string;
@@ -131,7 +131,12 @@ function registerDissolve(group: Command): void {
       .addOption(jsonFlag()),
   ).action(async (name: string, gateway: string, flags: ClientFlags & JsonFlag) => {
     process.exitCode = await withGateway(flags, 'Error dissolving the group', async (api) => {
+      const zones = (await readZones(api)).filter((zone) => ownerName(zone) === `group ${name}`);
       await api.own('PUT', '/v1/grapevine/groups/dissolve', { Name: name, Gateway: gateway });
+      for (const zone of zones) {
+        const served = untilServed(api, { ...zone, Term: zone.Term + 1 }, gateway);
+        await during(`the group is dissolved, but ${zoneName(zone)} is not ready`, served);
+      }
       if (flags.json === true) return 'true';
       return `The group ${name} is dissolved. ${gateway} has its zones and sessions.`;
     });

@@ -238,21 +238,36 @@ export async function delegate(
   const wait = parseGoDuration(flags.wait ?? '30s');
   if (!wait.ok) throw new CommandFailure(`invalid -wait ${JSON.stringify(flags.wait)}`);
   const order = { ...named(prefix, flags), Gateway: gateway };
-  let zone = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/delegate', order);
-  const deadlineMs = performance.now() + wait.value / 1e6;
-  while (zone?.Ready !== true && performance.now() < deadlineMs) {
-    await new Promise((resolve) => setTimeout(resolve, pollMs));
-    const zones = await readZones(api);
-    const now = covering(zones, prefix, flags);
-    zone = now === undefined || now.ExternalNodes !== (flags.externalNodes === true) ? null : now;
-  }
-  if (zone?.Ready !== true) {
-    throw new CommandFailure(
-      `delegated to ${gateway}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known at this gateway'}`,
-    );
-  }
+  const granted = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/delegate', order);
+  const moved = granted ?? { Prefix: prefix, ExternalNodes: flags.externalNodes === true, Term: 0 };
+  const zone = granted?.Ready === true ? granted : await untilServed(api, moved, gateway, wait.value / 1e6);
   if (flags.json === true) return JSON.stringify(zone, null, 2);
   return `${zoneName(zone)} is owned by ${ownerName(zone)}, since term ${zone.Term}.`;
+}
+
+/** Waits until the new owner confirms a zone, from that term on. Behind a load balancer, a gateway may still name the earlier owner. */
+export async function untilServed(
+  api: Api,
+  { Prefix, ExternalNodes, Term }: Pick<ZoneRow, 'Prefix' | 'ExternalNodes' | 'Term'>,
+  owner: string,
+  waitMs = 30_000,
+): Promise<ZoneRow> {
+  const deadlineMs = performance.now() + waitMs;
+  for (;;) {
+    const path = `/v1/grapevine/zones?confirm=${encodeURIComponent(Prefix)}`;
+    const found = covering(await api.own<readonly ZoneRow[]>('GET', path), Prefix, {
+      externalNodes: ExternalNodes,
+    });
+    const zone = found?.ExternalNodes === ExternalNodes && found.Term >= Term ? found : undefined;
+    if (zone?.Ready === true) return zone;
+    if (performance.now() >= deadlineMs) {
+      throw new CommandFailure(
+        `delegated to ${owner}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known at this gateway'}. ` +
+          `Keep the earlier owner running until "grapevine status" at ${owner} names no handoff`,
+      );
+    }
+    await new Promise((resolve) => setTimeout(resolve, pollMs));
+  }
 }
 
 /** A handoff takes about a round trip. */
@@ -290,7 +305,8 @@ async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise
     );
   }
   const order = { ...named(prefix, flags), Reason: flags.reason };
-  const zone = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/takeover', order);
+  const taken = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/takeover', order);
+  const zone = taken?.Ready === false ? await untilServed(api, taken, ownerName(taken)) : taken;
   if (flags.json === true) return JSON.stringify(zone, null, 2);
   if (zone === null) return 'Taken over.';
   const left =

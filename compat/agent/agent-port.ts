@@ -64,6 +64,8 @@ export interface ControlPort {
    * requests, such as the one that called this.
    */
   leave(): Promise<void>;
+  /** Why leaving now could lose data. Left out at a light agent, which stores no writes. */
+  leaveProblem?(): Promise<string | undefined>;
   /** The same as SIGHUP. */
   reload(): Promise<AgentOutcome>;
 }

@@ -35,7 +35,7 @@ export interface PeerServicesOptions {
   readonly incident?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Takes a part of an archive that is to be restored. */
   readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
-  /** Whether this server gets the data of a zone that another one has taken over. */
+  /** Whether this server gets the data of a zone that another one has taken over, or the logs of one that leaves. */
   readonly receivesZone?: (grant: GrantName) => Promise<boolean>;
   /** Answers a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
@@ -62,7 +62,14 @@ const eventForm = z.object({
   isFromConsul: z.optional(z.boolean()),
 });
 
-const grantForm = z.object({ prefix: z.string(), term: z.number() });
+const grantForm = z.object({
+  prefix: z.string(),
+  term: z.number(),
+  /** From a gateway that is about to leave. The question is then about these entries, and not about the zone. */
+  logs: z.optional(
+    z.array(z.object({ origin: text(64), seen: z.array(z.object({ from: z.int(), to: z.int() })) })),
+  ),
+});
 export type GrantName = Readonly<z.infer<typeof grantForm>>;
 
 /** The calls of a migration that other datacenters may make. */
@@ -171,8 +178,8 @@ export function packKeyringOperation(order: KeyringOperation): Uint8Array {
   return pack(order);
 }
 
-export function packGrant({ prefix, term }: GrantName): Uint8Array {
-  return pack({ prefix, term });
+export function packGrant({ prefix, term, logs }: GrantName): Uint8Array {
+  return pack({ prefix, term, logs });
 }
 
 export function packRenewal(id: string): Uint8Array {

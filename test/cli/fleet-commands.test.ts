@@ -96,6 +96,8 @@ describe('zone list', () => {
   });
 });
 
+const confirming = (key: string): string => `confirm ${JSON.stringify({ kind: 'key', key })}`;
+
 describe('zone delegate', () => {
   test('waits until the new owner serves', async () => {
     fleet.zoneList.push(
@@ -109,7 +111,7 @@ describe('zone delegate', () => {
     };
     const ran = await grapevine('zone', 'delegate', 'eu/', 'b');
     expect(ran).toMatchObject({ code: 0, out: 'eu/ is owned by b, since term 7.' });
-    expect(fleet.asked).toEqual(['delegate eu/ b']);
+    expect(fleet.asked).toEqual(['delegate eu/ b', confirming('eu/')]);
   });
 
   test('says so when the new owner does not serve in time', async () => {
@@ -117,7 +119,9 @@ describe('zone delegate', () => {
     const ran = await grapevine('zone', 'delegate', 'eu/', 'b', '-wait=1ms');
     expect(ran).toMatchObject({
       code: 1,
-      err: 'Error delegating: delegated to b, which does not serve it yet: its handoff is in progress',
+      err: expect.stringContaining(
+        'delegated to b, which does not serve it yet: its handoff is in progress. Keep',
+      ),
     });
   });
 
@@ -125,7 +129,12 @@ describe('zone delegate', () => {
     fleet.zoneList.push(zoneView(externalNodes, 'b'));
     expect((await grapevine('zone', 'delegate', '', 'b')).code).toBe(0);
     expect((await grapevine('zone', 'delegate', '-external-nodes', '', 'b')).code).toBe(0);
-    expect(fleet.asked).toEqual(['delegate  b', `delegate ${externalNodes} b`]);
+    expect(fleet.asked).toEqual([
+      'delegate  b',
+      confirming(''),
+      `delegate ${externalNodes} b`,
+      'confirm {"kind":"catalog","region":"eu"}',
+    ]);
   });
 
   test('that is refused says why, in one line', async () => {
@@ -162,7 +171,7 @@ describe('zone takeover', () => {
     expect((await grapevine('zone', 'takeover', 'eu/', '-all-of=b', '-reason=x')).code).toBe(2);
     expect((await grapevine('zone', 'takeover', '-reason=x')).code).toBe(2);
     expect((await grapevine('zone', 'takeover', '-all-of', 'b', '-reason=x')).code).toBe(0);
-    expect(fleet.asked).toEqual(['takeover  x', 'takeover eu/ x']);
+    expect(fleet.asked).toEqual(['takeover  x', confirming(''), 'takeover eu/ x', confirming('eu/')]);
   });
 
   test('needs a reason', async () => {

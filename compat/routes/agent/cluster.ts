@@ -51,8 +51,12 @@ function join({ rest: address, query }: ApiRequest, { agent }: AgentRouteContext
 }
 
 /** PUT /v1/agent/leave — answers when the others know, and before the gateway stops. */
-function leave(_request: ApiRequest, { agent }: AgentRouteContext): RouteResult {
-  return { kind: 'deferred', reply: agent.control.leave().then(() => empty) };
+function leave({ query }: ApiRequest, { agent: { control } }: AgentRouteContext): RouteResult {
+  const checked = query.has('force') ? undefined : control.leaveProblem?.();
+  const reply = Promise.resolve(checked).then((problem) =>
+    problem === undefined ? control.leave().then(() => empty) : failure(409, problem),
+  );
+  return { kind: 'deferred', reply };
 }
 
 /** PUT /v1/agent/force-leave/:node?prune */
@@ -91,7 +95,7 @@ export const agentClusterRoutes: readonly AgentRoute[] = [
     methods: { PUT: leave },
     common: 'none',
     state: 'differs',
-    note: 'Answers before the gateway stops; Consul answers while it stops.',
+    note: 'Answers before the gateway stops; Consul answers while it stops. Without `?force` it gets 409 while the gateway may have the only copy of a write.',
   },
   {
     path: '/v1/agent/force-leave/',

@@ -2,8 +2,8 @@ import { isCatalog, Kind } from '../../../src/state/kinds.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
-import type { FleetOutcome, FleetPort, ReplayResult } from '../../fleet/fleet-port.ts';
-import { conflictRow, quarantineRow, shownKey, zoneRow } from '../../fleet/fleet-json.ts';
+import type { FleetOutcome, FleetPort, ReplayResult, ZoneView } from '../../fleet/fleet-port.ts';
+import { conflictRow, quarantineRow, shownKey, zoneRow, type ZoneRow } from '../../fleet/fleet-json.ts';
 import { renderJson, type GoFields } from '../../wire/go-json.ts';
 import {
   failure,
@@ -13,14 +13,30 @@ import {
   type Reply,
   type RouteResult,
 } from '../../wire/http.ts';
+import type { ReadScope } from '../../wire/read-scope.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
 import { denied, lacks, needsOperator } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
-/** GET /v1/grapevine/zones — all zones with their owners, sorted by prefix. */
-function listRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
-  return json(sortedZones(agent.fleet).map(zoneRow), query.has('pretty'));
+/** GET /v1/grapevine/zones — all zones with their owners, sorted by prefix. `?confirm=PREFIX` asks that zone's owner for `Ready`. */
+function listRoute({ query }: ApiRequest, { agent: { fleet } }: RouteContext): RouteResult {
+  const zones = sortedZones(fleet);
+  if (!query.has('confirm')) return json(zones.map(zoneRow), query.has('pretty'));
+  const rows = zones.map(async (zone) => {
+    const row = zoneRow(zone);
+    return row.Prefix === query.get('confirm') ? confirmedRow(fleet, zone) : row;
+  });
+  return { kind: 'deferred', reply: Promise.all(rows).then((all) => json(all, query.has('pretty'))) };
+}
+
+/** Only its owner knows whether a zone's data has arrived there. It confirms no consistent read before that. */
+async function confirmedRow(fleet: FleetPort, zone: ZoneView): Promise<ZoneRow> {
+  const { prefix, region } = zone;
+  const scope: ReadScope =
+    prefix === externalNodes ? { kind: 'catalog', region } : { kind: 'key', key: prefix };
+  const said = zone.ready ? await fleet.confirm(scope) : undefined;
+  return zoneRow(said?.kind === 'unconfirmed' ? { ...zone, ready: false, problem: said.reason } : zone);
 }
 
 /**
@@ -97,7 +113,7 @@ function zoneAfter(
     if (outcome.kind === 'refused') return failure(outcome.status, outcome.message);
     if (takesRehearsal) await move(rehearsalPrefix);
     const zone = fleet.zones().find((each) => each.prefix === prefix);
-    return json(zone === undefined ? null : zoneRow(zone), query.has('pretty'));
+    return json(zone === undefined ? null : await confirmedRow(fleet, zone), query.has('pretty'));
   };
   return { kind: 'deferred', reply: answer() };
 }

@@ -56,7 +56,11 @@ test.each(['delegate', 'takeover'])(
     fleet.zoneList.push(zoneView('_gw/rehearsal/', 'a'));
     expect(await get('zones')).toHaveLength(2);
     await put(verb, { Prefix: '', Gateway: 'b', Reason: 'b' });
-    expect(fleet.asked).toEqual([`${verb}  b`, `${verb} _gw/rehearsal/ b`]);
+    expect(fleet.asked).toEqual([
+      `${verb}  b`,
+      `${verb} _gw/rehearsal/ b`,
+      expect.stringMatching(/^confirm /),
+    ]);
   },
 );
 
@@ -72,7 +76,7 @@ describe('a delegation', () => {
     const text = await put('delegate', { Prefix: 'us/', Gateway: 'b' });
     expect(text.slice(0, 4)).toBe('200 ');
     expect(JSON.parse(text.slice(4))).toMatchObject({ Prefix: 'us/', Owner: 'b' });
-    expect(fleet.asked).toEqual(['delegate us/ b']);
+    expect(fleet.asked).toEqual(['delegate us/ b', expect.stringMatching(/^confirm /)]);
   });
 
   test('the root zone is delegated only with an explicit empty Prefix', async () => {
@@ -85,7 +89,7 @@ describe('a delegation', () => {
     fleet.zoneList.push(zoneView(externalNodes, 'b'));
     const text = await put('delegate', { ExternalNodes: true, Gateway: 'b' });
     expect(JSON.parse(text.slice(4))).toMatchObject({ Prefix: '', ExternalNodes: true, Owner: 'b' });
-    expect(fleet.asked).toEqual([`delegate ${externalNodes} b`]);
+    expect(fleet.asked).toEqual([`delegate ${externalNodes} b`, expect.stringMatching(/^confirm /)]);
   });
 
   test.each([
@@ -110,7 +114,7 @@ describe('a takeover', () => {
     expect(await put('takeover', { Prefix: 'us/', Reason: ' ' })).toMatch(/^400 Missing reason: /);
     expect(fleet.asked).toEqual([]);
     expect(await put('takeover', { Prefix: 'us/', Reason: 'b burnt' })).toMatch(/^200 /);
-    expect(fleet.asked).toEqual(['takeover us/ b burnt']);
+    expect(fleet.asked).toEqual(['takeover us/ b burnt', expect.stringMatching(/^confirm /)]);
   });
 });
 
