@@ -245,6 +245,8 @@ class Lasting<T> {
   readonly #ttlMs: number;
   readonly #monoMs: () => number;
   readonly #held = new Map<string, Dated<T>>();
+  /** A thousand tokens that arrive together may all link to one policy. */
+  readonly #reading = new Map<string, Promise<Dated<T>>>();
 
   constructor(read: (id: string) => Promise<T>, ttlMs: number, monoMs: () => number) {
     this.#read = read;
@@ -254,14 +256,23 @@ class Lasting<T> {
 
   expire(id: string): void {
     this.#held.delete(id);
+    this.#reading.delete(id);
   }
 
   async get(id: string): Promise<Dated<T>> {
     const held = this.#held.get(id);
     const atMs = this.#monoMs();
     if (held !== undefined && atMs < held.untilMs) return held;
-    const read = { value: await this.#read(id), untilMs: atMs + this.#ttlMs };
-    keepNewest(this.#held, id, read, lastingMax);
-    return read;
+    const underWay = this.#reading.get(id);
+    if (underWay !== undefined) return underWay;
+    const reading = this.#read(id).then((value) => ({ value, untilMs: atMs + this.#ttlMs }));
+    this.#reading.set(id, reading);
+    try {
+      const read = await reading;
+      if (this.#reading.get(id) === reading) keepNewest(this.#held, id, read, lastingMax);
+      return read;
+    } finally {
+      if (this.#reading.get(id) === reading) this.#reading.delete(id);
+    }
   }
 }

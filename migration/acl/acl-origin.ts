@@ -5,6 +5,7 @@ import { askVerdicts, type TokenVerdicts } from './consul-verdicts.ts';
 import { readSourceAcl } from './read-acl.ts';
 import { SourceTokens } from './source-tokens.ts';
 import type { Consul } from '../consul/consul.ts';
+import { StaleFallback } from './stale-fallback.ts';
 
 /** Where a gateway learns Consul's ACLs from: Consul itself, or another gateway that has it configured. */
 export interface AclOrigin {
@@ -15,9 +16,9 @@ export interface AclOrigin {
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
 }
 
-/** `addresses`: of Consul, for messages. */
-export function aclOfSource(consul: Consul, addresses: readonly string[] = []): AclOrigin {
-  const tokens = new SourceTokens(consul.forClient);
+/** `addresses`: of Consul, for messages. `staleMsMax`: `acl.max_stale`. */
+export function aclOfSource(consul: Consul, addresses: readonly string[] = [], staleMsMax = 0): AclOrigin {
+  const tokens = new SourceTokens(new StaleFallback(consul.forClient, staleMsMax));
   const forVerdicts = { consul, agent: keptAgentSettings(consul), tokens: new SourceTokens(consul) };
   return {
     tokens,

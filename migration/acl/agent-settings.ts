@@ -17,7 +17,7 @@ const selfForm = z.object({
 });
 
 /** Without `agent:read`, the agent counts as a client agent, and only a response header tells its default policy. */
-export async function readAgentSettings(consul: Consul): Promise<AgentSettings> {
+export async function readAgentSettings(consul: Pick<Consul, 'ask'>): Promise<AgentSettings> {
   const answer = await answerOf(consul, { method: 'GET', path: '/v1/agent/self' }, [200, 403]);
   const self = answer.status === 200 ? selfForm.parse(JSON.parse(answer.body.toString())) : {};
   return {
@@ -32,7 +32,7 @@ export async function readAgentSettings(consul: Consul): Promise<AgentSettings> 
 const keptMs = 5000;
 
 /** For callers that ask once for each token: the response of /v1/agent/self is large. */
-export function keptAgentSettings(consul: Consul): () => Promise<AgentSettings> {
+export function keptAgentSettings(consul: Pick<Consul, 'ask'>): () => Promise<AgentSettings> {
   let last: { readonly settings: Promise<AgentSettings>; readonly atMs: number } | undefined;
   return () => {
     const atMs = performance.now();

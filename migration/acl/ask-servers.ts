@@ -27,7 +27,7 @@ const txnErrors = z.object({ Errors: z.array(z.object({ OpIndex: z.number(), Wha
  * `check-not-exists` the one to write, and Consul lists every operation that it refuses.
  */
 export async function keyVerdicts(
-  consul: Consul,
+  consul: Pick<Consul, 'ask'>,
   token: string,
   questions: readonly KeyQuestion[],
 ): Promise<readonly boolean[]> {
@@ -48,12 +48,12 @@ export async function keyVerdicts(
 }
 
 /** Whether Consul serves a GET of this path, rather than responding 403. */
-export async function isServed(consul: Consul, token: string, path: string): Promise<boolean> {
+export async function isServed(consul: Pick<Consul, 'ask'>, token: string, path: string): Promise<boolean> {
   return (await answerOf(consul, { method: 'GET', path, token }, [200, 403, 404])).status !== 403;
 }
 
 /** Only servers with `enable_key_list_policy` refuse a list. Others leave out what the token may not read. */
-export function mayList(consul: Consul, token: string, prefix: string): Promise<boolean> {
+export function mayList(consul: Pick<Consul, 'ask'>, token: string, prefix: string): Promise<boolean> {
   return isServed(consul, token, `/v1/kv/${encodeKeyPath(prefix)}?keys&separator=/`);
 }
 
@@ -65,7 +65,7 @@ export function keysToAsk(names: ReadonlySet<string>): readonly string[] {
 
 /** Rejects without a response, and with one of another status than `expected`. */
 export async function answerOf(
-  consul: Consul,
+  consul: Pick<Consul, 'ask'>,
   question: ConsulQuestion,
   expected: readonly number[],
 ): Promise<SourceAnswer> {

@@ -11,13 +11,13 @@ const keptMs = 30_000;
  * is not affected by it.
  */
 export class KeyListPolicy {
-  readonly #consul: Consul;
+  readonly #consul: Pick<Consul, 'ask'>;
   readonly #keysOf: (secret: string) => Promise<ReadonlySet<string>>;
   /** The promise has undefined until a token has shown the setting. */
   #known: { readonly isOn: Promise<boolean | undefined>; readonly untilMs: number } | undefined;
 
   /** `keysOf`: the names in the key rules of a token. */
-  constructor(consul: Consul, keysOf: (secret: string) => Promise<ReadonlySet<string>>) {
+  constructor(consul: Pick<Consul, 'ask'>, keysOf: (secret: string) => Promise<ReadonlySet<string>>) {
     this.#consul = consul;
     this.#keysOf = keysOf;
   }

@@ -54,10 +54,10 @@ export class MissingRight extends Error {
  * read with the migration token, which needs `acl:read`.
  */
 export class SourceTokens implements TokenStore {
-  readonly #consul: Consul;
+  readonly #consul: Pick<Consul, 'ask' | 'token'>;
   readonly #keyListPolicy: KeyListPolicy;
 
-  constructor(consul: Consul) {
+  constructor(consul: Pick<Consul, 'ask' | 'token'>) {
     this.#consul = consul;
     this.#keyListPolicy = new KeyListPolicy(consul, async (secret) => {
       const written = await this.written(secret);
