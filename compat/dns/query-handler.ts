@@ -67,7 +67,7 @@ export interface QueryHandlerOptions {
 /** Highest number of decoded catalog rows kept in memory. Guess. */
 const memoRowsMax = 100_000;
 /** Highest number of questions forwarded to recursors at the same time. Guess. */
-const recursionsMax = 512;
+const recursionsMax = 1024;
 /** Highest number of external names resolved for one answer. Guess. */
 const outsideMax = 32;
 /** Highest number of rounds of remote look-ups for one answer. The result of one may need another. */

@@ -39,7 +39,7 @@ export interface RecursorOptions {
   readonly config: () => DnsConfig;
   readonly random: () => number;
   readonly counters: DnsCounters;
-  /** Highest number of questions at the same time. Each one uses a socket. */
+  /** Highest number of open questions to one recursor. Each uses a socket. Further ones go to the next recursor. */
   readonly inFlightMax: number;
 }
 
@@ -47,6 +47,8 @@ export interface RecursorOptions {
 export class Recursor {
   readonly #options: RecursorOptions;
   readonly #cancels = new Set<() => void>();
+  /** By recursor, so that a silent one leaves room for the others. */
+  readonly #open = new Map<string, number>();
   #closed = false;
 
   constructor(options: RecursorOptions) {
@@ -107,7 +109,9 @@ export class Recursor {
 
   async #ask(server: ServerAddress, query: Buffer, transport: Transport): Promise<Buffer | undefined> {
     if (this.#closed) return undefined;
-    if (this.#cancels.size >= this.#options.inFlightMax) {
+    const name = `${server.host} ${server.port}`;
+    const count = (by: number): void => void this.#open.set(name, (this.#open.get(name) ?? 0) + by);
+    if ((this.#open.get(name) ?? 0) >= this.#options.inFlightMax) {
       this.#options.counters.recursionOverloads += 1;
       return undefined;
     }
@@ -120,12 +124,14 @@ export class Recursor {
       let timer: NodeJS.Timeout | undefined;
       const done = (answer: Buffer | undefined): void => {
         if (!this.#cancels.delete(cancel)) return;
+        count(-1);
         clearTimeout(timer);
         stop();
         resolve(answer);
       };
       const cancel = (): void => done(undefined);
       this.#cancels.add(cancel);
+      count(1);
       timer = setTimeout(cancel, recursorMsMax);
       try {
         stop = transport === 'udp' ? askUdp(server, sent, done) : askTcp(server, sent, done);

@@ -20,8 +20,15 @@ const nextGatewayMs = 500;
 /** Blocking queries leave room for other calls, of which a pool allows 50,000 in all. */
 const blockingQueries = new Slots(40_000);
 const partBytes = 512 * 1024;
-/** Parts under way. Watchers have their own, so that they never delay a short request. */
-const parts = { short: new Slots(8), blocking: new Slots(8) };
+/** Parts under way, for each datacenter. Watchers have their own, so that they never delay a short request. */
+const parts = new Map<string, Slots>();
+
+function partSlots(datacenter: string, isBlocking: boolean): Slots {
+  const name = `${isBlocking} ${datacenter}`;
+  const slots = parts.get(name) ?? new Slots(8);
+  parts.set(name, slots);
+  return slots;
+}
 
 /** `signal`: the client has left. */
 type Forward = (request: ApiRequest, signal?: AbortSignal) => Promise<Reply>;
@@ -87,7 +94,7 @@ export async function handOn(
         if (!part.ok) throw new Error(part.error);
         return part.body;
       };
-      const body = await inParts(bytes, parts[blocksMs > 0 ? 'blocking' : 'short'], fetchPart);
+      const body = await inParts(bytes, partSlots(member.facts.datacenter, blocksMs > 0), fetchPart);
       cancel();
       return { ...reply, body };
     } catch (error) {

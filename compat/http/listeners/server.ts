@@ -310,7 +310,7 @@ export class HttpServer {
     if (limit > 0 && held >= limit && client !== '') {
       // The system takes so short a text at once. A handshake would cost what the limit is to save.
       if (!isTls) socket.write(tooManyConnectionsAnswer(limit));
-      this.#options.dispatcher.countRefusal('429');
+      this.#options.dispatcher.countRefusal('429', client);
       socket.destroy();
       return;
     }
@@ -417,7 +417,7 @@ export class HttpServer {
     const isAnswering = !this.#isIdle(socket) && this.#pipelines.get(socket)?.latest.headersSent === true;
     if (socket.writable && !isAnswering) {
       socket.write(clientErrorAnswer(error));
-      this.#options.dispatcher.countRefusal('400');
+      this.#options.dispatcher.countRefusal('400', socket.remoteAddress ?? '');
     }
     // A connection that was mended before is a stream of another kind.
     if (socket instanceof Socket) socket.destroySoon();

@@ -5,6 +5,7 @@ import { connectTarget, Frame, Frames, lanes, parseHead, pingsHeader, type Reque
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 import type { Serve } from '../exchange.ts';
+import { signOfLife } from '../../wire/signs-of-life.ts';
 
 /** The open requests of one address may take this much memory in each lane: about 15,000 blocking queries. */
 const openBytesMax = 64 * 1024 * 1024;
@@ -18,7 +19,7 @@ export class MultiplexServer {
   readonly #serve: Serve;
   readonly #versions = new SentVersions();
   readonly #connections = new Set<Frames>();
-  /** By lane and address. */
+  /** By lane and address. Signs of life count apart. */
   readonly #openBytes = new Map<string, number>();
 
   constructor(serve: Serve) {
@@ -29,13 +30,15 @@ export class MultiplexServer {
   accept({ url }: IncomingMessage, socket: Socket): void {
     const lane = lanes.find((each) => connectTarget(each) === url);
     if (lane === undefined) return void socket.destroy();
-    const client = `${lane} ${socket.remoteAddress}`;
+    const { remoteAddress } = socket;
     const open = new Map<number, MultiplexedResponse>();
     const begin = (id: number, head: string, body: Buffer): void => {
       const parsed = parseHead(head);
       if (!isRequestHead(parsed) || open.has(id)) return void socket.destroy();
       const [method, target, headers, base] = parsed;
       const response = new MultiplexedResponse(channel, id, method === 'GET' ? base : undefined);
+      const isSign = signOfLife(method, target) !== undefined;
+      const client = `${lane} ${isSign} ${remoteAddress}`;
       const bytes = requestBytes + head.length + body.length;
       if (!this.#take(client, bytes)) return refuse(response);
       open.set(id, response);

@@ -38,7 +38,7 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
       link: link as GatewayLink,
       nodeName: 'host',
       settings: { translateWanAddrs: false, kvValueBytesMax: 1, txnBytesMax: 1, discoveryStaleMsMax: 0 },
-      usesCache: false,
+      usesCache: true,
       responseHeaders: {},
     });
   }
@@ -68,6 +68,7 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
 
   test.each<[string, Move['fault'], object | undefined, number]>([
     ['responds again', 'silent', { isSound: false }, 200],
+    ['is only busy', 'hindered', { isSound: false, commits: true }, 200],
     ['stays silent', 'silent', undefined, 500],
     ['still cannot write', 'hindered', { isSound: false }, 500],
   ])(
@@ -97,6 +98,69 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
       expect([...to.held.keys()]).toEqual([paths[1]]);
     },
   );
+
+  /** Waits for the gateway's next request, and responds to it. */
+  async function respond(held: Map<string, ServerResponse>, status: number, body: string): Promise<void> {
+    await until(() => held.size > 0);
+    for (const res of held.values())
+      res.writeHead(status, { 'X-Cache': 'MISS', 'Content-Length': body.length }).end(body);
+    held.clear();
+  }
+
+  test.each<[Method, string]>([
+    ['PUT', '/v1/session/renew/id'],
+    ['GET', '/v1/kv/lock?consistent'],
+    ['GET', '/v1/kv/lock?index=7'],
+  ])('without a gateway, %s %s waits until 15 s after the last one was heard', async (method, path) => {
+    const { url, held } = await gatewayWith({});
+    const found = [undefined, undefined, url];
+    let silentMs = 14_000;
+    const proxy = newProxy({
+      chosen: async () => found.shift(),
+      get servedMs() {
+        return performance.now() - silentMs;
+      },
+    });
+    const { reply } = proxy.pass(apiRequest(method, path));
+    await respond(held, 200, '');
+    silentMs = 15_000;
+    expect([await reply, await proxy.pass(apiRequest(method, path)).reply]).toMatchObject([
+      { status: 200 },
+      { status: 500 },
+    ]);
+  });
+
+  test.each([
+    [429, 'rate limit exceeded, try again later or against a different server', 200],
+    [503, 'rate limit exceeded for operation that can only be performed by the leader, try again later', 200],
+    [503, 'No server is available to handle this request', 503],
+    [500, 'rpc error making call: the write may have been applied', 500],
+  ])('a write that gets %d %s ends with %d', async (first, body, status) => {
+    const { url, held } = await gatewayWith({});
+    const { reply } = newProxy({ isAttached: true, gateway: url, beat: () => undefined }).pass(
+      apiRequest('PUT', '/v1/kv/a'),
+    );
+    await respond(held, first, body);
+    if (status === 200) await respond(held, 200, 'true');
+    expect([(await reply).status, held.size]).toEqual([status, 0]);
+  });
+
+  test('?cached gets the last response in place of a failure or a late one, but never after a denial', async () => {
+    const { url, held } = await gatewayWith({});
+    const proxy = newProxy({ isAttached: true, gateway: url, beat: () => undefined });
+    const request = apiRequest('GET', '/v1/health/service/web?dc=far&cached');
+    const read = async (status: number): Promise<number> => {
+      const { reply } = proxy.pass({
+        ...request,
+        header: (name) => (name === 'cache-control' ? 'stale-if-error=600' : undefined),
+      });
+      await respond(held, status, 'instances');
+      return (await reply).status;
+    };
+    expect([await read(200), await read(500), await read(429)]).toEqual([200, 200, 200]);
+    expect([await read(403), await read(500), await read(200)]).toEqual([403, 500, 200]);
+    expect(await proxy.pass(request).reply).toMatchObject({ status: 200, isOwn: true });
+  });
 
   /** Passes a body without a length on. Returns the client's status, and the body that the gateway has got. */
   async function stream(method: string, body: string, first?: string): Promise<readonly unknown[]> {

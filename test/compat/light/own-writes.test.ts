@@ -32,7 +32,7 @@ describe('a host that moves to a gateway of another region right after a write',
 
   beforeAll(async () => {
     fleet = await FleetProcess.start({ regions: ['eu', 'us'], links: { delayMs: () => delayMs } });
-    for (const { agent } of fleet.gateways) await client.ready(agent.url);
+    for (const { agent } of fleet.gateways) await client.readiness(agent.url);
   });
   afterAll(async () => {
     client.close();

@@ -66,7 +66,7 @@ beforeEach(async () => {
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   url = `http://127.0.0.1:${(relay.address() as AddressInfo).port}`;
   client = new GatewayClient(undefined);
-  await client.ready(url);
+  await client.readiness(url);
 });
 afterEach(async () => {
   jest.restoreAllMocks();
@@ -106,12 +106,19 @@ test('1,000 blocking queries need one connection, and those that are cancelled e
   expect(new Set(await Promise.all(calls.map(textOf)))).toEqual(new Set(['two']));
 });
 
-test('a host past the limit of blocking queries gets 429 for those, and can still write', async () => {
+test('a host past the limit of blocking queries gets 429 for those, and can still write and watch a lock', async () => {
   await textOf(put('/v1/kv/a', 'one'));
   const { index } = await gateway.request('/v1/kv/a');
   const calls = Array.from({ length: 1100 }, () => get(`/v1/kv/a?index=${index}&x=${'x'.repeat(60_000)}`));
   expect((await replyOf(calls.at(-1)!)).status).toBe(429);
   expect(await textOf(put('/v1/kv/b', 'written'))).toBe('true');
+  expect(await textOf(get(`/v1/kv/b?consistent&raw&index=1&x=${'x'.repeat(60_000)}`))).toBe('written');
+});
+
+test("a sign of life passes while the connection of the host's other requests is stuck", async () => {
+  await textOf(put('/v1/kv/lock', 'held'));
+  for (const drop of drops) drop();
+  expect(await textOf(get('/v1/kv/lock?consistent&raw'))).toBe('held');
 });
 
 test.each([30, 1000])(
@@ -161,7 +168,7 @@ test('after 10 s of silence a dropped connection is replaced, and one that respo
   const lost = put('/v1/kv/b', 'lost');
   const now = performance.now.bind(performance);
   jest.spyOn(performance, 'now').mockImplementation(() => now() + 7000);
-  await client.ready(url);
+  await client.readiness(url);
   expect(await lost.sent).toMatchObject({ kind: 'failed', unsent: false });
   await textOf(put('/v1/kv/a', 'two'));
   expect(await textOf(waiting)).toBe('two');

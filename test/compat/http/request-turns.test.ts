@@ -1,0 +1,64 @@
+import { expect, test } from '@jest/globals';
+import type { HttpRequest } from '../../../compat/http/exchange.ts';
+import { RequestTurns } from '../../../compat/http/request/request-turns.ts';
+
+/** A loop in which each request takes a millisecond, and a job has sent a thousand. */
+function busyLoop() {
+  const deferred: (() => void)[] = [];
+  const begun: string[] = [];
+  const turns = new RequestTurns({
+    monoMs: () => begun.length,
+    defer: (callback) => deferred.push(callback),
+  });
+  const send = (line: string, token = 'job', headers = {}): void => {
+    const [method, url] = line.split(' ');
+    turns.run({ method, url, headers, socket: {} } as HttpRequest, token, () => begun.push(line));
+  };
+  /** Returns how many requests it has begun. */
+  const round = (): number => {
+    const before = begun.length;
+    for (const callback of deferred.splice(0)) callback();
+    return begun.length - before;
+  };
+  for (let n = 0; n < 1000; n++) send('PUT /v1/txn');
+  return { turns, begun, deferred, send, round };
+}
+
+test('a round begins only a slice of the requests, and the loop rests after the last', () => {
+  const { begun, deferred, round } = busyLoop();
+  expect(Math.max(begun.length, ...Array.from({ length: 300 }, round))).toBe(4);
+  expect([begun.length, deferred.length]).toEqual([1000, 0]);
+});
+
+test.each([
+  'PUT /v1/session/renew/id',
+  'PUT /v1/agent/check/update/beat',
+  'GET /v1/kv/lock?consistent=&index=7',
+  'GET /v1/status/leader',
+  'PUT /v1/grapevine/agents/heartbeat',
+  'GET /v1/grapevine/agents/rights',
+])('%s does not wait behind other requests, even of its own client', (line) => {
+  const { begun, send } = busyLoop();
+  send(line);
+  expect(begun.at(-1)).toBe(line);
+});
+
+test.each([
+  ['quiet', {}],
+  ['job', { 'x-forwarded-for': '192.0.2.1' }],
+])('another client (%s, %j) is served in the next slice', (token, headers) => {
+  const { begun, send, round } = busyLoop();
+  round();
+  send('PUT /v1/kv/a', token, headers);
+  round();
+  expect(begun).toContain('PUT /v1/kv/a');
+});
+
+test('a crowd of connections is accepted in rounds that do little else, but starves nobody', () => {
+  const { turns, round } = busyLoop();
+  const counts = Array.from({ length: 900 }, () => {
+    turns.accepted();
+    return round();
+  });
+  expect(counts.filter((count) => count > 0)).toHaveLength(27);
+});
