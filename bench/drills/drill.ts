@@ -27,7 +27,7 @@ export interface Drill {
   readonly programs?: readonly string[];
   readonly hasNoConsulRow?: boolean;
   /** The phase of a migration in which the drill begins. Without it there is no migration. */
-  readonly phase?: 'dual' | 'local-reads';
+  readonly phase?: 'dual' | 'shadow' | 'local-reads';
   /** Whether that migration's hosts are swapped with -keep-node. */
   readonly keepsNodes?: boolean;
   readonly fleet?: FleetOptions;

@@ -2,6 +2,7 @@ import type { Drill } from './drill.ts';
 import { holderDrills } from './holder-drills.ts';
 import { patroniDrill } from './patroni-drill.ts';
 import { hostDrills } from './host-drills.ts';
+import { loadDrills } from './load-drills.ts';
 import { migrationDrills } from './migration-drills.ts';
 import { programDrill } from './program-drill.ts';
 import { recoveryDrills } from './recovery-drills.ts';
@@ -15,6 +16,7 @@ export const drills: readonly Drill[] = [
   patroniDrill,
   ...holderDrills,
   ...hostDrills,
+  ...loadDrills,
   ...wanDrills,
   ...migrationDrills,
   ...upgradeDrills,
