@@ -110,6 +110,7 @@ function clientTexts({ rules, gateways, hosts, settings }: StatusBody): Paramete
   const crowded = gateways.flatMap(({ name, status }) =>
     status?.parts?.dual?.source?.takesTurns === true ? [name] : [],
   );
+  const isInPlace = gateways.some(({ name, status }) => crowded.includes(name) && status?.parts?.server);
   const stranded = gateways.flatMap(({ status }) => status?.parts?.strandedLocks ?? []);
   return [
     ...stranded.map(
@@ -130,8 +131,11 @@ function clientTexts({ rules, gateways, hosts, settings }: StatusBody): Paramete
       `clients without a token no longer get the default token of Consul's server, and may get 403 or empty ` +
         'lists. Give them a token, or set acl.tokens.default at the gateways if every client may have it',
     crowded.length > 0 &&
-      `blocking queries take turns on the connections to Consul at ${some(crowded)}, so watchers get changes seconds late. Give ` +
-        "migration.source an https:// address of Consul itself, or raise Consul's limits.http_max_conns_per_client and leave migration.limits.connections unset",
+      `blocking queries take turns on the connections to Consul at ${some(crowded)}, so watchers get changes seconds late. ` +
+        (isInPlace
+          ? "Raise http_max_conns_per_client in the flag -hcl that the swap has added to Consul's command, since it overrides Consul's files. Keep it below Consul's LimitNOFILE, restart Consul,"
+          : "Give migration.source an https:// address of Consul itself, or raise Consul's limits.http_max_conns_per_client") +
+        ' and leave migration.limits.connections unset',
   ];
 }
 

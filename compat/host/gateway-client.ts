@@ -31,6 +31,7 @@ import { passedHeaders } from '../proxy/replies.ts';
 import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
+import { signOfLife } from '../wire/signs-of-life.ts';
 
 /** 256 events and the blocked entries of a host are far less. */
 const answerBytesMax = 4 * 1024 * 1024;
@@ -40,13 +41,14 @@ const keepAliveMs = 15_000;
 
 /**
  * Connections to gateways. The protocol has one of its own, so that clients' requests never delay a heartbeat. Those requests
- * share two multiplexed connections. Long uploads, and all requests to a gateway of version 0.3, take ordinary connections.
+ * share three multiplexed connections: for blocking queries, for signs of life, and for the rest. Long uploads, and all requests to a
+ * gateway of version 0.3, take ordinary connections.
  */
 export class GatewayClient implements GatewayCalls {
   #pools = newPools({});
   readonly #versions = new ReceivedVersions();
   /** The gateways that have said that they multiplex, with the connections to them. */
-  readonly #multiplexed = new Map<string, Partial<Record<Lane, MultiplexClient>>>();
+  readonly #multiplexed = new Map<string, Partial<Record<Lane | 'signs', MultiplexClient>>>();
   /** What carries clients' requests now, with the gateway at its other end. */
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
@@ -94,10 +96,10 @@ export class GatewayClient implements GatewayCalls {
     const connections = this.#multiplexed.get(gateway);
     if (connections === undefined || !fitsFrame(request)) return this.#send(gateway, request, 'clients');
     const lane = request.blocksMs === undefined ? 'short' : 'blocking';
-    const held = connections[lane];
-    return (held?.isUsable === true ? held : (connections[lane] = this.#connect(gateway, lane))).send(
-      request,
-    );
+    // On a slow link, a renewal would wait behind the megabytes of other responses.
+    const use = lane === 'short' && signOfLife(request.method, request.path) !== undefined ? 'signs' : lane;
+    const held = connections[use];
+    return (held?.isUsable === true ? held : (connections[use] = this.#connect(gateway, lane))).send(request);
   }
 
   /** Closes the connections to a gateway when their requests have ended, or when it stays silent for `silentMs`. */
@@ -175,12 +177,6 @@ export class GatewayClient implements GatewayCalls {
     });
     if (isWhole) outgoing.end(body);
     return { sent, cancel };
-  }
-
-  /** Undefined: the gateway takes agents. */
-  async ready(gateway: string): Promise<Trouble | undefined> {
-    const answer = await this.readiness(gateway);
-    return answer.kind === 'trouble' ? answer : undefined;
   }
 
   /** On a new connection: a gateway then keeps none for the hosts of other gateways. */

@@ -120,6 +120,22 @@ export function sumRecentCounts({ replies, missed }: Replies<RecentCounts>, call
   };
 }
 
+/** Names the busiest clients of each of these gateways, which the sums over all gateways may hide. */
+export function fullCoreNotes(
+  full: readonly string[],
+  { replies }: Replies<RecentCounts>,
+  caller: Caller,
+): readonly string[] {
+  return full.map((gateway) => {
+    const own = new Map([...replies].filter(([name]) => name === gateway));
+    const { Busiest } = sumRecentCounts({ replies: own, missed: [], left: [] }, caller);
+    const clients = ['host', 'token']
+      .flatMap((type) => Busiest.filter(({ Type }) => Type === type).slice(0, 3))
+      .map(({ Type, Name, PerSecond, Mostly }) => `${Type} ${Name} (${PerSecond}/s, mostly ${Mostly})`);
+    return `The core of ${gateway} is full.${clients.length > 0 ? ` Its busiest clients: ${clients.join(', ')}.` : ''}`;
+  });
+}
+
 /** As in reports, accessor IDs and addresses need no permission beyond `operator:read`. */
 function mayName({ rights }: Caller, { type, name }: Counted): boolean {
   // A name without a slash stands for the keys of the top level, or was cut.

@@ -447,9 +447,12 @@ export class Attachments {
     }
     if (wasMassFailure === this.inMassFailure > 0) return;
     if (wasMassFailure) return log.info({}, 'The mass failure of light agents is over');
+    const advice = this.#fitness.hasFullCore
+      ? "this gateway's core is full"
+      : 'check firewalls and routes to this gateway';
     log.error(
       { silent: this.inMassFailure, attached: this.size },
-      'Many light agents fell silent at once: check firewalls and routes to this gateway. Their nodes keep their last ' +
+      `Many light agents fell silent at once: ${advice}. Their nodes keep their last ` +
         `state for up to ${massFailureMsMax / 60_000} minutes`,
     );
   }

@@ -13,6 +13,7 @@ export interface FitnessOptions {
   /** What else keeps this gateway from serving writes; undefined if nothing does. */
   readonly obstacle: () => string | undefined;
   readonly hasSlowDisk: () => boolean;
+  readonly hasFullCore: () => boolean;
   /** A gateway is hindered if its last good probe is longer ago than an election takes. Left out: the default timing. */
   readonly electionMs?: number;
   readonly ports: Pick<RunnerPorts, 'monoMs'>;
@@ -32,12 +33,17 @@ export class Fitness {
 
   /** Why hosts should look for another gateway; undefined if they should stay. */
   get hindrance(): string | undefined {
+    if (this.hasFullCore) return this.isCutOff ? 'it cannot write, and its core is full' : this.#obstacle;
     // Late successes mean a busy gateway or leader. A host that left would only take its load to the next one.
     const moment = this.#options.hasSlowDisk() ? 'beganMs' : 'endedMs';
     const isLate = this.#since(moment) > (this.#options.electionMs ?? leaderlessMsMax);
     return isLate
       ? 'it cannot write: it reaches no majority of its group, or its disk hangs'
       : this.#obstacle;
+  }
+
+  get hasFullCore(): boolean {
+    return this.#options.hasFullCore();
   }
 
   get isSound(): boolean {

@@ -9,6 +9,7 @@ import { isLive } from '../fleet/member-status.ts';
 import type { FitnessOptions } from './fitness.ts';
 import type { Peers, RegionPeers } from './protocol.ts';
 import type { KnownGateway } from './stranded-hosts.ts';
+import { hasFullCore } from '../fleet/full-cores.ts';
 
 // What the gateway's side of light agents reads from the fleet.
 
@@ -113,7 +114,9 @@ export function fleetProbes(
         )
       );
     },
-    hasSlowDisk: () => loop.hasSlowDisk,
+    // A busy gateway notices the end of each flush late.
+    hasSlowDisk: () => loop.hasSlowDisk && !hasFullCore(port.self('lan')),
+    hasFullCore: () => hasFullCore(port.self('lan')),
     obstacle: () => {
       if (groups().length > 0) return undefined;
       const zones = port.zones();

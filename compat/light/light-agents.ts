@@ -82,6 +82,7 @@ export class LightAgents implements LightAgentsPort {
       isSound: this.#fitness.isSound,
       commits: this.#fitness.hindrance === undefined,
       hasSlowDisk: this.#options.hasSlowDisk(),
+      hasFullCore: this.#options.hasFullCore(),
     };
   }
 

@@ -68,6 +68,8 @@ export interface Readiness {
   readonly isSound?: boolean;
   /** Its writes succeed, if only late. Gateways of release 0.8 do not tell. */
   readonly commits?: boolean;
+  /** It still takes agents, but a swap should wait. Gateways of release 0.8 do not tell. */
+  readonly hasFullCore?: boolean;
   /** Its writes have lately waited for the disk. Gateways of release 0.7 do not tell. */
   readonly hasSlowDisk?: boolean;
   /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */

@@ -27,6 +27,8 @@ import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { MalformedError } from '../../src/wire/schema.ts';
 import { wanRelay } from '../../compat/fleet/wan-neighbour.ts';
 import { receivesZone } from '../../compat/fleet/takeover.ts';
+import { coreTag } from '../../compat/fleet/full-cores.ts';
+import { CoreLoad } from '../../src/runtime/core-load.ts';
 
 export interface FleetParts {
   readonly config: AgentConfig;
@@ -188,6 +190,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
         return;
     }
   };
+  const core = new CoreLoad();
   loop = new DriveLoop({
     machine: running,
     store,
@@ -202,7 +205,9 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     onFatal: parts.onFatal,
     onDefect: parts.onDefect,
     holds: parts.holds,
-    onSlowDisk: (ms) => log.warn({ ms: Math.round(ms) }, 'the disk is slow: writes waited for it'),
+    onSlowDisk: (ms) => {
+      if (!core.isBusy) log.warn({ ms: Math.round(ms) }, 'the disk is slow: writes waited for it');
+    },
   });
   const port: GossipFleet = new GossipFleet({
     machine: running,
@@ -216,6 +221,13 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     ownClock: systemClock,
   });
   if (wan !== undefined) relay = wanRelay(port);
+  const stopSampling = core.start(() => {
+    const value = core.isFull ? 'full' : undefined;
+    if (running.swim.self.facts.tags[coreTag] === value) return;
+    if (core.isFull) log.warn('the core is full, so clients wait: "grapevine top" shows the busiest');
+    else log.info('the core is no longer full');
+    loop.input({ kind: 'set-tag', name: coreTag, value });
+  });
   return {
     machine: running,
     loop,
@@ -227,6 +239,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
       onServed(given);
     },
     close: async () => {
+      stopSampling();
       await Promise.all([lan?.close(), wan?.close()]);
     },
   };

@@ -150,6 +150,7 @@ export function migrationSettings(agent: AgentConfig): MigrationSettings {
             connectionsMax,
             mayAddConnections: !isGiven(given, 'migration.limits.connections'),
             timeoutMs,
+            aclStaleMsMax: agent.fleetAcl.staleMsMax,
             token:
               config.tokenFile === undefined ? config.token : fileText('token_file', config.tokenFile).trim(),
             tls: tlsOf(config),

@@ -61,6 +61,9 @@ const seenPollMs = 50;
 /** How long a stop waits for the migration's work. Docker kills a process 10 s after its signal. */
 const stopMsMax = 5000;
 
+/** A member has this tag while its clients' requests to Consul stay slow. */
+const clientsTag = 'clients';
+
 type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /**
@@ -129,6 +132,15 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
           region: member.facts.region,
           alive: isLive(member),
         })),
+    slowClients: {
+      tell: (areSlow) => {
+        const value = areSlow ? 'slow' : undefined;
+        if (port.self('lan').facts.tags[clientsTag] !== value)
+          loop.input({ kind: 'set-tag', name: clientsTag, value });
+      },
+      areAnywhere: () =>
+        port.members('lan').some((member) => isLive(member) && clientsTag in member.facts.tags),
+    },
     onGatewaysChanged: (listener) => port.onMembersChanged(listener),
     wan: {
       datacenters: () => knownDatacenters(gateway.datacenter, port).slice(1),

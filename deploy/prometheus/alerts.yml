@@ -31,7 +31,7 @@ groups:
           summary: 'The group {{ $labels.group }} keeps changing its leader'
           description: 'Look for slow disks, overloaded machines and packet loss among its servers.'
       - alert: GrapevineGroupFarApart
-        expr: max by (group) (grapevine_group_rtt_ms) > 10
+        expr: max by (group) (grapevine_group_rtt_ms) > 10 unless on () grapevine_core_full > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -50,6 +50,13 @@ groups:
         annotations:
           summary: 'The certificate in {{ $labels.file }} at {{ $labels.instance }} expires soon, or has expired'
           description: 'Replace it, and run `grapevine reload`.'
+      - alert: GrapevineCoreFull
+        expr: max by (node) (grapevine_core_full) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The core of {{ $labels.node }} is full, so its clients wait'
+          description: '`grapevine top` shows them. Slow the busiest down, or give that gateway more CPU.'
       - alert: GrapevineDiskLow
         expr: max by (node) (grapevine_disk_low) > 0
         labels: { severity: critical }
@@ -102,7 +109,7 @@ groups:
           summary: '{{ $labels.instance }} refused records, or differed from another gateway'
           description: 'That is a defect. docs/failures.md says what to collect.'
       - alert: GrapevineSlow
-        expr: grapevine_gossip_health_score > 2
+        expr: grapevine_gossip_health_score > 2 unless on () grapevine_core_full > 0
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -26,6 +26,8 @@ export interface GatewayPort {
   gateways(): readonly GatewayMember[];
   /** Returns a function that stops it. */
   onGatewaysChanged(listener: () => void): () => void;
+  /** Tells the copier, which may have no clients itself, that those of this gateway are slow. Left out: gateways do not tell. */
+  readonly slowClients?: { tell(areSlow: boolean): void; areAnywhere(): boolean };
   /** The gateways of other datacenters. Left out: there are none. */
   readonly wan?: WanPort;
   /** The transport for calls/calls.ts. Use `ask`, which validates the reply. */
@@ -98,6 +100,8 @@ export interface SourceSettings {
   readonly connectionsMax: number;
   /** The operator has not set `connectionsMax`, so clients' watches may use more connections if Consul allows them. */
   readonly mayAddConnections?: boolean;
+  /** `acl.max_stale`. 0 or left out: no limit. */
+  readonly aclStaleMsMax?: number;
   readonly timeoutMs: number;
   /** Whether the gateway's own requests only read: it is a trial. Those of clients are forwarded all the same. */
   readonly isReadOnly?: boolean;

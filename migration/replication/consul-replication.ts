@@ -40,6 +40,7 @@ import { firstProblem } from '../ports/problem.ts';
 import { LagMeter } from './lag-meter.ts';
 import type { RequestTiming } from '../consul/consul.ts';
 import { eventLoopLoad } from '../ports/event-loop-load.ts';
+import { GivingWay } from './giving-way.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, ReplicationControl {
@@ -77,6 +78,7 @@ class LiveConsulReplication implements ConsulReplication {
   readonly #limits: ReplicationLimits;
   readonly #throttles: Throttles;
   readonly #lagMeter: LagMeter;
+  readonly #givingWay: GivingWay;
   readonly #noteLag: (ms: number) => void;
   readonly #rates = new Map<string, RateMeter>();
   #run: ReplicationRun | undefined;
@@ -92,6 +94,13 @@ class LiveConsulReplication implements ConsulReplication {
     this.#limits = { ...defaultReplicationLimits, ...options.limits };
     this.#throttles = new Throttles(gateway.clock.monoMs);
     this.#lagMeter = new LagMeter(gateway.clock.monoMs, eventLoopLoad());
+    this.#givingWay = new GivingWay({
+      clock: gateway.clock,
+      throttles: this.#throttles,
+      areClientsSlow: () => gateway.slowClients?.areAnywhere() === true,
+      servedLagMs: () => this.#servedLagMs,
+      lagMsMax: () => context.settings.lagMsMax,
+    });
     this.#noteLag = gateway.metrics.histogram('tail.lag_ms');
     gateway.metrics.gauge('tail.running', () => (this.#run === undefined ? 0 : 1));
     gateway.metrics.gauge('tail.canary_ms', () => this.#lagsMs(this.#keyReplications()).at(-1) ?? 0);
@@ -156,11 +165,11 @@ class LiveConsulReplication implements ConsulReplication {
   }
 
   async compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
-    return this.#running().compare(of, prefix, options);
+    return this.#givingWay.forStep(() => this.#running().compare(of, prefix, options));
   }
 
   async closeCatalog(): Promise<number> {
-    return this.#running().closeCatalog();
+    return this.#givingWay.forStep(() => this.#running().closeCatalog());
   }
 
   #running(): ReplicationRun {
@@ -231,6 +240,11 @@ class LiveConsulReplication implements ConsulReplication {
     const heldMs =
       breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
     return Math.max(heldMs, parts.ageMs('health', 'list', 'data'));
+  }
+
+  get #servedLagMs(): number {
+    const served = this.#context.phases.rules.filter(({ phase }) => phase === 'local-reads');
+    return Math.max(0, ...served.map(({ of, prefix }) => this.lag(of, prefix)?.lagMs ?? Infinity));
   }
 
   /** The known lags of these rules, ascending. */
@@ -324,7 +338,16 @@ class LiveConsulReplication implements ConsulReplication {
       context: this.#context,
       openReader: (signal, priority) =>
         this.#options.reader ??
-        new HttpReplicationReader(consul.with({ signal, priority, onDelay, onTimed, staysAtAddress: true })),
+        new HttpReplicationReader(
+          consul.with({
+            signal,
+            priority,
+            onDelay,
+            onTimed,
+            staysAtAddress: true,
+            ...(priority === 'replication' && { before: () => this.#givingWay.beforeRequest(signal) }),
+          }),
+        ),
       limits: this.#limits,
       throttles: this.#throttles,
       noteLag: this.#noteLag,

@@ -26,15 +26,23 @@ export class Gateways {
     this.#client = new GatewayClient(config.gatewayTls, [], () => proof);
   }
 
-  /** Chooses one that takes light agents. Returns what is wrong with the others, and whether one is left. */
-  async choose(): Promise<{ readonly isFound: boolean; readonly problems: readonly string[] }> {
+  /**
+   * Chooses one that takes light agents. Returns what is wrong with the others, whether one is left, and whether all that are left
+   * have a full core.
+   */
+  async choose(): Promise<{
+    readonly isFound: boolean;
+    readonly areFull: boolean;
+    readonly problems: readonly string[];
+  }> {
     const { gateways } = this.#config;
-    const troubles = await Promise.all(gateways.map((gateway) => this.#client.ready(gateway)));
-    this.#gateway = gateways.find((_, at) => troubles[at] === undefined);
-    const problems = troubles.flatMap((trouble, at) =>
-      trouble ? `${gateways[at]}: ${trouble.problem}` : [],
+    const answers = await Promise.all(gateways.map((gateway) => this.#client.readiness(gateway)));
+    this.#gateway = gateways.find((_, at) => answers[at]?.kind === 'ready');
+    const problems = answers.flatMap((answer, at) =>
+      answer.kind === 'trouble' ? `${gateways[at]}: ${answer.problem}` : [],
     );
-    return { isFound: this.#gateway !== undefined, problems };
+    const areFull = answers.every((answer) => answer.kind === 'trouble' || answer.hasFullCore === true);
+    return { isFound: this.#gateway !== undefined, areFull, problems };
   }
 
   /** What Consul has of this host. Undefined: the gateways migrate nothing. */

@@ -262,10 +262,17 @@ async function askGateways(
   host: Registrations,
   writes: Writes,
 ): Promise<Pick<Inspection, 'facts' | 'findings'>> {
-  const { isFound, problems } = await gateways.choose();
+  const { isFound, areFull, problems } = await gateways.choose();
   if (!isFound)
     return { facts: undefined, findings: [blocks(`no gateway takes light agents: ${problems.join('; ')}`)] };
   const findings = problems.map((problem) => note(`a gateway is not ready: ${problem}`));
+  if (areFull)
+    findings.push(
+      loses(
+        "the cores of this host's gateways are full, so its clients would wait, and would slow the others down. " +
+          '"grapevine top" shows the busiest clients: slow them down, or give the gateways more CPU',
+      ),
+    );
   for (const [token, needed] of writes) {
     const denied = await gateways.denied(
       token,

@@ -8,6 +8,10 @@ export const gatewayTexts: MetricTexts = {
   'grapevine.tombstones': gauge(
     'Deleted rows that are still stored. `grapevine status` names who holds their collection up.',
   ),
+  'grapevine.core_full': gauge(
+    '1 for each gateway of the fleet whose core has been full for ten seconds.',
+    'node',
+  ),
   'grapevine.disk_low': gauge(
     'For each gateway of the fleet whose disk is nearly full 1, and 2 once it is down to its reserve.',
     'node',

@@ -17,6 +17,7 @@ import { copyRows } from './sharing-port.ts';
 import { statusProblems } from './status-problems.ts';
 import { cutsOf } from '../../incident/clients/cut-costs.ts';
 import { partsLeft } from '../../../src/state/restore/parts.ts';
+import { fullCores } from '../../fleet/full-cores.ts';
 
 /** GET /v1/grapevine/members — the gateways of the LAN pool; with `?wan` those of all datacenters. */
 function membersRoute({ query }: ApiRequest, { agent }: RouteContext): RouteResult {
@@ -57,6 +58,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Origins: fleet.origins().map(originRow),
     Index: Math.max(1, ...Object.values(Kind).map((kind) => view.tableIndex(kind))),
     HealthScore: healthScore,
+    FullCores: fullCores(fleet),
     LinksDown: fleet.linksDown(),
     WrongClocks: fleet.wrongClocks().map(({ name, offsetMs }) => ({
       Name: name,

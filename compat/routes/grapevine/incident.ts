@@ -8,12 +8,13 @@ import { denied, lacks, needsOperator, needsRule, withoutDefault, Visible } from
 import type { CheckHistoryBody, KeyHistoryBody, PurgeBody, TopBody, TopRow } from '../../incident/bodies.ts';
 import type { IncidentPort } from '../../incident/incident-port.ts';
 import { readKeyHistory } from '../../incident/key-history.ts';
-import { sumRecentCounts } from '../../incident/top.ts';
+import { fullCoreNotes, sumRecentCounts } from '../../incident/top.ts';
 import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import type { RouteContext } from '../context.ts';
 import type { Handler, Route } from '../route.ts';
 import { behindMs } from '../../incident/check-history.ts';
+import { fullCores } from '../../fleet/full-cores.ts';
 
 const [limitDefault, limitMax] = [20, 1000];
 const describedMax = 50;
@@ -143,8 +144,9 @@ function* checksOfService(view: Snapshot, name: string, visible: Visible): Steps
 }
 
 /** GET /v1/grapevine/top — the busiest and the most refused clients of the last minutes, over all gateways. */
-const topRoute = withIncidents(async (request, port) => {
-  const top = sumRecentCounts(await port.recentCounts(), request.caller);
+const topRoute = withIncidents(async (request, port, { agent }) => {
+  const counts = await port.recentCounts();
+  const top = sumRecentCounts(counts, request.caller);
   const tokens = [...top.Busiest, ...top.MostRefused].flatMap(({ Type, Name }) =>
     Type === 'token' ? Name : [],
   );
@@ -157,6 +159,7 @@ const topRoute = withIncidents(async (request, port) => {
     ...top,
     Busiest: top.Busiest.map(describe),
     MostRefused: top.MostRefused.map(describe),
+    Notes: [...fullCoreNotes(fullCores(agent.fleet), counts, request.caller), ...top.Notes],
   };
   return json(body, request.query.has('pretty'));
 });

@@ -43,6 +43,7 @@ export interface StatusView {
   readonly Space?: SpaceStatus | undefined;
   readonly RestoreLeft?: readonly string[];
   readonly LinksDown?: readonly string[] | undefined;
+  readonly FullCores?: readonly string[];
   /** Only with `?cuts`. */
   readonly Cuts?: Cuts;
   readonly MassFailureHosts?: number;
@@ -72,6 +73,10 @@ export function copyName({ Of, Prefix }: Pick<CopyRow, 'Of' | 'Prefix'>): string
 
 export function statusProblems(status: StatusView, nowMs: number): readonly string[] {
   return [
+    ...(status.FullCores ?? []).map(
+      (name) =>
+        `the core of ${name} is full, so its clients wait: \`grapevine top\` shows them. Slow the busiest down, or give ${name} more CPU`,
+    ),
     ...(status.Groups ?? []).flatMap((group) => groupProblems(group, status)),
     ...problemsOf(status, nowMs),
     ...(status.WrongClocks ?? []).map(
@@ -104,6 +109,9 @@ export function ofOwnRegion(status: StatusView): StatusView {
     ...status,
     Members: status.Members.filter(isNear),
     LinksDown: [],
+    FullCores: (status.FullCores ?? []).filter((name) =>
+      status.Members.some((member) => member.Name === name && isNear(member)),
+    ),
     Space: status.Space && {
       ...status.Space,
       LowDisks: status.Space.LowDisks.filter(({ Name }) =>
@@ -177,7 +185,7 @@ export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'Ex
 
 function groupProblems(
   { ID, Name, Leader, Size, Servers, FailureTolerance }: GroupRow,
-  { Members, Zones }: StatusView,
+  { Members, Zones, FullCores = [] }: StatusView,
 ): readonly string[] {
   const group = `the group ${printable(Name)}`;
   const isRemoved = (id: string): boolean => !Members.some((each) => each.ID === id && each.State !== 'left');
@@ -193,6 +201,8 @@ function groupProblems(
     const heir = left.find(({ Alive }) => Alive);
     return heir ? [`${lost}: run \`grapevine group dissolve ${printable(Name)} ${heir.Name}\``] : [];
   }
+  if (Leader === '' && Servers.some((server) => FullCores.includes(server.Name)))
+    return [`${group} has no leader, probably because of a full core`];
   if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
   if (failed !== '')
     return [`${group} tolerates ${count(FailureTolerance, 'more failure')}: start ${failed}`];
@@ -221,7 +231,9 @@ function unfinishedRestore({ RestoreLeft: left = [] }: StatusView): readonly str
   return [`a restore has not finished ${printable(left.join(', '))}: unless it is still running, repeat it`];
 }
 
-function linksDown({ LinksDown: names = [], Gateway }: StatusView): readonly string[] {
+/** A gateway with a full core misses probes over a good link. */
+function linksDown({ LinksDown = [], FullCores = [], Gateway }: StatusView): readonly string[] {
+  const names = FullCores.includes(Gateway.Name) ? [] : LinksDown.filter((name) => !FullCores.includes(name));
   if (names.length === 0) return [];
   const shown = names.slice(0, namesMax).join(', ') + (names.length > namesMax ? ', …' : '');
   return [
@@ -229,11 +241,16 @@ function linksDown({ LinksDown: names = [], Gateway }: StatusView): readonly str
   ];
 }
 
-function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {
+function massFailure({
+  MassFailureHosts: hosts = 0,
+  FullCores = [],
+  Gateway,
+}: StatusView): readonly string[] {
   if (hosts === 0) return [];
-  return [
-    `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: check firewalls and routes to this gateway`,
-  ];
+  const advice = FullCores.includes(Gateway.Name)
+    ? 'this gateway may be too busy to hear them'
+    : 'check firewalls and routes to this gateway';
+  return [`${hosts} light agents fell silent at once, and keep their last state for 5 minutes: ${advice}`];
 }
 
 function hostsLackingToken({ HostsLackingToken: hosts = [] }: StatusView): readonly string[] {

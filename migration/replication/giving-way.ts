@@ -1,0 +1,55 @@
+import type { Clock } from '../../src/kernel/clock.ts';
+import { Slots } from '../../src/kernel/slots.ts';
+import type { Throttles } from './throttles.ts';
+
+export interface GivingWayOptions {
+  readonly clock: Pick<Clock, 'sleep'>;
+  readonly throttles: Throttles;
+  /** At any gateway. */
+  readonly areClientsSlow: () => boolean;
+  /** The greatest lag of the rules whose reads the gateways serve; 0 if there are none. */
+  readonly servedLagMs: () => number;
+  readonly lagMsMax: () => number;
+}
+
+const gapMs = 500;
+const shownMs = 2000;
+/** The rest of the limit on lag is left for catching up. */
+const lagShare = 1 / 3;
+
+/** Slows replication down to two requests a second while clients' requests to Consul are slow. */
+export class GivingWay {
+  readonly #options: GivingWayOptions;
+  readonly #turn = new Slots(1);
+  #steps = 0;
+
+  constructor(options: GivingWayOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when replication may send a request. */
+  async beforeRequest(signal: AbortSignal): Promise<void> {
+    if (!this.#isDue) return;
+    const { clock, throttles } = this.#options;
+    await this.#turn.run(async () => {
+      if (!this.#isDue) return;
+      throttles.note("clients' requests to Consul are slow", shownMs);
+      await clock.sleep(gapMs, signal);
+    });
+  }
+
+  /** Runs at full speed while a step waits for replication, since writes may be paused. */
+  async forStep<T>(work: () => Promise<T>): Promise<T> {
+    this.#steps += 1;
+    try {
+      return await work();
+    } finally {
+      this.#steps -= 1;
+    }
+  }
+
+  get #isDue(): boolean {
+    const { areClientsSlow, servedLagMs, lagMsMax } = this.#options;
+    return this.#steps === 0 && areClientsSlow() && servedLagMs() < lagShare * lagMsMax();
+  }
+}

@@ -1,0 +1,43 @@
+import { expect, test } from '@jest/globals';
+import { ClientDelays } from '../../../migration/consul/proxy/client-delays.ts';
+import { GivingWay } from '../../../migration/replication/giving-way.ts';
+import { Throttles } from '../../../migration/replication/throttles.ts';
+
+test('comparing stops before replication slows down, and neither for a far Consul or a single stall', () => {
+  let nowMs = 0;
+  const clients = new ClientDelays(() => nowMs);
+  const after = (seconds: number, tookMs: number): readonly boolean[] => {
+    for (let n = 0; n < 10 * seconds; n++, nowMs += 100) clients.add(tookMs);
+    return [clients.areSlow, clients.staySlow];
+  };
+  expect(after(20, 300)).toEqual([false, false]);
+  expect(after(1, 12_000)).toEqual([false, false]);
+  expect(after(2, 1000)).toEqual([true, false]);
+  expect(after(2, 1000)).toEqual([true, true]);
+  expect(after(15, 300)).toEqual([false, false]);
+});
+
+test.each([
+  ['waits for slow clients, and says so', true, 1000, false, 10],
+  ['does not wait for quick clients', false, 0, false, 0],
+  ['does not wait once reads at the gateways near the limit on lag', true, 2000, false, 0],
+  ['does not wait during a step', true, 0, true, 0],
+])('replication %s', async (_, areSlow, lagMs, isStep, expected) => {
+  let pauses = 0;
+  const throttles = new Throttles(() => 0);
+  const way = new GivingWay({
+    clock: {
+      sleep: async () => {
+        pauses += 1;
+      },
+    },
+    throttles,
+    areClientsSlow: () => areSlow,
+    servedLagMs: () => lagMs,
+    lagMsMax: () => 5000,
+  });
+  const send = () =>
+    Promise.all(Array.from({ length: 10 }, () => way.beforeRequest(new AbortController().signal)));
+  await (isStep ? way.forStep(send) : send());
+  expect([pauses, throttles.list().length]).toEqual([expected, Math.sign(expected)]);
+});
