@@ -4,6 +4,9 @@ import { isLive } from './member-status.ts';
 /** A member has this tag while its core is full. Gateways of release 0.8 never set it. */
 export const coreTag = 'core';
 
+/** A member has this tag while its clients' requests to Consul stay slow. */
+export const clientsTag = 'clients';
+
 export function hasFullCore(member: MemberView): boolean {
   return isLive(member) && member.facts.tags[coreTag] !== undefined;
 }

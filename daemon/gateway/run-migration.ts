@@ -19,6 +19,7 @@ import type { Replica } from '../../src/node/replica/replica.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 import type { EventLog } from '../../compat/events/event-log.ts';
+import { clientsTag } from '../../compat/fleet/full-cores.ts';
 
 export interface MigrationParts {
   readonly settings: MigrationSettings;
@@ -60,9 +61,6 @@ const seenPollMs = 50;
 
 /** How long a stop waits for the migration's work. Docker kills a process 10 s after its signal. */
 const stopMsMax = 5000;
-
-/** A member has this tag while its clients' requests to Consul stay slow. */
-const clientsTag = 'clients';
 
 type Handler = (body: unknown, from: string) => Promise<unknown>;
 

@@ -5,6 +5,7 @@ import { parseGoTime } from '../../wire/go-time.ts';
 import type { Cuts } from '../../incident/clients/cut-text.ts';
 import type { CopyRow } from './sharing-port.ts';
 import { spaceProblems, type SpaceStatus } from '../../fleet/space-status.ts';
+import { clientsTag } from '../../fleet/full-cores.ts';
 
 // What needs attention in a fleet. The gateway sends this list to the UI. `grapevine status` derives it from the same
 // response by itself, so that it also works with gateways of earlier releases.
@@ -77,6 +78,7 @@ export function statusProblems(status: StatusView, nowMs: number): readonly stri
       (name) =>
         `the core of ${name} is full, so its clients wait: \`grapevine top\` shows them. Slow the busiest down, or give ${name} more CPU`,
     ),
+    ...slowConsul(status),
     ...(status.Groups ?? []).flatMap((group) => groupProblems(group, status)),
     ...problemsOf(status, nowMs),
     ...(status.WrongClocks ?? []).map(
@@ -224,6 +226,16 @@ export function copyProblems(copies: readonly CopyRow[]): readonly string[] {
       line === false ? [] : `the copy of ${copyName(copy)} from ${Home} ${line}`,
     );
   });
+}
+
+function slowConsul({ Members, FullCores = [] }: StatusView): readonly string[] {
+  const names = Members.flatMap(({ Name, State, Tags }) =>
+    State === 'alive' && clientsTag in Tags && !FullCores.includes(Name) ? Name : [],
+  );
+  if (names.length === 0) return [];
+  return [
+    `Consul is slow or overloaded for the clients of ${names.slice(0, namesMax).join(', ')}, so the migration gives way to them: \`grapevine top\` shows the busiest`,
+  ];
 }
 
 function unfinishedRestore({ RestoreLeft: left = [] }: StatusView): readonly string[] {

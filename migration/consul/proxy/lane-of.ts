@@ -26,6 +26,8 @@ export type Lane = (typeof lanes)[number];
 export interface Turn {
   readonly lane: Lane;
   readonly client: string;
+  /** Set for a list: who builds it. */
+  readonly builtBy?: 'leader' | 'server';
 }
 
 const lists =
@@ -45,7 +47,11 @@ export function turnOf(request: UpstreamRequest, datacenter: string): Turn {
   // These queries wait for minutes, so all of them together count as one client.
   if (request.blocksMs !== undefined) return { lane: 'long', client: 'blocking' };
   const isUpload = request.body !== undefined && !(request.body instanceof Uint8Array);
-  if (isUpload || lists.test(path) || lengthy.test(path)) return { lane: 'long', client };
+  if (isUpload || lengthy.test(path)) return { lane: 'long', client };
+  if (lists.test(path)) {
+    const builtBy = isStale ? 'server' : 'leader';
+    return { lane: 'long', client: `${builtBy} ${client}`, builtBy };
+  }
   // The agent serves its own endpoints without a leader.
   if (method === 'GET') return { lane: isStale || path.startsWith('/v1/agent/') ? 'stale' : 'read', client };
   return { lane: 'write', client };

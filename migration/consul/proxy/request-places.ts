@@ -28,11 +28,14 @@ export class RequestPlaces {
     Lane,
     LaneState
   >;
+  readonly #listsMax: number;
+  readonly #lists = { leader: 0, server: 0 };
   #taken = 0;
   #waiting = 0;
 
-  /** `size`: the number of places while so many requests want one. It may change at any time. */
-  constructor(size: (wanted: number) => number) {
+  /** `size`: the number of places while so many requests want one. It may change at any time. Lists have at most `listsMax` of them. */
+  constructor(size: (wanted: number) => number, listsMax: number) {
+    this.#listsMax = listsMax;
     this.#size = size;
   }
 
@@ -82,9 +85,10 @@ export class RequestPlaces {
     return Math.max(0, common) + Math.max(0, own);
   }
 
-  #mayTake({ lane, client }: Turn, free: number): boolean {
+  #mayTake({ lane, client, builtBy }: Turn, free: number): boolean {
     const isSlow = lane === 'long' || lane === 'abroad';
-    return free > (isSlow ? (this.#lanes[lane].takenBy.get(client) ?? 0) : 0);
+    const room = builtBy === undefined ? free : Math.min(free, this.#listsMax - this.#lists[builtBy]);
+    return room > (isSlow ? (this.#lanes[lane].takenBy.get(client) ?? 0) : 0);
   }
 
   #serve(): void {
@@ -114,7 +118,8 @@ export class RequestPlaces {
     };
   }
 
-  #count({ lane, client }: Turn, by: number): void {
+  #count({ lane, client, builtBy }: Turn, by: number): void {
+    if (builtBy !== undefined) this.#lists[builtBy] += by;
     const state = this.#lanes[lane];
     const ofClient = (state.takenBy.get(client) ?? 0) + by;
     if (ofClient === 0) state.takenBy.delete(client);

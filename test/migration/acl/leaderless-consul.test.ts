@@ -35,6 +35,7 @@ describeRealConsul('a Consul without a leader', () => {
     const Rules = 'key_prefix "app/" { policy = "read" }';
     const { ID } = await api.json<{ ID: string }>('/v1/acl/policy', { Name: 'reader', Rules });
     const { SecretID } = await api.json<{ SecretID: string }>('/v1/acl/token', { Policies: [{ ID }] });
+    await api.untilAnswer(`/v1/acl/token/self?stale&token=${SecretID}`, ({ status }) => status === 200);
     await cluster.servers[1]?.agent.kill();
     await api.untilAnswer('/v1/status/leader', ({ text }) => text.trim() === '""');
 
