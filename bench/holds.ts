@@ -1,6 +1,5 @@
 import { Resolver } from 'node:dns/promises';
 import type { Report } from '../migration/report/model.ts';
-import { isSampled } from '../migration/report/shadow/load/sampling.ts';
 import { must } from '../src/kernel/assert.ts';
 import type { Phase } from '../src/state/migration/phases.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';
@@ -217,8 +216,7 @@ async function movingCatalog(keys: number): Promise<void> {
 
 /** Lists the keys of one team as Go's client does, and waits until the report has the comparison. */
 async function shadowRead({ gateway, client }: MigratingGateway): Promise<void> {
-  const teams = Array.from({ length: 20 }, (_, at) => `${prefix}team-${String(at).padStart(2, '0')}/`);
-  const team = must(teams.find((each) => isSampled(each, 10, 'shadow')));
+  const team = `${prefix}team-00/`;
   await ask(gateway, 'GET', `/v1/kv/${team}?recurse`, undefined, { 'Accept-Encoding': 'gzip' });
   await until('the list is compared', 30, async () => {
     await pause(450);

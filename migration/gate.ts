@@ -61,6 +61,8 @@ export interface Gate {
   readonly passesAtMs?: number;
   /** The gate may pass by itself within this time, so `migrate run` waits that long each time that it turns red. */
   readonly waitMs?: number;
+  /** It is not green, but nothing is wrong: it only needs time, or `migrate run` satisfies it by itself. */
+  readonly isWaiting?: true;
   /** Of `report-window`: the `-evidence` by which the report's gates were judged. Left out: none. */
   readonly evidence?: string;
   /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */

@@ -210,7 +210,7 @@ export function openMigrator(
   );
   const shadow: Shadow = openShadow(context, {
     ...host,
-    isLagging: ({ of, prefix }) => (replication?.lag(of, prefix)?.lagMs ?? 0) > context.settings.lagMsMax,
+    lagOf: (of, prefix) => replication?.lag(of, prefix),
   });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {

@@ -2,6 +2,7 @@ import { plural } from '../../compat/text/format.ts';
 import { printable } from '../../compat/text/table.ts';
 import { seenWritesText } from '../../migration/report/traffic.ts';
 import type { StatusBody } from '../../migration/status.ts';
+import { clockText, iso } from '../../migration/report/number-text.ts';
 
 const keysShown = 10;
 
@@ -25,8 +26,8 @@ export function bypassLines({ gateways }: Pick<StatusBody, 'gateways'>): readonl
     ...headings.filter((line) => line !== false),
     ...lasts.slice(0, keysShown).map((write) => {
       const { key, atMs, deleted } = write;
-      const time = new Date(atMs).toISOString().slice(11, 19);
-      return `  ${time} UTC  ${deleted ? 'deleted' : 'written'}  ${printable(key)}${isOriginUnknown(write) ? '  (origin not known)' : ''}`;
+      const time = clockText(iso(atMs), iso(Date.now()));
+      return `  ${time}  ${deleted ? 'deleted' : 'written'}  ${printable(key)}${isOriginUnknown(write) ? '  (origin not known)' : ''}`;
     }),
     ...(lasts.length > keysShown
       ? [`  and ${plural(lasts.length - keysShown, 'more key')} (see -json)`]

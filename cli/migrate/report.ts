@@ -79,13 +79,14 @@ function registerDiff(report: Command): void {
       `
 A rate is better or worse if its change is significant and at least rateEffectMin (10 ppm). A share needs shareEffectMin
 (0.5 %), and a quantile both quantileTolerance (15 %) and quantileEffectMsMin (2 ms). Between two phases the gateways'
-latency is not compared, because local-reads times whole requests, and shadow only the lookup. The time until writes are
-visible is worse only from 100 ms on, and if it has doubled. Across a cutover it is not compared, nor is staleness.
+latency is not compared, because local-reads times whole requests, and shadow only the lookup. The share of stale reads is worse if it has surely risen by half. Staleness and the time until changes reach a
+gateway are worse from 100 ms on, if they have doubled. A cutover may add the round trip to the new owner. Times
+may rise as much as the reads of both Consul and the gateways have slowed down.
 
 A harmful response is worse if its rate rises significantly, and by the least rise. If the first window had hardly any
 requests of that kind, the last column applies.
   harm      responses                                     least rise      without a baseline
-  failed    5xx, 413, 429, SERVFAIL                       rateEffectMin   surely more than 1 % fail
+  failed    5xx, 413, 429, SERVFAIL; 409 except for txn   rateEffectMin   surely more than 1 % fail
   refused   other 4xx but 401, 404 and 409; REFUSED;      5 % of all      most are refused
             a name that the DNS token may not read
   slow      100 ms, and twice as long as before           5 % of all      5 % take 800 ms
@@ -95,7 +96,7 @@ These figures are worse if they have tripled, and have risen by at least:
   1     gateways without evidence, rules with a problem, failed probes, bypassing writes, calls of refused endpoints,
         errors of gateways up to release 0.4
   50 ms the median latency of Consul
-  2 s   the replication lag, and the time until changes reach all gateways (p99)
+  2 s   the replication lag (p99)
   5 %   the share of reads that differed briefly
   25 %  the share of distinct requests that were not compared
 

@@ -26,6 +26,9 @@ import type { GatewayStatus } from '../status.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { datacenterProgressForm } from '../ports/heard-datacenters.ts';
 
+export const changesMax = 4000;
+const changeCursor = z.object({ run: z.number(), count: z.int().nonnegative() });
+
 // Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
 // one, and give each new field a default.
 
@@ -528,6 +531,37 @@ export const calls = {
     request: z.object({ key }),
     reply: z.object({ digest: z.string().max(64) }),
     limitMs: () => 2000,
+  }),
+  /** The changes that a gateway has made since the cursor. Times other than `fleetMs` are monotonic ones of that gateway. */
+  changes: call({
+    topic: 'changes',
+    request: changeCursor.nullish(),
+    reply: z.object({
+      cursor: changeCursor,
+      monoMs: z.number(),
+      fleetMs: z.number(),
+      /** When it last had more changes than it looks at. */
+      skippedMs: z.number().nullable(),
+      forgotten: z.int().nonnegative(),
+      changes: z
+        .array(
+          z.object({
+            kind: z.int(),
+            key: z.string(),
+            service: z.string(),
+            term: z.number(),
+            timeline: z.number(),
+            stamp: z.number(),
+            /** When it was committed. Consul may have acknowledged it up to `earlierMs` before. */
+            atMs: z.number(),
+            earlierMs: z.number().nonnegative(),
+            /** It is a dual write, and `atMs` is when its client was answered. */
+            isAcknowledged: z.boolean().optional(),
+          }),
+        )
+        .max(changesMax),
+    }),
+    limitMs: () => 8000,
   }),
   /** For each key: whether the gateway has this version, and for how long. */
   peek: call({

@@ -18,7 +18,7 @@ import { namingCatalog, type Mark } from '../ports/naming.ts';
 import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { readUnswapped } from './left-behind.ts';
 import { nsPerMs, parseGoDuration } from '../../compat/wire/go-duration.ts';
-import { clockText } from '../report/number-text.ts';
+import { clockText, iso } from '../report/number-text.ts';
 import { phaseRules } from '../../src/state/migration/rules.ts';
 
 // Who still asks Consul after the catalog's cutover. From `final` on, those clients would get frozen answers, and then none.
@@ -289,7 +289,7 @@ export function judgeConsulClients({ seen, unseen }: ConsulClients, nowMs: numbe
     ...namingCatalog(
       (mark) =>
         `clients still ask Consul's servers: within ten seconds ${requests(mark).join(', ')}. From final on they would get frozen answers. Point the ` +
-        `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(new Date(passesAtMs).toISOString())}, ${why}`,
+        `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(iso(passesAtMs), iso(nowMs))}, ${why}`,
     ),
     ...(hasStopped && { passesAtMs }),
   };

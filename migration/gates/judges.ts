@@ -140,12 +140,12 @@ export function rightsGate({ missingRights }: GateFacts): GateFinding {
 
 export function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
   const byRun = '`grapevine migrate run` rehearses before the cutover';
-  if (rehearsal === undefined) return red(`no rollback was rehearsed; ${byRun}`);
+  if (rehearsal === undefined) return { ...red(`no rollback was rehearsed; ${byRun}`), isWaiting: true };
   const at = new Date(rehearsal.atMs).toISOString();
   if (!rehearsal.ok) return red(`the rehearsal at ${at} failed; run "grapevine migrate rehearse" to see why`);
   return rehearsal.current
     ? green(`a rollback was rehearsed at ${at}`)
-    : red(`the rehearsal at ${at} was before the last cutover or rollback; ${byRun}`);
+    : { ...red(`the rehearsal at ${at} was before the last cutover or rollback; ${byRun}`), isWaiting: true };
 }
 
 export function wayBackGate({ reverse }: GateFacts): GateFinding {

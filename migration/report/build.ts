@@ -1,23 +1,21 @@
 import { wilson95 } from './evidence/intervals.ts';
 import { distinctCount, shareOf } from './evidence/distinct.ts';
-import { addHistogram, emptyHistogram } from './evidence/histogram.ts';
+import { addHistogram, countAbove, emptyHistogram } from './evidence/histogram.ts';
 import type {
-  Agreement,
   EvidenceCell,
   EvidencePart,
   EvidenceSnapshot,
   Guarantee as CheckedGuarantee,
   ScopeEvidence,
   SweepEvidence,
-  VisibilityBin,
 } from './evidence/snapshot.ts';
-import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
+import { differenceInterval } from './evidence/statistics.ts';
 import { sumScopes, type ScopeSum } from './evidence/sums.ts';
-import { countedOf, firstLookOf, groupBy, quantilesOf, rateOf, type CountedCells } from './counts.ts';
+import { countedOf, groupBy, intervalOf, quantilesOf, rateOf, type CountedCells } from './counts.ts';
 import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
 import { evaluateGates } from './gate-table.ts';
-import { reportMinor, reportSchemaName, type Guarantee, type Report, type ReportRate } from './model.ts';
+import { reportMinor, reportSchemaName, type Guarantee, type Report } from './model.ts';
 import { iso } from './number-text.ts';
 import type { RunFacts } from './run-facts.ts';
 import { samplesOf } from './samples.ts';
@@ -25,6 +23,7 @@ import { defaultThresholds, type Thresholds } from './thresholds.ts';
 import { continuousMs, marksOf, countsOverTime } from './over-time.ts';
 import { notesOf, verdictOf } from './verdict.ts';
 import { ownFailures } from './responses.ts';
+import { shareAbove, staleRate, unjudgedReads } from './staleness.ts';
 
 /**
  * Makes a report of the evidence of all gateways. Pure: equal arguments give equal reports. With `facts.scope` only the
@@ -42,6 +41,7 @@ export function buildReport(
   const counted = countedOf(cells);
   const scope = sumScopes(scopes);
   const { sum } = counted;
+  const n = scope.staleness.exact + scope.staleness.bounded;
   const endedMs =
     facts.window?.isPast === true ? Math.max(0, ...parts.map((part) => part.untilMs)) : facts.atMs;
   const startedMs = Math.min(endedMs, ...parts.map((part) => part.sinceMs));
@@ -51,6 +51,7 @@ export function buildReport(
     differences.flatMap(({ key }) => (key.key === undefined ? [] : [[key.hmac, key.key]])),
   );
   const coverage = coverageOf(parts, scopes, scope, rules);
+  const agreement = agreementOf(scope.staleness);
   const timeline = countsOverTime(parts);
   const responses = responsesOf(parts);
   const report: Report = {
@@ -78,20 +79,23 @@ export function buildReport(
         continuousMs(timeline, compared.length > 0 ? compared : rules, endedMs),
       ),
     },
-    totals: totalsOf(counted),
+    totals: totalsOf(counted, scope),
     prefixes: prefixRows(cells, scopes),
-    endpoints: endpointRows(cells),
+    endpoints: endpointRows(cells, scopes),
     gateways: gatewayRows(parts, facts),
     histograms: {
       staleness: scope.staleness,
       latency: counted.latency,
       open: sum.openMs,
-      wakeLater: sum.wake.later,
-      wakeEarlier: sum.wake.earlier,
+      wakeLater: scope.arrivals.high,
+      wakeEarlier: emptyHistogram(),
     },
-    staleness: { low: quantilesOf(scope.staleness.low), high: quantilesOf(scope.staleness.high) },
+    staleness: {
+      low: { ...quantilesOf(scope.staleness.low), n },
+      high: { ...quantilesOf(scope.staleness.high), n },
+    },
     versionsBehind: scope.versionsBehind,
-    tvis: (['own', 'zone', 'all'] as const).flatMap((where) => visibilityOf(where, scope.visibility[where])),
+    tvis: (['own', 'zone', 'all'] as const).flatMap((where) => visibilityOf(where, parts)),
     sessions: {
       readYourWrites: guaranteeOf(scope.sessions.readYourWrites),
       monotonicReads: guaranteeOf(scope.sessions.monotonicReads),
@@ -99,7 +103,7 @@ export function buildReport(
       acrossGateways: acrossOf(scope.sessions),
       forgotten: scope.sessions.forgotten,
     },
-    phi: { zone: agreementOf(scope.agreement.zone), all: agreementOf(scope.agreement.all) },
+    phi: { zone: agreement, all: agreement },
     lin: {
       ...scope.linearizable,
       rate: rateOf(scope.linearizable.no, scope.linearizable.yes + scope.linearizable.no),
@@ -110,9 +114,9 @@ export function buildReport(
       rate: rateOf(scope.gamma.violations, scope.gamma.writes),
       badness: quantilesOf(scope.gamma.badness),
     },
-    ages: sum.ages.map(({ ageMs, n, open }) => {
-      const still = rateOf(open, n);
-      return { ageMs, n, open, consistent: n === 0 ? null : 1 - still.value, upper95: still.upper95 };
+    ages: sum.ages.map(({ ageMs }) => {
+      const { hits = 0, value, upper95 } = staleRate(scope.staleness, 0, ageMs);
+      return { ageMs, n, open: hits, consistent: n === 0 ? null : 1 - value, upper95 };
     }),
     timeline,
     marks: marksOf(parts, facts.marks, facts.scope).filter(
@@ -258,12 +262,12 @@ function runOf(
     })),
     ...(facts.scope === undefined ? {} : { scope: facts.scope }),
     sampling: {
-      kind: 'key-hash',
+      kind: 'random',
       percent: newest?.sampling.percent ?? 0,
       noisePercent: newest?.sampling.noisePercent ?? 0,
       linearizablePercent: newest?.sampling.linearizablePercent ?? 0,
     },
-    reads: 'source, target, source; sampled by key; off the path of clients',
+    reads: 'source, target, source; sampled at random; off the path of clients',
     recheck: { delaysMs: newest?.sampling.recheckDelaysMs ?? [] },
     rules: newest === undefined ? { version: 0, sha256: '' } : newest.rules,
     redaction: {
@@ -313,10 +317,10 @@ function sweepOf(sweep: SweepEvidence): NonNullable<Report['coverage']['sweeps']
   return { of, prefix, ...counts, ...times, filtered: sweep.filtered, failure: sweep.failure };
 }
 
-function totalsOf(counted: CountedCells): Report['totals'] {
+function totalsOf(counted: CountedCells, scope: ScopeSum): Report['totals'] {
   const { compared, differed, kinds } = counted.sum.noise;
   const noise = rateOf(differed, compared);
-  const firstLook = firstLookOf(counted);
+  const firstLook = staleRate(scope.staleness, unjudgedReads(counted.counted));
   const [low, high] = differenceInterval(intervalOf(noise), intervalOf(firstLook));
   const isKnown = counted.counted.compared > 0 && compared > 0;
   return {
@@ -326,12 +330,6 @@ function totalsOf(counted: CountedCells): Report['totals'] {
     noise: { compared, differed, byKind: { ...kinds }, rate: noise },
     ...(isKnown ? { net: { value: firstLook.value - noise.value, interval95: [low, high] } } : {}),
   };
-}
-
-/** A rate of a report as an interval, for comparing it with another one. */
-export function intervalOf(rate: ReportRate): RateInterval {
-  const [low, high] = rate.interval95 ?? [rate.wilson95[0], rate.upper95];
-  return { hits: rate.hits ?? 0, of: rate.of ?? 0, rate: rate.value, low, high, method: 'wilson' };
 }
 
 /** By this, rows are sorted: the worst come first. */
@@ -361,15 +359,18 @@ function prefixRows(cells: readonly EvidenceCell[], scopes: readonly ScopeEviden
     .toSorted((a, b) => badness(b) - badness(a) || b.transient - a.transient || b.compared - a.compared);
 }
 
-function endpointRows(cells: readonly EvidenceCell[]): NonNullable<Report['endpoints']> {
+function endpointRows(
+  cells: readonly EvidenceCell[],
+  scopes: readonly ScopeEvidence[],
+): NonNullable<Report['endpoints']> {
   return groupBy(cells, (cell) => `${cell.of} ${cell.endpoint}`)
     .map((same) => {
       const [first] = same;
       const counted = countedOf(same);
-      const { later, earlier, missedWakes, indexSteps } = counted.sum.wake;
+      const { missedWakes, indexSteps } = counted.sum.wake;
       const wake = {
-        later: quantilesOf(later),
-        earlier: quantilesOf(earlier),
+        later: quantilesOf(sumScopes(scopes.filter(({ of }) => of === first.of)).arrivals.high),
+        earlier: quantilesOf(emptyHistogram()),
         missed: missedWakes,
         indexSteps,
       };
@@ -379,7 +380,7 @@ function endpointRows(cells: readonly EvidenceCell[]): NonNullable<Report['endpo
         ...counted.counted,
         rate: counted.rate,
         latency: bothQuantiles(counted),
-        ...(later.count + earlier.count + missedWakes > 0 ? { wake } : {}),
+        ...(first.endpoint.endsWith('?index') ? { wake } : {}),
       };
     })
     .toSorted((a, b) => badness(b) - badness(a) || b.compared - a.compared);
@@ -396,6 +397,10 @@ function gatewayRows(parts: readonly EvidencePart[], facts: RunFacts): NonNullab
       since: iso(part.sinceMs),
       until: iso(part.untilMs),
       restarts: part.restarts,
+      ...(part.peers && {
+        arrivals: sumScopes(part.scopes).arrivals,
+        peers: part.peers.map(({ changedMs, ...peer }) => ({ ...peer, changedAt: iso(changedMs) })),
+      }),
       ...(part.responses && { startedAt: iso(part.epoch) }),
       ...counted.counted,
       rate: counted.rate,
@@ -408,17 +413,28 @@ function bothQuantiles({ latency }: CountedCells): NonNullable<Report['prefixes'
   return { source: quantilesOf(latency.source), target: quantilesOf(latency.target) };
 }
 
-function visibilityOf(where: string, bins: readonly VisibilityBin[]): NonNullable<Report['tvis']> {
-  return bins.map(({ tMs, fresh, stale, unknown }) => {
-    const n = fresh + stale;
-    const probability = n === 0 ? null : fresh / n;
-    return { where, tMs, n, fresh, unknown, probability, wilson95: wilson95(fresh, n) };
-  });
+/** For each time, the gateway that had the smallest share of the changes by then. */
+function visibilityOf(
+  where: keyof ScopeSum['visibility'],
+  parts: readonly EvidencePart[],
+): NonNullable<Report['tvis']> {
+  const bins = parts
+    .flatMap(({ scopes }) => sumScopes(scopes).visibility[where])
+    .map(({ tMs, fresh, stale, unknown }) => {
+      const n = fresh + stale + unknown;
+      const interval = [wilson95(fresh, n)[0], wilson95(fresh + unknown, n)[1]] as const;
+      return { where, tMs, n, fresh, unknown, probability: n === 0 ? null : fresh / n, wilson95: interval };
+    });
+  return groupBy(bins, ({ tMs }) => `${tMs}`).map((same) =>
+    same.reduce((a, b) => ((b.probability ?? 2) < (a.probability ?? 2) ? b : a)),
+  );
 }
 
-function agreementOf({ asked, agreed, unknown }: Agreement): NonNullable<Report['phi']>['all'] {
+function agreementOf(times: ScopeSum['staleness']): NonNullable<Report['phi']>['all'] {
+  const [asked, stale, [low, high]] = [times.low.count, countAbove(times.low, 0), shareAbove(times, 0)];
+  const agreed = times.high.zero;
   const share = asked === 0 ? null : agreed / asked;
-  return { asked, agreed, unknown, share, wilson95: wilson95(agreed, asked) };
+  return { asked, agreed, unknown: asked - agreed - stale, share, wilson95: [1 - high, 1 - low] };
 }
 
 function guaranteeOf({ checked, violations }: CheckedGuarantee): Guarantee {

@@ -4,7 +4,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { compareReports, windowsOf } from './diff.ts';
 import { evaluateGates } from './gate-table.ts';
 import { gatesState } from './gates.ts';
-import { diffHtml } from './html/diff-html.ts';
+import { diffHtml } from './html/page.ts';
 import { reportHtml } from './html/report-html.ts';
 import { comparisonJunit, gatesJunit } from './junit.ts';
 import type { Report } from './model.ts';

@@ -1,8 +1,8 @@
 import { upperBound95, wilson95 } from './evidence/intervals.ts';
 import { quantile, type Histogram, type ReadonlyHistogram } from './evidence/histogram.ts';
 import type { EvidenceCell } from './evidence/snapshot.ts';
-import { rateInterval, type HitCluster } from './evidence/statistics.ts';
-import { clustersOf, countsByKind, sumCells, type CellSum } from './evidence/sums.ts';
+import { rateInterval, type HitCluster, type RateInterval } from './evidence/statistics.ts';
+import { countsByKind, sumCells, type CellSum } from './evidence/sums.ts';
 import type { Counted, ReportQuantiles, ReportRate } from './model.ts';
 
 /** Seed of the bootstrap, fixed so that equal evidence gives an equal report. */
@@ -29,19 +29,9 @@ export function countedOf(cells: readonly EvidenceCell[]): CountedCells {
       transientByKind: countsByKind(sum, 'transient'),
       longestOpenMs: sum.longestOpenMs,
     },
-    rate: rateOf(
-      counts.persistent + counts.open,
-      counts.compared,
-      clusters(sum, 'persistent', counts.persistent),
-    ),
+    rate: rateOf(counts.persistent + counts.open, counts.compared, clusters(sum)),
     latency: { source: sum.latency.source, target: sum.latency.here },
   };
-}
-
-/** The rate of comparisons that differed at the first look. */
-export function firstLookOf({ sum }: CountedCells): ReportRate {
-  const { persistent, transient, open, compared } = sum.counts;
-  return rateOf(persistent + transient + open, compared, clusters(sum, 'all', persistent + transient));
 }
 
 export function rateOf(hits: number, of: number, byKey?: readonly HitCluster[]): ReportRate {
@@ -59,21 +49,14 @@ export function rateOf(hits: number, of: number, byKey?: readonly HitCluster[]):
   };
 }
 
-/**
- * Differences by key, for the bootstrap. Keys with equally many differences are taken together: that gives the same interval,
- * much faster. Open differences have no key yet, and count as one key each.
- */
-function clusters(sum: CellSum, of: 'persistent' | 'all', settled: number): readonly HitCluster[] {
-  const byHits = new Map<number, HitCluster>();
-  let named = 0;
-  for (const { hits, keys } of clustersOf(sum, of)) {
-    const each = hits / keys;
-    const known = byHits.get(each) ?? { hits: 0, keys: 0 };
-    byHits.set(each, { hits: known.hits + hits, keys: known.keys + keys });
-    named += hits;
-  }
-  const keyless = Math.max(0, settled - named) + sum.counts.open;
-  return keyless > 0 ? [...byHits.values(), { hits: keyless, keys: keyless }] : [...byHits.values()];
+/** Lasting differences by key, for the bootstrap. Open differences have no key yet, and count as one key each. */
+function clusters({ clusters: named, otherClusters: others, counts }: CellSum): readonly HitCluster[] {
+  const keyless = Math.max(0, counts.persistent - sumOf([...named, others], 'persistent')) + counts.open;
+  return [
+    ...named.map(({ persistent }) => ({ hits: persistent, keys: 1 })),
+    { hits: others.persistent, keys: Math.min(others.keys, others.persistent) },
+    { hits: keyless, keys: keyless },
+  ].filter(({ hits }) => hits > 0);
 }
 
 export function quantilesOf(histogram: ReadonlyHistogram): ReportQuantiles {
@@ -101,4 +84,10 @@ export function sumOf<Name extends string>(
   name: Name,
 ): number {
   return rows.reduce((sum, row) => sum + (row[name] ?? 0), 0);
+}
+
+/** A rate of a report as an interval, for comparing it with another one. */
+export function intervalOf(rate: ReportRate): RateInterval {
+  const [low, high] = rate.interval95 ?? [rate.wilson95[0], rate.upper95];
+  return { hits: rate.hits ?? 0, of: rate.of ?? 0, rate: rate.value, low, high, method: 'wilson' };
 }

@@ -13,10 +13,7 @@ export function decisionOf(report: Report): Decision | undefined {
   if (first === undefined || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
   const gates = [...stopping, ...(report.redStepGates ?? [])].map(({ name }) => name);
-  // A red gate about the evidence, such as its age, says nothing against the gateways. Nor does one that turns green with time.
-  const isRefused = stopping.some(
-    ({ name, state, waitMs }) => state === 'red' && waitMs === undefined && !isOfEvidence(name),
-  );
+  const isRefused = stopping.some(refuses);
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
   return {
     answer: isRefused ? 'no' : gates.length > 0 ? 'not-yet' : 'yes',
@@ -31,6 +28,11 @@ export function nextRules(report: Report): readonly (RuleRef & { readonly phase:
   const rules = comparedRules(report);
   const shadowed = rules.filter(({ phase }) => phase === 'shadow');
   return shadowed.length > 0 ? shadowed : rules;
+}
+
+/** A red gate about the evidence, such as its age, says nothing against the gateways. Nor does one that turns green with time. */
+function refuses({ name, state, waitMs }: Gate): boolean {
+  return state === 'red' && waitMs === undefined && !isOfEvidence(name);
 }
 
 function isOfEvidence(name: string): boolean {
@@ -69,6 +71,14 @@ function isLeftToRun({ coverage: { sweeps = [] } }: Report, { name }: Gate): boo
   );
 }
 
+/** Whether a gate only needs time, or a step of `migrate run`. What a whole window has left undecided needs an operator. */
+export function isWaiting(report: Report, gate: Gate): boolean {
+  if (gate.state === 'green' || gate.state === 'off') return false;
+  const isEarly = report.gate?.some(({ name, state }) => name === 'window' && state === 'unknown') === true;
+  const lacksReads = gate.state === 'unknown' && followWindow.has(gate.name) && isEarly;
+  return lacksReads || gate.waitMs !== undefined || isLeftToRun(report, gate);
+}
+
 /** The response to "may we take the next step?" as a sentence. */
 export function decisionText(report: Report): string {
   const decision = decisionOf(report);
@@ -82,9 +92,13 @@ export function decisionText(report: Report): string {
   const { answer, phase, waitMs } = decision;
   const names = namesOf(nextRules(report));
   if (answer === 'yes') return `Yes, ${names} may go to ${phase}.`;
-  if (answer === 'no') return `No, ${names} may not go to ${phase}.`;
+  if (answer === 'no')
+    return `No, ${names} may not go to ${phase}. The gate report-${stoppingGates(report).find(refuses)?.name} is red.`;
   if (waitMs === null) return `Not yet: ${names} may go to ${phase} once the open gates are green.`;
-  const at = clockText(new Date(Date.parse(report.run.finishedAt) + waitMs).toISOString());
+  const at = clockText(
+    new Date(Date.parse(report.run.finishedAt) + waitMs).toISOString(),
+    report.run.finishedAt,
+  );
   return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, at ${at}, if nothing differs until then.`;
 }
 

@@ -14,11 +14,15 @@ import { gateMetricsOf } from './gate-metrics.ts';
 import { harmMetricsOf } from './harm-metrics.ts';
 import { responseMetricsOf } from './response-metrics.ts';
 import { total, type Traffic, trafficOf, unseenTexts } from './responses.ts';
+import { consistencyOf } from './staleness.ts';
+import { slowdownOf, stalenessChangesOf } from './staleness-metrics.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
 
 /** For so long after a light agent has attached, the Consul agent that it replaces may still write. */
 const swapMsMax = 5000;
+/** These metrics are shown only if they are worse. */
+const research = /^(not-linearizable|gamma|missed-wakes)/;
 
 /** 0 no regression, 1 regression, 3 not comparable, 4 too little data. The command uses 2 for I/O errors. */
 export type DiffExitCode = 0 | 1 | 3 | 4;
@@ -63,6 +67,7 @@ export type RunRef = {
   readonly compared: number;
   /** Undefined: the report counts no responses. */
   readonly traffic: Traffic | undefined;
+  readonly consistency: ReturnType<typeof consistencyOf>;
   /** The phase of each rule, in words. */
   readonly phases: string;
 };
@@ -98,6 +103,11 @@ export function compareReports(
           'Judged by the responses that clients got, because reads are compared only in shadow and local-reads.',
         ]
       : loadNotes(a, b, limits)),
+    ...(slowdownOf(a, b) > 1
+      ? [
+          `Both Consul and the gateways took ${slowdownOf(a, b).toFixed(1)} times as long as before, as on busier machines. Times are judged against that.`,
+        ]
+      : []),
     ...unseenTexts(b),
     ...subjectGaps(a).map((text) => `First report: ${text}`),
     ...subjectGaps(b),
@@ -130,21 +140,30 @@ export function compareReports(
   const isOfSwaps = ({ name, verdict }: Judged): boolean =>
     name.endsWith('bypass-writes') && (verdict === 'worse' || verdict === 'unknown') && haveEndedWithSwaps(b);
   const named = figures.filter((each) => !isOfSwaps(each));
+  const staleness = stalenessChangesOf(a, b, limits);
   const listed = [
+    ...staleness.listed,
     ...health.listed,
     ...subjects.listed,
     ...(figures.some(isOfSwaps) ? ['Writes that bypassed the gateways ended with the last swap.'] : []),
   ];
   // Rates and quantiles are symptoms, so their causes count only if nothing else names a cause.
-  const hasCause = isNew || [...responses, ...named].some(({ cause }) => cause !== undefined);
-  const symptoms = metricsOf(a, b, limits).map((metric) =>
-    hasCause ? { ...metric, cause: undefined } : metric,
+  const hasCause =
+    isNew ||
+    [...responses, ...named].some(
+      ({ cause, name }) => cause !== undefined && !/^(gate:staleness|brief)/.test(name),
+    );
+  const counts = (metric: Judged): boolean => !isByResponses || saysSomething(metric);
+  const rates = metricsOf(a, b, limits)
+    .filter(counts)
+    .filter(({ name, verdict }) => verdict === 'worse' || !research.test(name));
+  const symptoms = (isNew ? [...rates, ...staleness.metrics] : [...staleness.metrics, ...rates]).map(
+    (metric) => (hasCause ? { ...metric, cause: undefined } : metric),
   );
-  const metrics = (isNew ? [...symptoms, ...responses, ...named] : [...responses, ...symptoms, ...named])
-    .filter(
-      (metric) =>
-        !isByResponses || responses.includes(metric) || saysSomething(metric, phasesOf(a) !== phasesOf(b)),
-    )
+  const metrics = [
+    ...(isNew ? [...symptoms, ...responses] : [...responses, ...symptoms]),
+    ...named.filter(counts),
+  ]
     .map((metric): Metric => ({ why: '', isAbsent: false, isMinor: false, ...metric }))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
@@ -193,13 +212,9 @@ function isJudgedByResponses(a: Report, b: Report): boolean {
   return a.responses !== undefined && b.responses !== undefined && hasNone;
 }
 
-/**
- * What only one of the phases measures is neither missing nor better in the other. After a step its times are not worse either: that
- * window has them only from the minutes in which the step itself kept the gateways busy.
- */
-function saysSomething({ name, verdict, hasRisen = false }: Judged, hasStep: boolean): boolean {
-  const isTime = hasStep && /^(visible|phi|staleness|wake|open):/.test(name);
-  return verdict === 'same' || (!isTime && (verdict === 'worse' || hasRisen));
+/** What only one of the phases measures is neither missing nor better in the other. Staleness has metrics of its own. */
+function saysSomething({ name, verdict, hasRisen = false }: Judged): boolean {
+  return verdict === 'same' || (name !== 'gate:staleness' && (verdict === 'worse' || hasRisen));
 }
 
 function asSame(metric: Metric): Metric {
@@ -312,6 +327,7 @@ function refOf(report: Report): RunRef {
     verdict: verdict.result,
     compared: totals.compared,
     traffic: report.responses && trafficOf(report.responses),
+    consistency: consistencyOf(report),
     phases: phasesOf(report),
   };
 }

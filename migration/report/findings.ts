@@ -8,6 +8,7 @@ import { clockText, msText, timeText } from './number-text.ts';
 import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
 import { subjectGaps } from './subjects/subject-text.ts';
 import { seenWritesText } from './traffic.ts';
+import { consistencyTexts, effectiveCount } from './staleness.ts';
 
 // What clients would notice, in sentences that need no statistics.
 
@@ -20,11 +21,11 @@ export function findingsOf(report: Report): readonly string[] {
       ? [entriesText(report)]
       : [
           readsText(report),
-          briefText(report),
+          ...consistencyTexts(report),
+          gatewayErrorsText(report),
           ...failureTexts(report),
           errorsText(report),
           lagText(report),
-          spreadText(report),
           sessionsText(report),
           probesText(report),
           ownChecksText(report),
@@ -36,23 +37,14 @@ export function findingsOf(report: Report): readonly string[] {
 }
 
 /** `1 read in 1,800`: the highest share of differing reads that is plausible. Undefined: too few reads bound it. */
-export function boundText({ totals }: Report): string | undefined {
-  return totals.compared < samplesMin ? undefined : oneReadIn(totals.rate);
-}
-
-/** Within how long 99 % of the measured changes were visible. `withinMs` Infinity: never. Undefined: too few were measured. */
-export function spreadOf({
-  tvis = [],
-  probes,
-}: Report): { readonly withinMs: number; readonly of: string } | undefined {
-  const bins = tvis.filter(({ where }) => where === 'all');
-  const measured = Math.max(0, ...bins.map(({ n, unknown }) => n + unknown));
-  if (measured >= samplesMin) {
-    const withinMs = bins.find(({ fresh }) => fresh >= 0.99 * measured)?.tMs ?? Infinity;
-    return { withinMs, of: `${count(measured)} measurements` };
-  }
-  if (probes === undefined || probes.writes.p99 === null || probes.writes.n < samplesMin) return undefined;
-  return { withinMs: probes.writes.p99, of: `${count(probes.writes.n)} test writes` };
+export function boundText({ totals, histograms, run: { sampling } }: Report): string | undefined {
+  // Releases up to 0.8 never compared most names.
+  if (totals.compared < samplesMin || (sampling.kind === 'key-hash' && sampling.percent !== 100))
+    return undefined;
+  // Samples of unequal weight say less than their number suggests.
+  const times = histograms?.staleness;
+  const widening = times?.excess ? Math.max(1, (times.exact + times.bounded) / effectiveCount(times)) : 1;
+  return oneReadIn({ ...totals.rate, upper95: totals.rate.upper95 * widening });
 }
 
 function entriesText({ totals }: Report): string {
@@ -75,15 +67,8 @@ function readsText(report: Report): string {
     .join(' ');
 }
 
-function briefText({ totals, histograms }: Report): string {
-  const { transient, errors, compared } = totals;
-  const longest = histograms === undefined ? '' : `, for ${msText(histograms.open.max)} at most`;
-  return [
-    transient > 0 && `${count(transient)} of ${plural(compared, 'read')} differed briefly${longest}.`,
-    errors !== undefined && errors.target > 0 && `${plural(errors.target, 'read')} failed at the gateways.`,
-  ]
-    .filter((sentence) => sentence !== false)
-    .join(' ');
+function gatewayErrorsText({ totals: { errors } }: Report): string {
+  return errors?.target ? `${plural(errors.target, 'read')} failed at the gateways.` : '';
 }
 
 function errorsText(report: Report): string {
@@ -107,17 +92,6 @@ function probesText({ sessions }: Report): string {
     : `Behind a load balancer: ${acrossText(sessions.acrossGateways)}.`;
 }
 
-function spreadText(report: Report): string {
-  const spread = spreadOf(report);
-  if (spread === undefined)
-    return (report.coverage.gateways ?? 0) > 1
-      ? 'Too few writes were seen to say how soon changes reach all gateways.'
-      : '';
-  if (spread.withinMs === Infinity)
-    return `More than 1 % of changes did not reach a gateway within a minute (${spread.of}).`;
-  return `Changes reach all gateways within ${msText(spread.withinMs)} (99 % of ${spread.of}).`;
-}
-
 function sessionsText({ sessions }: Report): string {
   if (sessions === undefined) return '';
   const one = (of: typeof sessions.readYourWrites, kept: string, broken: string): readonly string[] => {
@@ -126,8 +100,16 @@ function sessionsText({ sessions }: Report): string {
     return of.checked < samplesMin ? [] : [`${kept} ${checks}`];
   };
   const parts = [
-    ...one(sessions.readYourWrites, 'always read their own writes', 'missed their own write'),
-    ...one(sessions.monotonicReads, 'never saw an older value again', 'saw an older value again'),
+    ...one(
+      sessions.readYourWrites,
+      'read their own writes at the gateway where they wrote',
+      'missed their own write',
+    ),
+    ...one(
+      sessions.monotonicReads,
+      'saw no older value again at the same gateway',
+      'saw an older value again',
+    ),
   ];
   return parts.length === 0 ? '' : `Clients ${parts.join(' and ')}.`;
 }
@@ -197,15 +179,18 @@ export function whoText({ reads, clients, foundBy }: ReportDifference): string {
 }
 
 /** The latest writes that bypassed the gateways. Their keys are named only in a revealed report. */
-export function bypassTexts({ operations }: Report): readonly string[] {
+export function bypassTexts({ operations, run }: Report): readonly string[] {
   const { bypassed = [], bypassWrites = 0, lastBypassAt } = operations ?? {};
   if (bypassed.length === 0 && lastBypassAt !== undefined)
     return [
-      `${seenWritesText(bypassWrites ?? 0)}. The last was at ${clockText(lastBypassAt)} (-reveal names the keys)`,
+      `${seenWritesText(bypassWrites ?? 0)}. The last was at ${clockText(lastBypassAt, run.finishedAt)} (-reveal names the keys)`,
     ];
   return bypassed
     .slice(0, 5)
-    .map(({ key, at, deleted }) => `${key}: ${deleted ? 'deleted' : 'written'} at ${clockText(at)}`);
+    .map(
+      ({ key, at, deleted }) =>
+        `${key}: ${deleted ? 'deleted' : 'written'} at ${clockText(at, run.finishedAt)}`,
+    );
 }
 
 /** Their names are shown only in a revealed report. */

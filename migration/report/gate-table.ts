@@ -78,7 +78,7 @@ export const reportRows: readonly ReportRow[] = [
     question: 'responses',
     judge: judges.sessionsGate,
     requires:
-      'Clients read their own writes, and never an older value again. No probe failed that [acts as a client behind a load balancer](report.md#a-verdict-in-minutes).',
+      'Clients read their own writes at the gateway where they wrote, and no older value again at the same gateway. No probe failed that [acts as a client behind a load balancer](report.md#a-verdict-in-minutes).',
     remedy: thenRestart(
       'Check that the gateways behind a load balancer are one group, reach each other, and have the same release.',
     ),

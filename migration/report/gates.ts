@@ -7,6 +7,7 @@ import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
 import { lagAdvice } from '../terminal/lag-cause.ts';
+import { rangeText } from './staleness.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 
@@ -149,6 +150,10 @@ export function nonTransientGate(report: Report, limits: GateLimits): ReportFind
         state: 'green',
         observed: `${reads} show that less than ${rateText(bound)} of all reads differ`,
       };
+    if (hits > 0 && hits === report.totals.open) {
+      const observed = `${plural(hits, 'difference is', 'differences are')} still being re-checked`;
+      return { state: 'unknown', observed, waitMs: Math.max(0, ...report.run.recheck.delaysMs) };
+    }
     if (hits > 0) {
       const observed = `${count(hits)} of ${reads} met a difference that has not cleared, and less than ${rateText(bound)} may`;
       return { state: lowerOf(rate) > bound ? 'red' : 'unknown', observed, why: seeReport };
@@ -239,7 +244,9 @@ export function sessionsGate(report: Report, limits: GateLimits): ReportFinding 
     }
     const observed =
       own.violations + monotonic.violations === 0
-        ? `clients always read their own writes (${plural(own.checked, 'check')}) and never saw an older value again (${plural(monotonic.checked, 'check')})`
+        ? own.checked + monotonic.checked === 0
+          ? 'no read could be checked against an earlier request of its client'
+          : `${shareText(0, own.checked, 'checked read')} missed a write at the gateway where the client wrote, and ${shareText(0, monotonic.checked, 'checked read')} saw an older value again at the same gateway`
         : `${shareText(own.violations, own.checked, 'read')} missed the client's own write, and ${shareText(monotonic.violations, monotonic.checked, 'read')} saw an older value again`;
     if (Math.max(own.violations, monotonic.violations) > (max ?? 0))
       return { state: 'red', observed, why: seeReport };
@@ -274,21 +281,24 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
     const why = `${msText(max ?? 0)} is allowed, so check the links to Consul and between the gateways`;
     if (isUnread(report, limits)) return unreadGate(report, limits);
     if (staleness === undefined || staleness.high.p99 === null || staleness.low.p99 === null) {
-      // Lists have no staleness. Where clients read nothing else, the test writes tell.
+      // Where no read was timed, the test writes tell.
       const p99 = isWindowWhole(report, limits) ? (report.probes?.writes.p99 ?? null) : null;
-      if (p99 === null)
-        return { state: 'unknown', observed: 'no read of a single key was compared', why: waitForReads };
+      if (p99 === null) return { state: 'unknown', observed: 'no read was timed', why: waitForReads };
       const observed = `99 % of the test writes reached all gateways within ${msText(p99)}`;
       return p99 <= (max ?? 0) ? { state: 'green', observed } : { state: 'red', observed, why };
     }
     const [low, high] = [staleness.low.p99, staleness.high.p99];
-    const observed = `99 % of ${plural(staleness.high.n, 'read')} were at most ${msText(high)} behind Consul`;
+    const observed = `the 99th percentile of ${plural(staleness.high.n, 'read')} was behind by ${rangeText([low, high])}`;
     if (staleness.high.n < (stalenessReadsMin ?? 1) && !isWindowWhole(report, limits))
       return {
         state: 'unknown',
         observed,
         why: `${count(stalenessReadsMin ?? 1)} reads, or a whole window, are needed`,
       };
+    // The catalog's step does not have this gate.
+    const [kv, catalog] = ['kv', 'catalog'].map((of) => report.prefixes.filter(({ kind }) => kind === of));
+    if (catalog?.length && kv?.every((row) => (row.staleness?.p99 ?? 0) <= (max ?? 0)) && high > (max ?? 0))
+      return { state: 'green', observed: `${observed}, and the reads of keys were within the limit` };
     if (low > (max ?? 0)) return { state: 'red', observed, why };
     if (high <= (max ?? 0)) return { state: 'green', observed };
     return {
@@ -352,7 +362,12 @@ function ceilingGate(
     if (lastAt === undefined) return { state: 'red', observed, why: texts.remedy };
     const waitMs = Math.max(0, Date.parse(lastAt) + countsMs - Date.parse(report.run.finishedAt));
     const why = `${texts.remedy}, then wait ${msText(waitMs)} or begin a new window with \`grapevine migrate report -restart -reason TEXT\``;
-    return { state: 'red', observed: `${observed}, last at ${clockText(lastAt)}`, why, waitMs };
+    return {
+      state: 'red',
+      observed: `${observed}, last at ${clockText(lastAt, report.run.finishedAt)}`,
+      why,
+      waitMs,
+    };
   });
 }
 

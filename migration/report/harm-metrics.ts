@@ -1,10 +1,10 @@
 import { count } from '../../compat/text/format.ts';
 import type { Judged } from './judge-metric.ts';
-import { spreadOf } from './findings.ts';
 import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
 import { failuresOfOlderGateways } from './responses.ts';
+import { slowdownOf } from './staleness-metrics.ts';
 
 // The metrics of a diff that have no useful confidence interval: counts and times from the operation of the migration.
 // Only a large change counts, so that two clean windows do not differ by chance.
@@ -26,7 +26,7 @@ const doubtfulTimesMin = 1.5;
 /** A share of fewer reads is not judged. */
 const readsMin = 100;
 
-/** In the order in which they explain each other: a slow link causes lag, and lag causes brief differences. */
+/** In the order in which they explain each other: a slow link causes lag. */
 const figures: readonly Figure[] = [
   {
     name: 'absent-gateways',
@@ -99,22 +99,13 @@ const figures: readonly Figure[] = [
     cause: 'replication from Consul is late',
   },
   {
+    // A write that bypassed the gateways has no exact time, so a read that lacks it is often only possibly stale.
     name: 'brief-differences',
     title: 'share of reads that differed briefly',
-    of: ({ totals }) =>
-      totals.compared < readsMin ? null : (totals.transient + (totals.open ?? 0)) / totals.compared,
+    of: ({ totals }) => (totals.compared < readsMin ? null : totals.transient / totals.compared),
     text: rateText,
     changeMin: 0.05,
     cause: 'replication from Consul is late',
-  },
-  {
-    name: 'spread',
-    title: 'time until changes reach all gateways, p99',
-    // Changes that never arrived were watched for a minute.
-    of: (report) => spreadOf(report) && Math.min(60_000, spreadOf(report)?.withinMs ?? 0),
-    text: msText,
-    changeMin: 2000,
-    cause: 'a gateway, or a link between gateways, is slow',
   },
   {
     name: 'uncompared',
@@ -122,7 +113,7 @@ const figures: readonly Figure[] = [
     of: uncompared('requests', readsMin),
     text: rateText,
     changeMin: 0.25,
-    cause: 'the gateways are too busy to compare, or clients read keys that are not sampled',
+    cause: 'the gateways are too busy to compare',
   },
   {
     name: 'uncompared-clients',
@@ -142,7 +133,12 @@ const figures: readonly Figure[] = [
 
 export function harmMetricsOf(a: Report, b: Report): readonly Judged[] {
   const hasRates = b.responses !== undefined && failuresOfOlderGateways(b) === 0;
+  // The share of a random sample falls as a site gets busier, which is no sign of harm.
+  const isThinned = ({ run, coverage: { reads = 0, sampled = 0, busy = 0 } }: Report): boolean =>
+    run.sampling.kind === 'random' && run.sampling.percent === 100 && sampled + busy < 0.9 * reads;
+  const isSampledAlike = a.run.sampling.kind === b.run.sampling.kind && !isThinned(a) && !isThinned(b);
   return figures
+    .filter(({ name }) => isSampledAlike || !name.startsWith('uncompared'))
     .filter(({ name }) => name !== 'failed-requests' || !hasRates)
     .map((figure) => judgeFigure(figure, a, b));
 }
@@ -167,9 +163,10 @@ function judgeFigure({ name, title, of, text, changeMin, cause }: Figure, a: Rep
   const isAbove = (high: number, low: number, times = timesMin): boolean =>
     high - low >= changeMin && high >= times * low;
   const judged = { ...shared, change: `${text(x)} before, ${text(y)} after` };
-  if (cause !== undefined && isAbove(y, x))
+  const usual = text === msText ? x * slowdownOf(a, b) : x;
+  if (cause !== undefined && isAbove(y, usual))
     return { ...judged, verdict: 'worse', cause: typeof cause === 'string' ? cause : cause(b) };
-  if (isAbove(y, x, doubtfulTimesMin))
+  if (isAbove(y, usual, doubtfulTimesMin))
     return { ...judged, verdict: 'unknown', hasRisen: true, why: `It rose from ${text(x)} to ${text(y)}.` };
   return { ...judged, verdict: cause !== undefined && isAbove(x, y) ? 'better' : 'same' };
 }

@@ -2,7 +2,7 @@ import { count } from '../../compat/text/format.ts';
 import { quantile } from './evidence/histogram.ts';
 import { differenceInterval, type RateInterval } from './evidence/statistics.ts';
 import type { ReportHistogram } from './model.ts';
-import { hitsText, msText, probabilityText } from './number-text.ts';
+import { hitsText, msText } from './number-text.ts';
 import type { DiffLimits } from './thresholds.ts';
 
 // Judges whether a metric of report B is better than that of report A, the same, worse, or unknown.
@@ -37,27 +37,23 @@ export interface RateRules {
   readonly changeMin: number;
   /** A rate is the same where its change is known as exactly as this. Left out: `changeMin`. */
   readonly sameMax?: number;
-  /** It is judged by its share of bad operations, and shown as that of the good ones. */
-  readonly showsGood?: boolean;
 }
 
 /** `widen`: by how much intervals are wider where many metrics are judged at once. */
 export function judgeRate(
   a: RateInterval,
   b: RateInterval,
-  { changeMin, sameMax = changeMin, showsGood = false }: RateRules,
+  { changeMin, sameMax = changeMin }: RateRules,
   limits: DiffLimits,
   widen: number,
 ): Judgement {
-  const shown = showsGood ? shareShown : rateShown;
-  const sides = { a: shown(a), b: shown(b), isAbsent: a.of === 0 && b.of === 0 };
+  const sides = { a: rateShown(a), b: rateShown(b), isAbsent: a.of === 0 && b.of === 0 };
   // A comparison of all entries (method `none`) that found no entries is a result.
   const isMissing = a.of === 0 || b.of === 0;
   if (isMissing && (sides.isAbsent || a.method !== 'none')) return unmeasured(sides);
   const change = b.rate - a.rate;
   const [low, high] = differenceInterval(a, b);
-  const side = ({ hits, of }: RateInterval): string =>
-    `${count(showsGood ? of - hits : hits)} of ${count(of)}`;
+  const side = ({ hits, of }: RateInterval): string => `${count(hits)} of ${count(of)}`;
   const judged = { ...sides, change: `${side(a)} before, ${side(b)} after` };
   // The interval that holds for all metrics together.
   const [lowest, highest] = [change - (change - low) * widen, change + (high - change) * widen];
@@ -88,11 +84,6 @@ function rateShown(rate: RateInterval): string {
   if (rate.of === 0 && rate.method === 'none' && rate.high === 0) return 'none there';
   if (rate.of > 0 && rate.low === rate.high) return `${count(rate.hits)} of ${count(rate.of)}`;
   return rate.of === 0 ? 'not measured' : hitsText(rate.hits, rate.of, rate.low, rate.high);
-}
-
-function shareShown(bad: RateInterval): string {
-  if (bad.of === 0) return 'not measured';
-  return `${probabilityText(1 - bad.rate)} (${probabilityText(1 - bad.high)} to ${probabilityText(1 - bad.low)})`;
 }
 
 /** A quantile with fewer values beyond it is not known well enough to be judged. */

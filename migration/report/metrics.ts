@@ -1,21 +1,21 @@
 import { count } from '../../compat/text/format.ts';
 import type { RateInterval } from './evidence/statistics.ts';
-import { intervalOf } from './build.ts';
-import { rateOf, sumOf } from './counts.ts';
+import { intervalOf, rateOf, sumOf } from './counts.ts';
 import { lastingCount } from './differences.ts';
 import { samplesMin } from './findings.ts';
 import { ruleName } from './gates.ts';
 import { judgeQuantile, judgeRate, type Judged, type Judgement } from './judge-metric.ts';
-import type { Counted, Report, ReportHistogram, ReportRate } from './model.ts';
-import { msText } from './number-text.ts';
+import type { Counted, Report, ReportRate } from './model.ts';
 import { phasesOf } from './obstacles.ts';
 import type { DiffLimits } from './thresholds.ts';
+import { quantile } from './evidence/histogram.ts';
 
 // The metrics of a diff that come from compared reads: rates with a confidence interval, and quantiles.
 
 type Judge = (a: Report, b: Report, limits: DiffLimits, widen: number) => Judgement;
 /** `cause`: the likely one if the metric is worse. Lasting differences have causes of their own. */
 type Row = readonly [name: string, title: string, judge: Judge, cause?: string];
+type Times = Readonly<Record<'own' | 'consul', number>>;
 type RateIn = (report: Report) => ReportRate | undefined;
 
 export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Judged[] {
@@ -23,7 +23,7 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Ju
   const rows = isCensus(a, b)
     ? [...censusRows, ...prefixes]
     : [
-        ...differenceRows,
+        lastingRow,
         ...prefixes,
         ...otherRows.filter(([name]) => !name.startsWith('latency') || haveTimedAlike(a, b)),
       ];
@@ -41,7 +41,6 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Ju
 
 const lateChanges = 'changes reach the gateways late';
 const lateReplica = 'reads were served by a replica that was behind';
-const slowGateway = 'a gateway, or a link between gateways, is slow';
 const busyGateway = "the gateways' machines are busier, or responses are larger";
 const fallenIndexes = 'a step back, or a restore of Consul, made indexes fall';
 const failingGateway = 'a gateway could not serve reads (its log says why)';
@@ -55,12 +54,7 @@ const censusRows: readonly Row[] = [
   ],
 ];
 
-const differenceRows: readonly Row[] = [
-  ['persistent', 'lasting differences', judgeLasting],
-  ['first-look', 'differences at the first look', rate(({ totals }) => totals.firstLook), lateChanges],
-];
-
-const places = { own: 'at their gateway', zone: 'in their region', all: 'at all gateways' };
+const lastingRow: Row = ['persistent', 'lasting differences', judgeLasting];
 
 const otherRows: readonly Row[] = [
   ['read-your-writes', 'own writes not read', failures((r) => r.sessions?.readYourWrites.rate), lateReplica],
@@ -70,74 +64,30 @@ const otherRows: readonly Row[] = [
   ['gamma', 'operations out of order (Γ)', share((r) => r.gamma?.rate), lateReplica],
   ['missed-wakes', 'wakes of blocking reads that were missed', share(missedWakes), lateChanges],
   ['gateway-errors', 'reads that failed at gateways', failures(gatewayErrors), failingGateway],
-  ...Object.entries(places).flatMap(([where, place]) =>
-    [10, 100, 1000, 10_000].map((tMs): Row => {
-      const title = `writes visible ${place} after ${msText(tMs)}`;
-      return [`visible:${where}:${tMs}`, title, visibility(where, tMs), slowGateway];
-    }),
-  ),
-  ...(['zone', 'all'] as const).map((where): Row => {
-    const judge = share(
-      ({ phi }) => phi && rateOf(phi[where].asked - phi[where].agreed, phi[where].asked),
-      true,
-    );
-    return [
-      `phi:${where}`,
-      `gateways agree (φ), ${where === 'zone' ? 'own region' : 'all'}`,
-      judge,
-      slowGateway,
-    ];
-  }),
-  ...quantiles('staleness', 'staleness', (each) => each.staleness.high, lateChanges),
-  ...quantiles('latency', 'latency of gateways', (each) => each.latency.target, busyGateway),
-  ...quantiles('wake', 'blocking reads woken later', (each) => each.wakeLater, lateChanges),
-  // A healthy fleet has too few differences for a p99 of their duration.
-  ...quantiles('open', 'duration of differences', (each) => each.open, lateChanges).slice(0, 1),
+  ...[50, 99].map((percent): Row => [
+    `latency:p${percent}`,
+    `latency of gateways, p${percent}`,
+    latency(percent / 100),
+    busyGateway,
+  ]),
 ];
-
-/** It is worse by the rule for slow responses: from 100 ms on, and only against half that time in the first window. */
-function visibility(where: string, tMs: number): Judge {
-  const late = ({ tvis }: Report, ms: number): RateInterval => {
-    const bin = tvis?.find((each) => each.where === where && each.tMs === ms);
-    return intervalIn(bin && rateOf(bin.n - bin.fresh, bin.n));
-  };
-  return (a, b, limits, widen) => {
-    const rules = { changeMin: limits.shareEffectMin, showsGood: true };
-    const judge = (wasMs: number, isMs: number): Judgement =>
-      judgeRate(late(a, wasMs), late(b, isMs), rules, limits, widen);
-    const judged = judge(tMs, tMs);
-    // From 60 to 900 ms shows only in the second pair: after 50 ms those writes were not visible before either.
-    const isSlow =
-      tMs >= 100 && [judge(tMs / 2, tMs), judge(tMs, 2 * tMs)].some(({ verdict }) => verdict === 'worse');
-    return judged.verdict === 'worse' && !isSlow ? { ...judged, verdict: 'same' } : judged;
-  };
-}
 
 function missedWakes({ endpoints = [] }: Report): ReportRate {
   const wakes = endpoints.flatMap(({ wake }) => wake ?? []);
-  const missed = wakes.reduce((sum, wake) => sum + wake.missed, 0);
-  const woken = wakes.reduce((sum, wake) => sum + wake.later.n + wake.earlier.n, 0);
-  return rateOf(missed, missed + woken);
+  return rateOf(sumOf(wakes, 'missed'), sumOf(wakes, 'indexSteps'));
 }
 
 function gatewayErrors({ totals: { errors, compared } }: Report): ReportRate {
   return rateOf(errors?.target ?? 0, compared + (errors?.target ?? 0));
 }
 
-function rate(of: RateIn): Judge {
+function rate(of: RateIn, least: 'rateEffectMin' | 'shareEffectMin' = 'rateEffectMin'): Judge {
   return (a, b, limits, widen) =>
-    judgeRate(intervalIn(of(a)), intervalIn(of(b)), { changeMin: limits.rateEffectMin }, limits, widen);
+    judgeRate(intervalIn(of(a)), intervalIn(of(b)), { changeMin: limits[least] }, limits, widen);
 }
 
-function share(of: RateIn, showsGood = false): Judge {
-  return (a, b, limits, widen) =>
-    judgeRate(
-      intervalIn(of(a)),
-      intervalIn(of(b)),
-      { changeMin: limits.shareEffectMin, showsGood },
-      limits,
-      widen,
-    );
+function share(of: RateIn): Judge {
+  return rate(of, 'shareEffectMin');
 }
 
 /** Failures of the first screen. Too few samples are minor only if B has no failure, and still shows what A showed. */
@@ -153,17 +103,20 @@ function exactly(hitsOf: (row: Counted) => number): Judge {
   return (a, b, limits, widen) => judgeRate(of(a), of(b), { changeMin: limits.rateEffectMin }, limits, widen);
 }
 
-function quantiles(
-  name: string,
-  title: string,
-  of: (histograms: NonNullable<Report['histograms']>) => ReportHistogram,
-  cause: string,
-): readonly Row[] {
-  return [50, 99].map((percent) => {
-    const judge: Judge = ({ histograms: a }, { histograms: b }, ...rules) =>
-      judgeQuantile(a && of(a), b && of(b), percent / 100, ...rules);
-    return [`${name}:p${percent}`, `${title}, p${percent}`, judge, cause];
-  });
+/** A rise is no regression if Consul's own time has risen alike, as on a busy machine. */
+function latency(q: number): Judge {
+  return ({ histograms: a }, { histograms: b }, ...rules) => {
+    const judged = judgeQuantile(a?.latency.target, b?.latency.target, q, ...rules);
+    if (judged.verdict !== 'worse' || !a || !b) return judged;
+    const [was, is] = [a, b].map((each) => ({
+      own: quantile(each.latency.target, q) ?? 0,
+      consul: quantile(each.latency.source, q) ?? 0,
+    })) as [Times, Times];
+    const isAlike =
+      is.own - was.own <= 2 * (is.consul - was.consul) ||
+      (is.consul > 1.25 * was.consul && is.own * was.consul <= 2 * is.consul * was.own);
+    return isAlike ? { ...judged, verdict: 'same', why: "Consul's own time rose alike." } : judged;
+  };
 }
 
 function judgeLasting(a: Report, b: Report, limits: DiffLimits, widen: number): Judgement {

@@ -133,9 +133,7 @@ export const coverage = z.object({
     .describe('Reads whose responses were too large to compare. They do not count as dropped.'),
   busy: count
     .optional()
-    .describe(
-      'Reads of sampled keys that were not looked at because the gateway was busy: none of `sampled`.',
-    ),
+    .describe('Drawn reads that were not looked at because the gateway was busy: none of `sampled`.'),
   keys: count.optional().describe('Distinct compared keys, estimated.'),
   shares: z
     .object({

@@ -25,7 +25,7 @@ import {
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 8;
+export const reportMinor = 9;
 
 const countedShape = {
   compared: count,
@@ -55,7 +55,10 @@ const guarantee = z
 
 const agreement = z
   .object({ asked: count, agreed: count, unknown: count, share: share.nullable(), wilson95: interval95 })
-  .meta({ id: 'agreement', description: 'Shares of reads at which all asked gateways had the same.' });
+  .meta({
+    id: 'agreement',
+    description: 'Reads at which gateways agreed. From 1.9 on: that were not stale.',
+  });
 
 const shownEntry = z
   .object({
@@ -156,7 +159,10 @@ const staleness = z.object({
   low: histogram,
   high: histogram,
   exact: count,
-  bounded: count.describe('Reads for which only bounds are known, of writes that bypassed the gateways.'),
+  bounded: count.describe('Samples of which only bounds are known. A time of 1e9 has no bound.'),
+  excess: count
+    .optional()
+    .describe('From 1.9 on a sample counts for the w reads for which it stands. This is the sum of w² − w.'),
 });
 
 export const reportModel = z.object({
@@ -173,7 +179,9 @@ export const reportModel = z.object({
     ...countedShape,
     retries: bothCounts.optional(),
     rate: rate.describe('Differences that did not clear, per comparison.'),
-    firstLook: rate.optional().describe('What differed at the first look, per comparison.'),
+    firstLook: rate
+      .optional()
+      .describe('Stale reads, from `histograms.staleness`. Before 1.9: what differed at the first look.'),
     noise: noise.optional(),
     net: z
       .object({ value: z.number(), interval95: z.tuple([z.number(), z.number()]) })
@@ -204,7 +212,9 @@ export const reportModel = z.object({
         wake: z
           .object({ later: quantiles, earlier: quantiles, missed: count, indexSteps: z.number() })
           .optional()
-          .describe('Blocking reads: how much later, or earlier, than Consul a gateway woke.'),
+          .describe(
+            'Of blocking reads. From 1.9 on `later` is the time of `arrivals`, and `earlier` is empty.',
+          ),
       }),
     )
     .optional(),
@@ -220,6 +230,14 @@ export const reportModel = z.object({
         since: time,
         until: time,
         restarts: count,
+        arrivals: z
+          .object({ low: histogram, high: histogram })
+          .optional()
+          .describe('How long changes of keys and of the catalog took to reach it, at least and at most.'),
+        peers: z
+          .array(z.object({ name: z.string(), roundTripMs: ms, changedAt: time }))
+          .optional()
+          .describe('The other gateways, and when each last made a change.'),
         startedAt: time.optional().describe('Of its process. Left out by releases that count no responses.'),
         rate,
         latency: bothQuantiles,
@@ -243,7 +261,11 @@ export const reportModel = z.object({
   tvis: z
     .array(
       z.object({
-        where: z.string().describe('own: the gateway of the write; zone: its region; all.'),
+        where: z
+          .string()
+          .describe(
+            'own: the gateway of the write; zone: its region; all. From 1.9 on, the slowest such gateway.',
+          ),
         tMs: ms,
         n: count,
         fresh: count,

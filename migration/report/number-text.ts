@@ -43,9 +43,9 @@ export function timeText(at: string): string {
   return at.slice(0, 19).replace('T', ' ');
 }
 
-/** `14:02:11 UTC`, of a time in a report. */
-export function clockText(at: string): string {
-  return `${at.slice(11, 19)} UTC`;
+/** `14:02:11 UTC`, with its date if that is not the day of `now`. */
+export function clockText(at: string, now: string): string {
+  return `${timeText(at).slice(at.startsWith(now.slice(0, 10)) ? 11 : 0)} UTC`;
 }
 
 /** 1,234 up to ten thousand, then `12.3 k`, `4.56 M`. */
@@ -54,14 +54,6 @@ export function shortCount(value: number): string {
   if (value < 999_500) return `${Number((value / 1000).toPrecision(3))} k`;
   if (value < 999_500_000) return `${Number((value / 1e6).toPrecision(3))} M`;
   return `${Number((value / 1e9).toPrecision(3))} G`;
-}
-
-/** A probability with as many nines as it has: 99.9994 %. */
-export function probabilityText(value: number): string {
-  if (value === 1) return '100 %';
-  const missing = 1 - value;
-  const digits = missing >= 0.1 ? 1 : Math.min(7, Math.max(1, Math.ceil(-Math.log10(missing)) - 1));
-  return `${(Math.floor(value * 100 * 10 ** digits) / 10 ** digits).toFixed(digits)} %`;
 }
 
 /** A duration as a flag takes it: `30m`. */

@@ -16,9 +16,11 @@ export function obstaclesTo(a: Report, b: Report): readonly Obstacle[] {
   same('kind of report', (report) => report.run.mode);
   same('ignore rules', ({ run }) => `version ${run.rules.version}, ${run.rules.sha256.slice(0, 12)}`);
   same('what was compared', whatOf);
-  same('sampling', ({ run: { sampling } }) =>
-    sampling.percent === undefined ? sampling.kind : `${sampling.kind}, ${sampling.percent} %`,
-  );
+  // Random samples estimate the same rates whatever their share. Another share of hashes means other keys.
+  if (a.run.sampling.kind !== 'random' && b.run.sampling.kind !== 'random')
+    same('sampling', ({ run: { sampling } }) =>
+      sampling.percent === undefined ? sampling.kind : `${sampling.kind}, ${sampling.percent} %`,
+    );
   same('re-checks', ({ run }) => run.recheck.delaysMs.map((ms) => `${ms} ms`).join(', ') || 'none');
   // A gateway that is down still belongs to the fleet. That it gave no evidence is a metric.
   same('gateways', ({ gateways, coverage: { absent = [] } }) =>

@@ -1,7 +1,8 @@
-import { wilson95 } from './evidence/intervals.ts';
 import { rateOf } from './counts.ts';
 import type { Counted, Report, ReportHistogram, ReportRate } from './model.ts';
-import { subjectsLess } from './subjects/sum-subjects.ts';
+import { sumOf, type Counts } from './subjects/outcomes.ts';
+import { rowsOf, type Subject, type Subjects } from './subjects/subject-model.ts';
+import { staleRate, unjudgedReads } from './staleness.ts';
 
 // Two reports that were fetched one after the other share their beginning: the later one contains the earlier one. Comparing
 // them as they are would dilute a change with the shared part, and treat the same reads as independent.
@@ -45,6 +46,7 @@ export function remainder(outer: Report, inner: Report): Report {
   const rest = <Name extends keyof Report>(name: Name): Report[Name] =>
     countersLess(outer[name], inner[name]);
   const totals = countedLess(outer.totals, inner.totals);
+  const histograms = inner.histograms && rest('histograms');
   const load = { readsPerSecond: perSecond('reads'), writesPerSecond: perSecond('writes') };
   return {
     ...outer,
@@ -54,21 +56,14 @@ export function remainder(outer: Report, inner: Report): Report {
       failed: outer.coverage.failed && less(outer.coverage.failed, inner.coverage.failed),
       sweeps: (outer.coverage.sweeps ?? []).filter((sweep) => isLater(sweep.finishedAt)),
     },
-    totals: {
-      ...totals,
-      firstLook: rateOf(totals.persistent + totals.transient + (totals.open ?? 0), totals.compared),
-    },
+    totals: { ...totals, firstLook: histograms && staleRate(histograms.staleness, unjudgedReads(totals)) },
     prefixes: outer.prefixes.map((row) => countedLess(row, sameRow(inner.prefixes, row))),
     endpoints: rest('endpoints'),
     responses: rest('responses')?.filter(({ count }) => count > 0),
     subjects: subjectsLess(outer.subjects, inner.subjects),
-    histograms: inner.histograms && rest('histograms'),
-    tvis: rest('tvis')?.map(({ n, ...bin }) => {
-      const fresh = Math.min(n, bin.fresh);
-      return { ...bin, n, fresh, probability: n === 0 ? null : fresh / n, wilson95: wilson95(fresh, n) };
-    }),
+    histograms,
+    gateways: rest('gateways'),
     sessions: rest('sessions'),
-    phi: rest('phi'),
     lin: rest('lin'),
     gamma: rest('gamma'),
     samples: outer.samples.filter(({ at }) => isLater(at)),
@@ -80,12 +75,12 @@ export function remainder(outer: Report, inner: Report): Report {
 
 /** The fields that only grow with time. Quantiles, maxima and open differences do not. */
 const counters = new Set(
-  'count compared matched transient persistent indeterminate source target checked violations asked agreed n fresh unknown missed'.split(
+  'count compared matched transient persistent indeterminate source target checked violations missed indexSteps dropped exact bounded excess'.split(
     ' ',
   ),
 );
 /** The fields by which a row of a list is found in the other report. */
-const labels = ['gateway', 'kind', 'prefix', 'phase', 'endpoint', 'outcome', 'by', 'fromMs', 'where', 'tMs'];
+const labels = ['gateway', 'kind', 'prefix', 'phase', 'endpoint', 'outcome', 'by', 'fromMs', 'id'];
 
 /** Subtracts the counters, histograms and rates at any depth. */
 function countersLess<T>(all: T, part: T | undefined): T {
@@ -127,4 +122,41 @@ function less(all = 0, part = 0): number {
 
 function sameRow<T extends object>(rows: readonly T[], row: T): T | undefined {
   return rows.find((each) => labels.every((name) => each[name as keyof T] === row[name as keyof T]));
+}
+
+export function subjectsLess(outer: Subjects | undefined, inner: Subjects | undefined): Subjects | undefined {
+  if (outer === undefined || inner === undefined) return undefined;
+  const earlier = new Map(rowsOf(inner).map((row) => [row.id, row]));
+  const restOf = (rows: readonly Subject[]): readonly Subject[] =>
+    rows
+      .map((row) => ({
+        ...row,
+        counts: countsLess(row.counts, earlier.get(row.id)?.counts ?? {}),
+        details: row.details && countsLess(row.details, earlier.get(row.id)?.details ?? {}),
+      }))
+      .filter(({ counts }) => sumOf(counts) > 0);
+  return {
+    ...outer,
+    since: outer.since === inner.since ? inner.until : outer.since,
+    rows: restOf(outer.rows),
+    prefixes: outer.prefixes && restOf(outer.prefixes),
+    isDetailed: outer.isDetailed === true && inner.isDetailed === true,
+    dropped: countsLess(outer.dropped, inner.dropped),
+  };
+}
+
+function countsLess(all: Readonly<Counts>, part: Readonly<Counts>): Counts {
+  const rest: Counts = { ...all };
+  for (const [key, count] of Object.entries(part)) {
+    // A service may have been registered between the two reports, so that the same responses have two names.
+    const [kind, outcome] = key.split(':');
+    const names = outcome === 'unregistered' ? [key, `${kind}:empty`, `${kind}:NXDOMAIN`] : [key];
+    let left = count;
+    for (const name of names) {
+      const taken = Math.min(left, rest[name] ?? 0);
+      rest[name] = (rest[name] ?? 0) - taken;
+      left -= taken;
+    }
+  }
+  return Object.fromEntries(Object.entries(rest).filter(([, count]) => count > 0));
 }

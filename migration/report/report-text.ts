@@ -19,6 +19,7 @@ import { gateLine, gatesState, ruleName } from './gates.ts';
 import { visible } from './html/markup.ts';
 import type { Gate, Report, ReportDifference } from './model.ts';
 import { nextCommands } from './next-commands.ts';
+import { failedHostTexts } from './subjects/health-changes.ts';
 
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
 
@@ -36,7 +37,7 @@ export function reportText(report: Report): string {
       decisionReasons(report),
       true,
     ),
-    ...block('Who is not served', unservedTexts(report)),
+    ...block('Who is not served', [...failedHostTexts(report), ...unservedTexts(report)]),
     ...block('Contested keys', contestedTexts(report)),
     ...block('What clients would notice', findingsOf(report)),
     ...block(
@@ -111,6 +112,7 @@ export function comparisonText(comparison: Comparison): string {
   );
   const side = (name: string, run: RunRef): string =>
     `${name} ${run.startedAt} to ${run.finishedAt}, ${plural(run.compared, 'comparison')}`;
+  const width = Math.max(14, ...trafficRows(comparison).flatMap(([, x, y]) => [x.length + 2, y.length + 2]));
   const same = metrics.filter(({ verdict }) => verdict === 'same');
   return [
     ...block(
@@ -128,7 +130,7 @@ export function comparisonText(comparison: Comparison): string {
     ...block(
       'What clients got',
       trafficRows(comparison).map(
-        ([what, before, after]) => `${what.padEnd(12)} ${before.padStart(14)} ${after.padStart(14)}`,
+        ([what, before, after]) => `${what.padEnd(20)} ${before.padStart(width)} ${after.padStart(width)}`,
       ),
     ),
     ...block('About this comparison', [
@@ -152,14 +154,19 @@ export function namesWho({ name }: Metric): boolean {
   return name.startsWith('subjects:') || name.startsWith('health:') || name === 'lost-sessions';
 }
 
-/** Requests, errors and latency, below a row of headings. Empty: a report counts no responses. */
+/** Consistency, requests, errors and latency, below a row of headings. Empty: a report counts no responses. */
 export function trafficRows({
-  a: { traffic: a },
-  b: { traffic: b },
+  a: { traffic: a, consistency: x },
+  b: { traffic: b, consistency: y },
 }: Comparison): readonly (readonly [what: string, before: string, after: string])[] {
   if (a === undefined || b === undefined || a.requests + b.requests === 0) return [];
+  const row = (what: string, of: keyof typeof x) =>
+    [what, x[of] ?? 'not measured', y[of] ?? 'not measured'] as const;
   return [
     ['', 'before', 'after'],
+    row('stale reads', 'share'),
+    row('staleness, p99', 'staleness'),
+    row('slowest gateway, p99', 'slowest'),
     ['requests', count(a.requests), count(b.requests)],
     ['failed', count(a.failed), count(b.failed)],
     ['refused', count(a.refused), count(b.refused)],
@@ -177,13 +184,37 @@ export function notJudgedText(comparison: Comparison): string {
   return `Not enough data to judge: ${titles.slice(0, unjudgedShown).join('; ')}${more}.`;
 }
 
-/** The likely causes of what is worse, the likeliest first. */
-function causesOf({
-  newDifferences,
-  metrics,
-}: Pick<Comparison, 'newDifferences' | 'metrics'>): readonly string[] {
-  const causes = [...newDifferences.map(({ cause }) => cause?.text), ...metrics.map(({ cause }) => cause)];
-  return [...new Set(causes.filter((cause) => cause !== undefined))];
+/** The metrics that one fault worsens together. In each list the first that is worse explains the others. */
+const faults: readonly (readonly RegExp[])[] = [
+  [
+    /^(absent|interrupted)-gateways/,
+    /copy-trouble/,
+    /^source-latency/,
+    /tail-lag/,
+    /^spread/,
+    /:slow$/,
+    /^(first-look|brief|gamma|not-lin|latency|read-your|monotonic)|staleness|:(late|behind|sessions)$/,
+  ],
+  [/^health:hosts/, /^health:instances/, /^lost-sessions|:(vanished|absent|empty|NXDOMAIN|unknown-names)$/],
+  [/^subjects:.*:(40[035]|4xx|denied|hidden|REFUSED)$/, /:(refused|filtered)$/],
+  [
+    /^subjects:.*:(409|413|429)$/,
+    /:failed$/,
+    /^subjects:.*:(5..|SERVFAIL)$|^gateway-errors|^failed-requests/,
+  ],
+];
+
+/** One likely cause for each fault, the likeliest first. */
+function causesOf({ newDifferences, metrics }: Comparison): readonly string[] {
+  const known = newDifferences.flatMap(({ cause }) => cause?.text ?? []);
+  const blamed = metrics.filter(({ cause }) => cause !== undefined);
+  const causes = blamed.flatMap((metric) => {
+    const fault = faults.find((names) => names.some((each) => each.test(metric.name)));
+    if (known.length > 0 && (fault === faults[0] || /persistent|non-transient/.test(metric.name))) return [];
+    const [root = metric] = (fault ?? []).flatMap((each) => blamed.filter(({ name }) => each.test(name)));
+    return root.cause ?? [];
+  });
+  return [...new Set([...known, ...causes])];
 }
 
 export function comparisonHeadline(comparison: Comparison): string {

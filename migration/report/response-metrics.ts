@@ -21,6 +21,7 @@ import {
   type Responses,
 } from './responses.ts';
 import type { DiffLimits } from './thresholds.ts';
+import { predictedMs, slowdownOf } from './staleness-metrics.ts';
 
 // The responses of two reports as metrics of their diff: for each kind of request, the rate of each harm.
 
@@ -35,8 +36,8 @@ interface Harm {
   /** Whether it is harm even if the first window cannot say what is usual. */
   readonly isClear: (hits: Responses, rows: Responses) => boolean;
   readonly text: (hits: Responses) => string;
-  /** By who made the responses. */
-  readonly cause: (by: string) => string;
+  /** By who made most of the responses, and what they were. */
+  readonly cause: (by: string, outcome: string) => string;
 }
 
 /** Fewer requests without a hit do not say what is usual. */
@@ -47,6 +48,7 @@ const shareRiseMin = 0.05;
 
 const failureCauses = new Map([
   ['consul', 'Consul, or a proxy before it, fails these requests'],
+  ['gateway 409', 'a snapshot or another request needs data of both Consul and the gateways'],
   ['agent', 'light agents could not reach a gateway, or got no usable response'],
 ]);
 
@@ -60,7 +62,8 @@ function failures({ rateEffectMin }: DiffLimits): Harm {
       wilson95(total(hits), total(rows))[0] > 0.01 &&
       (total(hits) >= 3 || hits.some(({ by }) => by !== 'consul')),
     text: gotText,
-    cause: (by) =>
+    cause: (by, outcome) =>
+      failureCauses.get(`${by} ${outcome}`) ??
       failureCauses.get(by) ??
       'the gateways could not reach Consul or a leader, or a limit of theirs was exceeded',
   };
@@ -86,26 +89,32 @@ const unknownNames: Harm = {
 };
 
 /** Each is held against half its time in the first window, so that a small shift across a bound does not count. */
-const delays = timeClassesMs
-  .filter((ms) => ms >= 100)
-  .map((ms): Harm => ({
-    name: 'slow',
-    among: ({ fromMs }) => fromMs !== null,
-    isHit: ({ fromMs }) => (fromMs ?? 0) >= ms,
-    wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
-    riseMin: shareRiseMin,
-    isClear: (hits, rows) => ms >= 800 && total(hits) >= Math.max(5, shareRiseMin * total(rows)),
-    text: (hits) => `took ${msText(Math.min(...hits.map(({ fromMs }) => fromMs ?? ms)))} or longer`,
-    cause: (by) =>
-      by === 'consul'
-        ? 'Consul, or the link to it, is slow'
-        : 'the gateways are busy, or wait for Consul or for each other',
-  }));
+const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly Harm[] =>
+  timeClassesMs
+    .filter((ms) => ms >= 100)
+    .map((ms): Harm => ({
+      name: 'slow',
+      among: ({ fromMs }) => fromMs !== null,
+      isHit: (row) => unexplainedMs(row) >= ms,
+      wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
+      riseMin: shareRiseMin,
+      isClear: (hits, rows) => ms >= 800 && total(hits) >= Math.max(5, shareRiseMin * total(rows)),
+      text: (hits) => `took ${msText(Math.min(...hits.map(({ fromMs }) => fromMs ?? ms)))} or longer`,
+      cause: (by) =>
+        by === 'consul'
+          ? 'Consul, or the link to it, is slow'
+          : 'the gateways are busy, or wait for Consul or for each other',
+    }));
 
 export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Judged[] {
   const [a, b] = [withoutEnded(first), withoutEnded(second)];
   // Detailed subjects know whether a name was found before.
   const isDetailed = a.subjects?.isDetailed === true && b.subjects?.isDetailed === true;
+  const slowdown = slowdownOf(a, b);
+  const delays = delaysOf(
+    ({ fromMs, kind, gateway }) =>
+      ((fromMs ?? 0) - (/write|txn|session/.test(kind) ? predictedMs(a, b, gateway) : 0)) / slowdown,
+  );
   const ofKinds = valuesOf(b.responses ?? [], 'kind').flatMap((kind) => {
     const judged = (harm: Harm): Judged => judgeHarm(harm, kind, a, b);
     const others = [[refusals], isDetailed ? [] : [unknownNames], delays].flatMap(
@@ -166,7 +175,10 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
 
   const hasRisenAt = (isThere: IsHit): boolean =>
     hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
+  // Such a refusal is no matter of chance: that request fails every time.
+  const isConflict: IsHit = ({ outcome, by }) => outcome === '409' && by === 'gateway';
   const isWorse =
+    (isHit === isFailure && hits.some(isConflict) && !before.some(isConflict)) ||
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
     valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name)) ||
@@ -179,7 +191,11 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
     (isHit === isFailure && (isMost(hits, after) || (a.coverage.failed === 0 && ownFailures(hits) > 0)));
   const isDiluted = isHit === isRefusal && isByFewerOthers(x.hits, y, b.run.durationMs / a.run.durationMs);
   if (isNew && isWorse && !isDiluted)
-    return { ...metric, verdict: 'worse', cause: harm.cause(valuesOf(hits, 'by')[0] ?? '') };
+    return {
+      ...metric,
+      verdict: 'worse',
+      cause: harm.cause(valuesOf(hits, 'by')[0] ?? '', valuesOf(hits, 'outcome')[0] ?? ''),
+    };
   if (shareOf(y) > 2 * shareOf(x) && shareOf(y) - shareOf(x) >= riseMin)
     return { ...metric, verdict: 'unknown', why: `${change}.` };
   return { ...metric, verdict: hasRisen(y, x, riseMin) ? 'better' : 'same' };

@@ -3,6 +3,7 @@ import { isRefusal, kindName, requestKinds, timeClassesMs } from '../../compat/w
 import { groupBy } from './counts.ts';
 import type { Report } from './model.ts';
 import { msText } from './number-text.ts';
+import { subjectsText } from './subjects/subject-text.ts';
 
 // What the responses that clients got mean, and their sentences.
 
@@ -20,8 +21,9 @@ export function kindTitle(kind: string): string {
   return kindName(kind).replace(/^./, (first) => first.toUpperCase());
 }
 
-/** An error, or a limit. */
-export const isFailure: IsHit = ({ outcome }) => /^(5..|413|429|SERVFAIL)$/.test(outcome);
+/** An error, or a limit. For a transaction, 409 only says that a condition did not hold. */
+export const isFailure: IsHit = ({ outcome, kind }) =>
+  /^(5..|413|429|SERVFAIL)$/.test(outcome) || (outcome === '409' && kind !== 'txn');
 export const isUnknownName: IsHit = ({ outcome }) => outcome === 'NXDOMAIN';
 
 export function total(rows: Responses): number {
@@ -56,7 +58,7 @@ export function gotText(hits: Responses): string {
 
 /** `37 of 84 got 502 from Consul, at all gateways`. */
 export function hitsSentence(
-  { gateways = [] }: Report,
+  { gateways = [], subjects }: Report,
   rows: Responses,
   hits: Responses,
   what = gotText(hits),
@@ -67,7 +69,14 @@ export function hitsSentence(
     names.length > 1 && names.length === gateways.length
       ? 'all gateways'
       : names.slice(0, 3).join(', ') + more;
-  return `${count(total(hits))} of ${count(total(rows))} ${what}, at ${place}`;
+  // These are about one client's requests, so it is named however few they are.
+  const own = hits.filter((row) => isFailure(row) && row.outcome.startsWith('4'));
+  const clients = (subjects?.rows ?? []).filter(
+    ({ type, counts }) =>
+      /token|host/.test(type) && own.some(({ kind, outcome }) => counts[`${kind}:${outcome}`]),
+  );
+  const who = clients.length === 0 ? '' : `, for ${subjectsText(clients)}`;
+  return `${count(total(hits))} of ${count(total(rows))} ${what}, at ${place}${who}`;
 }
 
 function byKind({ responses = [] }: Report): readonly (readonly [kind: string, rows: Responses])[] {
@@ -93,7 +102,10 @@ export function failingKinds(report: Report): readonly string[] {
     const hasSuccess = rows.some(({ outcome }) => outcome === 'ok');
     const hits = rows.filter(
       (row) =>
-        !isConsulsRefusal(row) && (isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess)),
+        // A request gets 409 while each side owns a part of the data, so it must not stop the step that ends this.
+        row.outcome !== '409' &&
+        !isConsulsRefusal(row) &&
+        (isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess)),
     );
     return isMost(hits, rows) ? `${kindTitle(kind)} mostly fail: ${hitsSentence(report, rows, hits)}.` : [];
   });

@@ -88,7 +88,7 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
     );
   if ((report.histograms?.staleness.bounded ?? 0) > 0)
     notes.push(
-      'Writes that bypassed the gateways have no known time of acknowledgement: staleness is then a range.',
+      'Where the time of a change is not known exactly, as for one that bypassed the gateways, staleness is a range.',
     );
   if ((totals.noise?.compared ?? 0) === 0) notes.push('No noise floor: Consul was not compared with itself.');
   if (run.clockSkewMsMax === null)

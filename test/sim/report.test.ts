@@ -250,7 +250,7 @@ async function send(
 const spared = (length: number): string[] => Array.from({ length }, (_, n) => `spared-${n}`);
 const refusal = (status: number) => ({ status, headers: {}, body: Buffer.from('by the proxy') });
 
-/** In `shadow`, with the default sampling. `diff` compares the present window with a clean one. */
+/** In `shadow`, with a tenth of the reads sampled. `diff` compares the present window with a clean one. */
 function afterCleanWindow(
   script: (site: Site, diff: () => Promise<string>) => Promise<void>,
 ): Promise<unknown> {
@@ -300,7 +300,7 @@ test("for drawn kinds, harms, shares and places, the diff agrees with the client
       expect(hits).toBeGreaterThanOrEqual(9);
       expect(await diff()).toMatch(
         new RegExp(
-          `^WORSE: (.+\\n)+  WORSE +${kind}: ${hits} of 90 ${what}, at ${place?.name ?? 'all gateways'}\\. Before: 0 of 90`,
+          `^WORSE: (.+\\n)+  WORSE +${kind}: ${hits} of 90 ${what}, at ${place?.name ?? 'all gateways'}(, for .*)?\\. Before: 0 of 90`,
         ),
       );
       fleet.migration.links.proxy = () => undefined;
@@ -333,7 +333,7 @@ test('wrong content in a drawn share of the reads, at a drawn place, is a new la
   await afterCleanWindow(async (site, diff) => {
     const { fleet, pass } = site.scene;
     const rng = new Rng('content');
-    // A tenth of the keys is sampled, so the harm must meet many.
+    // A tenth of the reads is sampled, so the harm must meet many.
     await send(site, 'Writes of keys', spared(600), 10);
     await site.restart();
     for (const place of [undefined, fleet.gateways[Math.floor(rng.range(0, 3))]]) {
@@ -387,5 +387,19 @@ test('a report does not say Yes while a kind of request mostly fails, or a serve
       new RegExp(`^WORSE: gateways that were restarted or unreachable: .*${server.name}`),
     );
     await site.step('local-reads');
+  });
+}, 120_000);
+
+test('at a healthy site every gate of the cutover that is not green is waiting, and has no second remedy', async () => {
+  await atSite(async (site) => {
+    await site.work(30);
+    await site.gate('report-window', 'cutover', { evidence: '30m' });
+    await site.restart();
+    const { rules } = await site.ask<Overview>('gates');
+    const open = must(rules.find((rule) => rule.prefix === prefix)?.ways[0]).gates.filter(
+      ({ state }) => state !== 'green',
+    );
+    expect(open.length).toBeGreaterThan(4);
+    expect(open.filter(({ isWaiting, remedy }) => !isWaiting || remedy)).toEqual([]);
   });
 }, 120_000);

@@ -169,7 +169,11 @@ export function partContext(
     reportWindowMs: 86_400_000,
     bypassWindowMs: 600_000,
   };
-  const shadow = { isSet: () => false, shadowPercent: 100, shadowRequestsPerSecondMax: 10_000 };
+  const shadow = {
+    isSet: (key: string) => key === 'migration.shadow.percent',
+    shadowPercent: 100,
+    shadowRequestsPerSecondMax: 10_000,
+  };
   return {
     gateway,
     phases,

@@ -1,5 +1,11 @@
 import { attachedNodes } from '../../../src/state/catalog/attached-nodes.ts';
-import { checkValue, getNode, livePartsOfNode, serviceValue } from '../../../src/state/catalog/catalog.ts';
+import {
+  checkValue,
+  getNode,
+  livePartsOfNode,
+  nodeValue,
+  serviceValue,
+} from '../../../src/state/catalog/catalog.ts';
 import { findCheck } from '../../../src/state/catalog/find-check.ts';
 import { nonPassingChecks } from '../../../src/state/catalog/reads.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -10,6 +16,7 @@ import type { CheckValue } from '../../../src/state/values.ts';
 import { locksBelow } from '../../locks/held-locks.ts';
 import { firstSegment } from '../../report/rules/redactor.ts';
 import { healthRowsMax, type Health } from '../../report/subjects/health-model.ts';
+import { keySeparator } from '../../../src/state/catalog/key.ts';
 
 export interface Naming {
   readonly idOf: (type: string, identity: string) => string;
@@ -17,12 +24,16 @@ export interface Naming {
   readonly mayRead: (resource: 'node' | 'service' | 'key', name: string) => boolean;
 }
 
-interface Critical extends CheckValue {
+interface FailingCheck extends CheckValue {
   /** The indexes of gateways are times in microseconds. */
   readonly sinceUs: number;
 }
 
 const servicesMax = 20;
+/** A larger catalog would stall the gateway that lists it. */
+const entriesMax = 20_000;
+
+type Named = Health['failedHosts'][number]['host'];
 
 /** The failed hosts and critical instances in this gateway's copy of the catalog, and who holds locks. `atConsul`: the nodes of Consul's sessions. */
 export function healthOf(
@@ -37,13 +48,13 @@ export function healthOf(
     ...(mayRead('service', name) && { name }),
   });
   const hosts: (Failure & { readonly services: readonly Row[] })[] = [];
-  const instances: (Failure & { readonly row: Row })[] = [];
-  /** By the name of a service, in lower case: how many of its instances are critical. */
+  const [instances, warnings]: [FailedInstance[], FailedInstance[]] = [[], []];
+  /** By the name of a service, in lower case: how many of its instances do not pass. */
   const down = new Map<string, number>();
-  for (const [node, checks] of Map.groupBy(criticalChecks(view), (check) => check.node.toLowerCase())) {
+  for (const [node, checks] of Map.groupBy(failingChecks(view), (check) => check.node.toLowerCase())) {
     if (getNode(view, node) === undefined) continue;
     const services = [...livePartsOfNode(view, Kind.service, node)];
-    const failed = checks.find(({ checkId }) => checkId === 'serfHealth');
+    const failed = checks.find(({ checkId, status }) => checkId === 'serfHealth' && status === 'critical');
     if (failed)
       hosts.push({
         ...failureOf(
@@ -56,7 +67,10 @@ export function healthOf(
       const id = serviceValue(row).id.toLowerCase();
       const own = checks.filter(({ serviceId }) => serviceId === '' || serviceId.toLowerCase() === id);
       if (own.length > 0) down.set(row.ix ?? '', (down.get(row.ix ?? '') ?? 0) + 1);
-      if (own.length > 0 && !failed) instances.push({ ...failureOf(own, own), row });
+      if (own.length === 0 || failed) continue;
+      const critical = own.filter(({ status }) => status === 'critical');
+      if (critical.length > 0) instances.push({ ...failureOf(critical, own), row });
+      else warnings.push({ ...failureOf(own, own), row });
     }
   }
   const sizes = new Map(
@@ -67,6 +81,17 @@ export function healthOf(
     since: timeOf(sinceUs),
     isInMaintenance,
   });
+  const shownInstance = ({ row, ...each }: FailedInstance) => {
+    const of = sizes.get(row.ix ?? '') ?? 0;
+    return {
+      ...shown(each),
+      id: idOf('instance', row.key),
+      service: serviceOf(serviceValue(row).service),
+      registeredAt: timeOf(row.createIndex),
+      passing: Math.max(0, of - (down.get(row.ix ?? '') ?? 0)),
+      of,
+    };
+  };
   return {
     failedHosts: latest(hosts).map((each) => ({
       ...shown(each),
@@ -74,17 +99,9 @@ export function healthOf(
         .slice(0, servicesMax)
         .map(serviceOf),
     })),
-    criticalInstances: latest(instances).map(({ row, ...each }) => {
-      const of = sizes.get(row.ix ?? '') ?? 0;
-      return {
-        ...shown(each),
-        id: idOf('instance', row.key),
-        service: serviceOf(serviceValue(row).service),
-        registeredAt: timeOf(row.createIndex),
-        passing: Math.max(0, of - (down.get(row.ix ?? '') ?? 0)),
-        of,
-      };
-    }),
+    criticalInstances: latest(instances).map(shownInstance),
+    warningInstances: latest(warnings).map(shownInstance),
+    hosts: servicesByHost(view, hostOf, serviceOf),
     locks: locksBelow(view, '')
       .slice(0, healthRowsMax)
       .flatMap(({ key, session }) => {
@@ -93,8 +110,30 @@ export function healthOf(
         if (node === undefined) return [];
         return { host: hostId(node), key: mayRead('key', key) ? key : `${firstSegment(key)}…` };
       }),
-    omitted: Math.max(0, hosts.length - healthRowsMax) + Math.max(0, instances.length - healthRowsMax),
+    omitted: [hosts, instances, warnings].reduce(
+      (sum, { length }) => sum + Math.max(0, length - healthRowsMax),
+      0,
+    ),
   };
+}
+
+function servicesByHost(
+  view: ReadView,
+  hostOf: (name: string) => Named,
+  serviceOf: (name: string) => Named,
+): Health['hosts'] {
+  const [nodes, instances]: [Row[], Row[]] = [[], []];
+  for (const row of view.live(Kind.node)) if (nodes.push(row) > entriesMax) return undefined;
+  for (const row of view.live(Kind.service)) if (instances.push(row) > entriesMax) return undefined;
+  const oneOfEach = new Map(instances.map((row) => [row.ix, row]));
+  const services = new Map([...oneOfEach].map(([name, row]) => [name, serviceOf(serviceValue(row).service)]));
+  const byNode = Map.groupBy(instances, ({ key }) => key.split(keySeparator, 1)[0]);
+  const swaps = new Map([...attachedNodes(view)].map(({ node, health }) => [node.node, timeOf(health.born)]));
+  return nodes.map((row) => {
+    const { node } = nodeValue(row);
+    const own = new Set(byNode.get(row.key)?.flatMap(({ ix }) => services.get(ix) ?? []));
+    return { host: hostOf(node), services: [...own], swappedAt: swaps.get(node) };
+  });
 }
 
 /** When the newest light agent first attached. */
@@ -110,7 +149,9 @@ interface Failure {
   readonly isInMaintenance: boolean;
 }
 
-function failureOf(causes: readonly Critical[], all: readonly Critical[]): Failure {
+type FailedInstance = Failure & { readonly row: Row };
+
+function failureOf(causes: readonly FailingCheck[], all: readonly FailingCheck[]): Failure {
   return {
     node: causes[0]?.node ?? '',
     sinceUs: Math.min(...causes.map(({ sinceUs }) => sinceUs)),
@@ -119,10 +160,10 @@ function failureOf(causes: readonly Critical[], all: readonly Critical[]): Failu
 }
 
 /** Membership overrules the registered serfHealth of a gateway, and of the hosts of a failed gateway. */
-function* criticalChecks(view: ReadView): Iterable<Critical> {
+function* failingChecks(view: ReadView): Iterable<FailingCheck> {
   for (const row of [...nonPassingChecks(view), ...view.live(Kind.memberHealth)]) {
     const check = checkValue(row);
-    if (check.status === 'critical' && findCheck(view, check.node, check.checkId)?.status === 'critical')
+    if (check.status !== 'passing' && findCheck(view, check.node, check.checkId)?.status === check.status)
       yield { ...check, sinceUs: row.modifyIndex };
   }
 }

@@ -2,7 +2,7 @@ import { addHash, hashOfDigest } from './distinct.ts';
 import { addValue } from './histogram.ts';
 import { LastingDifferences, type DifferenceRef, type Sighting } from './lasting-differences.ts';
 import { Periods, type SavedPeriod } from './periods.ts';
-import { otherPrefixes, trimClusters } from './rows.ts';
+import { otherPrefixes, Rows, trimClusters } from './rows.ts';
 import { Samples } from './samples.ts';
 import type {
   CellKey,
@@ -22,12 +22,22 @@ import type {
 import { CountsByTime, emptied } from './counts-by-time.ts';
 import { allTime, isSameRule, restartedMs, type EvidenceWindow, type RuleRef } from './window.ts';
 import type { ResponseCount } from '../../../compat/wire/response-counts.ts';
+import { isCompared } from '../../../src/state/migration/phases.ts';
 
 export interface EvidenceIdentity {
   readonly gateway: EvidencePart['gateway'];
   readonly rules: EvidencePart['rules'];
   readonly redaction: EvidencePart['redaction'];
   readonly sampling: Sampling;
+}
+
+/** The bounds of a time that `many` changes or reads have in common. */
+export interface Delay {
+  readonly at: ScopeKey;
+  readonly from: keyof ScopeEvidence['visibility'];
+  readonly lowMs: number;
+  readonly highMs: number;
+  readonly many: number;
 }
 
 export type Settled = 'transient' | 'persistent' | 'indeterminate';
@@ -53,7 +63,7 @@ export class Evidence {
   #marks: Mark[] = [];
   readonly #notes = new Set<string>();
   #sweeps: SweepEvidence[] = [];
-  #sampling: Sampling;
+  readonly #sampling: Sampling;
   #redaction: EvidencePart['redaction'];
   #epoch: number;
   #sinceMs: number;
@@ -130,17 +140,9 @@ export class Evidence {
     return this.#periods.stamp(nowMs);
   }
 
-  matched(at: CellKey, readMs: number): void {
-    const cell = this.#compared(at, readMs);
-    cell.counts.matched += 1;
-    for (const age of cell.ages) age.n += 1;
-  }
-
-  /** The responses differed only in what the rules leave out. */
-  ignored(at: CellKey, readMs: number): void {
-    const cell = this.#compared(at, readMs);
-    cell.counts.ignored += 1;
-    for (const age of cell.ages) age.n += 1;
+  /** `ignored`: the responses differed only in what the rules leave out. */
+  matched(at: CellKey, readMs: number, how: 'matched' | 'ignored' = 'matched'): void {
+    this.#compared(at, readMs).counts[how] += 1;
   }
 
   /** Consul changed while the responses were compared. */
@@ -180,17 +182,6 @@ export class Evidence {
     this.#cluster(cell, keyHmac, outcome);
   }
 
-  /** Called once for each age of a difference. `open`: the responses still differed at that age. */
-  aged(at: CellKey, ageMs: number, open: boolean, readMs: number): void {
-    const age = this.#periods
-      .at(readMs)
-      .cell(at)
-      .ages.find((each) => each.ageMs === ageMs);
-    if (age === undefined) return;
-    age.n += 1;
-    if (open) age.open += 1;
-  }
-
   /** Reads that were to be compared and were not. */
   dropped(at: CellKey, atMs: number, by = 1): void {
     this.#cell(at).counts.dropped += by;
@@ -217,13 +208,6 @@ export class Evidence {
     addValue(this.#cell(at).latency[side], tookMs);
   }
 
-  /** How much later a blocking read would have woken here than at Consul; negative: earlier. */
-  woke(at: CellKey, laterMs: number): void {
-    const { wake } = this.#cell(at);
-    if (laterMs >= 0) addValue(wake.later, laterMs);
-    else addValue(wake.earlier, -laterMs);
-  }
-
   /** Content changed here. `missed`: its index did not grow, so a blocking query would not have woken. */
   indexStep(at: CellKey, missed: boolean): void {
     const { wake } = this.#cell(at);
@@ -237,11 +221,11 @@ export class Evidence {
     this.#scope(at).coverage.reads += by;
   }
 
-  /** Reads of sampled keys that were not compared, because the gateway had no time to spare. */
+  /** Sampled reads that were not compared, because the gateway had no time to spare. */
   busy(at: ScopeKey, by = 1): void {
     this.#scope(at).coverage.busy += by;
     this.note(
-      'Some reads of sampled keys were not compared because the gateway was busy: full load is covered less.',
+      'Some sampled reads were not compared because the gateway was busy, or Consul was slow for clients: full load is covered less.',
     );
   }
 
@@ -270,44 +254,23 @@ export class Evidence {
     addHash(coverage.keys, hashOfDigest(keyHmac));
   }
 
-  /** How long a response was behind Consul, between two bounds; equal where it is known exactly. */
-  stale(at: ScopeKey, lowMs: number, highMs: number, atMs: number): void {
-    const { staleness } = this.#scope(at);
-    addValue(staleness.low, lowMs);
-    addValue(staleness.high, highMs);
-    if (lowMs === highMs) staleness.exact += 1;
-    else staleness.bounded += 1;
-    const bucket = this.#timeline.at(at, atMs);
+  /** By how long, and by how many versions, a sampled read was stale. */
+  stale({ at, lowMs, highMs, many }: Omit<Delay, 'from'>, versions: number, readMs: number): void {
+    const { staleness, versionsBehind } = this.#periods.at(readMs).scope(at);
+    addValue(staleness.low, lowMs, many);
+    addValue(staleness.high, highMs, many);
+    staleness[lowMs === highMs ? 'exact' : 'bounded'] += 1;
+    staleness.excess += many * (many - 1);
+    const bin = Math.min(versions, versionsBehind.length - 1);
+    versionsBehind[bin] = (versionsBehind[bin] ?? 0) + many;
+    // A span in the timeline says that reads were being compared.
+    if (!isCompared(at.phase)) return;
+    const bucket = this.#timeline.at(at, readMs);
     bucket.stalenessMsMax = Math.max(bucket.stalenessMsMax, lowMs);
   }
 
-  /** By how many versions a response was behind. */
-  behind(at: ScopeKey, versions: number): void {
-    const counts = this.#scope(at).versionsBehind;
-    const bin = Math.min(Math.max(0, Math.trunc(versions)), counts.length - 1);
-    counts[bin] = (counts[bin] ?? 0) + 1;
-  }
-
-  /**
-   * A write became visible between `lowMs` and `highMs` after its acknowledgement. `highMs` Infinity: it was not visible
-   * for as long as was asked.
-   */
-  visible(at: ScopeKey, where: 'own' | 'zone' | 'all', lowMs: number, highMs: number): void {
-    for (const bin of this.#scope(at).visibility[where]) {
-      if (highMs <= bin.tMs) bin.fresh += 1;
-      else if (lowMs > bin.tMs) bin.stale += 1;
-      else bin.unknown += 1;
-    }
-  }
-
-  agreement(at: ScopeKey, where: 'zone' | 'all', outcome: 'agreed' | 'disagreed' | 'unknown'): void {
-    const counts = this.#scope(at).agreement[where];
-    if (outcome === 'unknown') {
-      counts.unknown += 1;
-      return;
-    }
-    counts.asked += 1;
-    if (outcome === 'agreed') counts.agreed += 1;
+  arrived(delay: Delay, atMs: number): void {
+    addArrival(this.#periods.at(atMs).scope(delay.at), delay);
   }
 
   /** `by` checks of one guarantee, all of which it passed, or all of which it failed. */
@@ -380,18 +343,12 @@ export class Evidence {
     if (this.#notes.size < notesMax) this.#notes.add(text);
   }
 
-  setSampling(sampling: Sampling): void {
-    if (JSON.stringify(sampling) === JSON.stringify(this.#sampling)) return;
-    this.#sampling = sampling;
-    this.note('The sampling was changed during the window; the last setting is shown.');
-  }
-
   setRedaction(redaction: EvidencePart['redaction']): void {
     this.#redaction = redaction;
   }
 
   /** A copy of what was counted in a window. Each copy has a greater `seq` than the one before. */
-  part(nowMs: number, window: EvidenceWindow = allTime): EvidencePart {
+  part(nowMs: number, window: EvidenceWindow = allTime, overdue: readonly Delay[] = []): EvidencePart {
     this.#seq += 1;
     const { cells, scopes, responses = [], fromMs, toMs } = this.#periods.within(window, nowMs);
     const startOf = (rule: RuleRef): number => Math.max(fromMs, restartedMs(window.restarts, rule));
@@ -420,7 +377,9 @@ export class Evidence {
       probes: this.#probes.filter((each) => overlaps(each, each.finishedMs)),
       notes: [...(isCrowded ? [crowdedNote] : []), ...this.#notes].slice(0, notesMax),
     });
-    return { ...others, cells: [...cells], scopes: [...scopes], responses: [...responses] };
+    const all = Rows.sumOf([{ cells: [], scopes }]);
+    for (const delay of overdue) addArrival(all.scope(delay.at), delay);
+    return { ...others, cells: [...cells], scopes: all.scopes, responses: [...responses] };
   }
 
   /** A gateway is ready to compare reads under a rule, whether or not there are any. */
@@ -456,4 +415,11 @@ export class Evidence {
 
 function wholeOf({ sinceMs, untilMs, cells, scopes }: EvidencePart): SavedPeriod {
   return { fromMs: sinceMs, toMs: untilMs + 1, cells, scopes };
+}
+
+function addArrival({ arrivals, visibility }: ScopeEvidence, { from, lowMs, highMs, many }: Delay): void {
+  addValue(arrivals.low, lowMs, many);
+  addValue(arrivals.high, highMs, many);
+  for (const bin of [...visibility[from], ...(from === 'zone' ? visibility.all : [])])
+    bin[highMs <= bin.tMs ? 'fresh' : lowMs > bin.tMs ? 'stale' : 'unknown'] += many;
 }

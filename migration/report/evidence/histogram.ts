@@ -20,8 +20,8 @@ const gamma = (1 + relativeError) / (1 - relativeError);
 const logGamma = Math.log(gamma);
 /** Smaller values count as zero. */
 const leastValue = 1e-3;
-/** Larger values count as this one, so that there are at most about 690 buckets. */
-const greatestValue = 1e9;
+/** Larger values count as this one, so that there are at most about 690 buckets. It also stands for a time without a bound. */
+export const greatestValue = 1e9;
 
 export type ReadonlyHistogram = Readonly<Omit<Histogram, 'buckets'>> & {
   readonly buckets: readonly (readonly [bucket: number, count: number])[];
@@ -32,17 +32,17 @@ export function emptyHistogram(): Histogram {
 }
 
 /** Negative values, which jittering clocks give, count as zero. */
-export function addValue(histogram: Histogram, value: number): void {
+export function addValue(histogram: Histogram, value: number, many = 1): void {
   const bounded = Math.min(greatestValue, Math.max(0, value));
-  histogram.count += 1;
-  histogram.sum += bounded;
+  histogram.count += many;
+  histogram.sum += bounded * many;
   if (bounded > histogram.max) histogram.max = bounded;
-  if (bounded < leastValue) histogram.zero += 1;
-  else addToBucket(histogram.buckets, Math.ceil(Math.log(bounded) / logGamma), 1);
+  if (bounded < leastValue) histogram.zero += many;
+  else addToBucket(histogram.buckets, Math.ceil(Math.log(bounded) / logGamma), many);
 }
 
 /** Adds `other` to `into`. */
-export function addHistogram(into: Histogram, other: Histogram): void {
+export function addHistogram(into: Histogram, other: ReadonlyHistogram): void {
   into.count += other.count;
   into.sum += other.sum;
   into.max = Math.max(into.max, other.max);
@@ -61,6 +61,10 @@ export function quantile(histogram: ReadonlyHistogram, q: number): number | unde
     if (rank <= below) return Math.min(histogram.max, middleOf(bucket));
   }
   return histogram.max;
+}
+
+export function countAbove({ buckets }: ReadonlyHistogram, value: number): number {
+  return buckets.reduce((sum, [bucket, count]) => sum + (middleOf(bucket) > value ? count : 0), 0);
 }
 
 /** The value by which a bucket's values are estimated. */

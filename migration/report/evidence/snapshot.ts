@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
+import { emptyHistogram } from './histogram.ts';
 
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
@@ -87,13 +88,7 @@ export type Guarantee = z.infer<typeof guarantee>;
 
 /** Older gateways do not count it. */
 const laterGuarantee = guarantee.default(() => ({ checked: 0, violations: 0 }));
-const agreement = z.object({
-  asked: count,
-  agreed: count,
-  /** A gateway did not respond, or the key changed meanwhile. Not in `asked`. */
-  unknown: count,
-});
-export type Agreement = z.infer<typeof agreement>;
+const agreement = z.object({ asked: count, agreed: count, unknown: count });
 
 const bin = z.object({
   tMs: count,
@@ -146,9 +141,9 @@ export const cellCounts = z.object({
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
   otherClusters: byOutcome.extend({ keys: count }),
   latency: z.object({ source: histogram, here: histogram }),
-  /** Blocking queries: by how many milliseconds the gateway would have woken later, or earlier, than Consul. */
+  /** Of blocking queries. Only releases up to 0.8 count `later` and `earlier`. */
   wake: z.object({ later: histogram, earlier: histogram, indexSteps: count, missedWakes: count }),
-  /** Of `n` comparisons that are at least `ageMs` old, `open` still differed at that age. */
+  /** Only releases up to 0.8 count it, and they require it. */
   ages: z.array(z.object({ ageMs: count, n: count, open: count })).length(ageTimesMs.length),
 });
 const cell = cellKey.extend(cellCounts.shape);
@@ -178,7 +173,7 @@ export const scopeCounts = z.object({
     /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
     keys: z.array(count).max(1_000),
     // Older gateways do not count these three.
-    /** Reads of sampled keys that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
+    /** Sampled reads that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
     busy: count.default(0),
     /** Reads whose responses were too large to compare. They are not in `dropped`, because no setting helps. */
     tooLarge: count.default(0),
@@ -186,15 +181,25 @@ export const scopeCounts = z.object({
     failed: count.default(0),
   }),
   /**
-   * How many milliseconds the gateway's answers were behind Consul. Exact for writes that went through this fleet. Of
-   * writes past it only a lower and an upper bound are known, and both are counted.
+   * By how many milliseconds responses were stale, at least and at most. A sample counts in the histograms for the w reads for which
+   * it stands, and once in `exact` or `bounded`. `excess` is the sum of w² − w, which tells how much the weights widen an interval.
    */
-  staleness: z.object({ low: histogram, high: histogram, exact: count, bounded: count }),
+  staleness: z.object({
+    low: histogram,
+    high: histogram,
+    exact: count,
+    bounded: count,
+    excess: count.default(0),
+  }),
+  /** How long changes took to reach this gateway, at least and at most. Releases up to 0.8 do not count it. */
+  arrivals: z
+    .object({ low: histogram, high: histogram })
+    .default(() => ({ low: emptyHistogram(), high: emptyHistogram() })),
   /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
   versionsBehind: z.array(count).max(64),
-  /** Whether a write was visible t after its acknowledgement: on the own gateway, in its region, on all gateways. */
+  /** `arrivals` in bins, by who made the change: this gateway, another one of its region, or any other one. */
   visibility: z.object({ own: bins, zone: bins, all: bins }),
-  /** How often all gateways, of the own region or of the fleet, held the same version of a key that was read. */
+  /** Only releases up to 0.8 count it, and they require it. */
   agreement: z.object({ zone: agreement, all: agreement }),
   sessions,
   linearizable: z.object({ yes: count, no: count, unknown: count, operations: count }),
@@ -345,7 +350,7 @@ const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array
 export type SeenHashes = z.infer<typeof seenHashes>;
 
 const sampling = z.object({
-  /** Share of keys whose reads are compared, in percent. */
+  /** The highest share of reads that are compared, in percent. */
   percent: count,
   /** Share of compared reads for which Consul is also compared with itself. */
   noisePercent: count,
@@ -395,6 +400,8 @@ export const partSchema = z.object({
   /** Caveats that travel with the numbers, each once, in the order in which they came up. */
   notes: z.array(text).max(1_000),
   // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
+  /** The other gateways, and when each last told a change. */
+  peers: z.exactOptional(z.array(z.object({ name: text, roundTripMs: count, changedMs: count })).max(10_000)),
   /** Of all rules together. */
   responses,
   /** Only if asked for: gates do not need them. */

@@ -10,7 +10,6 @@ import {
   type MismatchKind,
   type VisibilityBin,
 } from './snapshot.ts';
-import type { HitCluster } from './statistics.ts';
 
 // Adds up what gateways counted on their own. The order of adding does not matter, and the sum of nothing is all zeros.
 
@@ -51,14 +50,4 @@ export function countsByKind(sum: CellSum, of: 'transient' | 'persistent'): Reco
     ['access', access],
   ];
   return Object.fromEntries(counts.filter(([, many]) => many > 0));
-}
-
-/** Differences by key, for `rateInterval`. */
-export function clustersOf(sum: CellSum, of: 'persistent' | 'transient' | 'all'): readonly HitCluster[] {
-  const hitsOf = (counts: { readonly transient: number; readonly persistent: number }): number =>
-    (of === 'transient' ? 0 : counts.persistent) + (of === 'persistent' ? 0 : counts.transient);
-  const named = sum.clusters.map((cluster) => ({ hits: hitsOf(cluster), keys: 1 }));
-  const others = hitsOf(sum.otherClusters);
-  const all = [...named, { hits: others, keys: Math.min(sum.otherClusters.keys, others) }];
-  return all.filter(({ hits }) => hits > 0);
 }

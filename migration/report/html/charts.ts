@@ -1,9 +1,9 @@
 import { scaleLinear, scaleLog } from 'd3-scale';
-import { area, curveStepAfter, line } from 'd3-shape';
+import { curveStepAfter, line } from 'd3-shape';
 import { count, plural } from '../../../compat/text/format.ts';
 import type { ReportHistogram } from '../model.ts';
-import { middleOf } from '../evidence/histogram.ts';
-import { msText, probabilityText, shortCount } from '../number-text.ts';
+import { greatestValue, middleOf } from '../evidence/histogram.ts';
+import { msText, shortCount } from '../number-text.ts';
 import { html, type Markup } from './markup.ts';
 
 // Plots as static SVG. Sizes are in units of the view box, in which text is 12 high.
@@ -18,17 +18,7 @@ export interface Frame {
   readonly bottom: number;
 }
 
-export const wide: Frame = { width: 960, height: 300, left: 62, right: 16, top: 12, bottom: 44 };
 export const half: Frame = { width: 470, height: 290, left: 88, right: 12, top: 12, bottom: 44 };
-
-export interface Series {
-  readonly name: string;
-  /** Colour and dashes, from 1 to 4. */
-  readonly look: number;
-  readonly points: readonly (readonly [x: number, y: number])[];
-  /** Lower and upper bounds, drawn as a band. */
-  readonly band?: readonly (readonly [x: number, low: number, high: number])[];
-}
 
 export function svg(frame: Frame, title: string, described: string, body: readonly Markup[]): Markup {
   return html`<svg class="plot" viewBox="0 0 ${frame.width} ${frame.height}" role="img" aria-label="${title}">
@@ -148,7 +138,6 @@ export function cdfPlot(
   title: string,
   xLabel: string,
   all: readonly { readonly name: string; readonly look: number; readonly histogram: ReportHistogram }[],
-  limitMs?: { readonly at: number; readonly name: string },
 ): Markup {
   const held = all.filter((each) => each.histogram.count > 0);
   if (held.length === 0) return html`<p class="nothing">Nothing was measured.</p>`;
@@ -158,9 +147,11 @@ export function cdfPlot(
     </p>`;
   }
   const frame = half;
-  const values = held.flatMap(({ histogram }) => histogram.buckets.map(([bucket]) => middleOf(bucket)));
+  const values = held
+    .flatMap(({ histogram }) => histogram.buckets.map(([bucket]) => middleOf(bucket)))
+    .filter((ms) => ms < greatestValue / 2);
   const low = 10 ** Math.floor(Math.log10(Math.max(0.1, Math.min(1, ...values))));
-  const high = Math.max(low * 10, ...values, limitMs?.at ?? 0);
+  const high = Math.max(low * 10, ...values);
   const nines = Math.min(6, Math.max(2, ...held.map(({ histogram }) => Math.log10(histogram.count))));
   const x = scaleLog([low, high], [frame.left, frame.width - frame.right]).clamp(true);
   const y = scaleLinear([0, nines], [frame.height - frame.bottom, frame.top]).clamp(true);
@@ -181,109 +172,12 @@ export function cdfPlot(
       axisY(
         frame,
         ticks.map(([p, text]) => [yOf(p), text] as const),
-        'share of reads at most so long',
+        'share that is at most so long',
       ),
-      limitMs === undefined
-        ? html``
-        : html`<path
-              class="limit"
-              d="M${fixed(x(limitMs.at))},${frame.top}V${frame.height - frame.bottom}"
-            /><text
-              class="mark"
-              x="${fixed(x(limitMs.at) - 4)}"
-              y="${frame.height - frame.bottom - 6}"
-              text-anchor="end"
-              >${limitMs.name}</text
-            >`,
       ...held.map(
         ({ histogram, look }) =>
           html`<path class="line look-${look}" d="${draw(cumulative(histogram, low)) ?? ''}" />`,
       ),
     ],
   )}${legend(held.map(({ name, look, histogram }) => ({ name: `${name} (n ${shortCount(histogram.count)})`, look })))}`;
-}
-
-/** How likely a read sees a write, by time since its acknowledgement. Bars show how many reads each point is made of. */
-export function visibilityPlot(
-  title: string,
-  all: readonly (Series & { readonly n: readonly (readonly [tMs: number, n: number])[] })[],
-): Markup {
-  const held = all.filter((series) => series.points.length > 0);
-  if (held.length === 0) return html`<p class="nothing">No read was timed after an acknowledged write.</p>`;
-  const frame: Frame = { ...wide, height: 380, bottom: 130 };
-  const bottom = frame.height - frame.bottom;
-  const times = held.flatMap((series) => series.points.map(([t]) => t));
-  const domain = [Math.min(1, ...times), Math.max(60_000, ...times)] as const;
-  const x = scaleLog([...domain], [frame.left + 8, frame.width - frame.right - 8]);
-  const y = scaleLinear([0, 1], [bottom, frame.top]);
-  const most = Math.max(1, ...held.flatMap((series) => series.n.map(([, n]) => n)));
-  const barsTop = bottom + 30;
-  const barsBottom = frame.height - 34;
-  const barHeight = scaleLinear([0, most], [0, barsBottom - barsTop]);
-  const draw = line<readonly [number, number]>(
-    (point) => x(point[0]),
-    (point) => y(point[1]),
-  ).digits(1);
-  const drawBand = area<readonly [number, number, number]>(
-    (point) => x(point[0]),
-    (point) => y(point[1]),
-    (point) => y(point[2]),
-  ).digits(1);
-  const barWidth = Math.min(9, 22 / held.length);
-  return html`${svg(
-    frame,
-    title,
-    'Probability that a read sees a write, by time since the write was acknowledged',
-    [
-      logAxisX({ ...frame, bottom: frame.bottom }, x, domain, 'time since the write was acknowledged'),
-      axisY(
-        { ...frame },
-        [0, 0.25, 0.5, 0.75, 0.9, 1].map((p) => [y(p), `${p * 100} %`] as const),
-        'P(fresh)',
-      ),
-      ...held.map((series) =>
-        series.band === undefined
-          ? html``
-          : html`<path class="band look-${series.look}" d="${drawBand(series.band) ?? ''}" />`,
-      ),
-      ...held.map(
-        (series) =>
-          html`<path class="line look-${series.look}" d="${draw(series.points) ?? ''}" />${series.points.map(
-              ([t, p]) =>
-                html`<circle class="dot look-${series.look}" cx="${fixed(x(t))}" cy="${fixed(y(p))}" r="3"
-                  ><title>
-                    ${series.name}: ${probabilityText(p)} at ${msText(t)} (n
-                    ${count(series.n.find(([at]) => at === t)?.[1] ?? 0)})
-                  </title></circle
-                >`,
-            )}`,
-      ),
-      html`<g class="bars"
-        ><path class="base" d="M${frame.left},${barsBottom}H${frame.width - frame.right}" /><text
-          x="${frame.left - 7}"
-          y="${barsTop + 10}"
-          text-anchor="end"
-          >${shortCount(most)}</text
-        ><text x="${frame.left - 7}" y="${barsBottom}" text-anchor="end">0</text
-        ><text
-          class="label"
-          transform="translate(13,${fixed((barsTop + barsBottom) / 2)}) rotate(-90)"
-          text-anchor="middle"
-          >n</text
-        >${held.map((series, at) =>
-          series.n.map(
-            ([t, n]) =>
-              html`<rect
-                class="bar look-${series.look}"
-                x="${fixed(x(t) + (at - held.length / 2) * barWidth)}"
-                y="${fixed(barsBottom - barHeight(n))}"
-                width="${fixed(barWidth - 1)}"
-                height="${fixed(barHeight(n))}"
-                ><title>${series.name}: n ${count(n)} at ${msText(t)}</title></rect
-              >`,
-          ),
-        )}</g
-      >`,
-    ],
-  )}${legend(held)}`;
 }

@@ -1,14 +1,13 @@
 import { count, plural } from '../../../compat/text/format.ts';
 import { isPartial, type Comparison, type KeySets } from '../diff.ts';
-import type { Report } from '../model.ts';
+import type { Report, ReportHistogram } from '../model.ts';
 import { comparisonHeadline, namesWho, notJudgedText, trafficRows } from '../report-text.ts';
-import { cdfPlot, visibilityPlot } from './charts.ts';
+import { distribution } from './freshness-section.ts';
+import { measuresArrivals } from '../staleness.ts';
 import { html, type Child, type Markup } from './markup.ts';
-import { page } from './page.ts';
 import { foldedSection, section } from './section.ts';
 import { differencesTable } from './summary-section.ts';
 import { figure, chip, prose, table } from './tables.ts';
-import { seriesOf } from './visibility-series.ts';
 
 const meanings = {
   worse: 'Clients are served worse than in the first report.',
@@ -19,16 +18,20 @@ const meanings = {
   incomparable: 'These two reports cannot be compared: they were not made alike.',
 } as const;
 
-/** The comparison of two reports as a page, with the curves of both in the same plots. */
-export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
-  const [word = '', rest = ''] = splitOnce(comparisonHeadline(comparison), ': ');
+/** The comparison of two reports as the content of a page, with the curves of both in the same plots. */
+export function diffContent(
+  comparison: Comparison,
+  a: Report,
+  b: Report,
+): { readonly title: string; readonly body: Child } {
+  const [word = '', rest = ''] = comparisonHeadline(comparison).split(/: (.*)/s);
   const meaning = meanings[isPartial(comparison) ? 'partial' : comparison.result];
   const harms = comparison.metrics.filter((each) => each.verdict === 'worse' && namesWho(each));
   const changed = comparison.metrics.filter(
     (each) => ['worse', 'better'].includes(each.verdict) && !harms.includes(each),
   );
   const traffic = trafficRows(comparison).slice(1);
-  return page(`${word}: two reports compared`, [
+  const body = [
     html`<h1>Grapevine · Two reports compared</h1>`,
     html`<div class="verdict ${comparison.result}" id="verdict">
       <div class="word">${word}</div>
@@ -75,12 +78,8 @@ export function diffHtml(comparison: Comparison, a: Report, b: Report): string {
     comparison.result !== 'incomparable' && keys(comparison.keys),
     comparison.result !== 'incomparable' && curves(a, b),
     html`<footer>Schema ${comparison.schema}.</footer>`,
-  ]);
-}
-
-function splitOnce(text: string, at: string): readonly string[] {
-  const index = text.indexOf(at);
-  return index === -1 ? [text] : [text.slice(0, index), text.slice(index + at.length)];
+  ];
+  return { title: `${word}: two reports compared`, body };
 }
 
 function runs(comparison: Comparison): Markup {
@@ -152,45 +151,17 @@ function metricsTable(rows: Comparison['metrics']): Markup {
 }
 
 function curves(a: Report, b: Report): Child {
-  if (a.histograms === undefined && b.histograms === undefined) return null;
-  const both = (
-    of: (histograms: NonNullable<Report['histograms']>) => NonNullable<Report['histograms']>['open'],
-  ): Parameters<typeof cdfPlot>[2] =>
-    [
-      { name: 'A, before', look: 2, report: a },
-      { name: 'B, after', look: 1, report: b },
-    ].flatMap(({ name, look, report }) =>
-      report.histograms === undefined ? [] : [{ name, look, histogram: of(report.histograms) }],
-    );
-  const visible = [
-    seriesOf(a.tvis ?? [], 'all', 'A, before: all gateways', 2),
-    seriesOf(b.tvis ?? [], 'all', 'B, after: all gateways', 1),
+  const [x, y] = [a.histograms, b.histograms];
+  if (x === undefined || y === undefined) return null;
+  const both = (before: ReportHistogram, after: ReportHistogram) => [
+    { name: 'before', look: 2, histogram: before },
+    { name: 'after', look: 1, histogram: after },
   ];
-  return [
-    foldedSection('visibility', 'How soon a write is seen', visibilityPlot('t-visibility of both', visible)),
-    foldedSection(
-      'curves',
-      'Staleness and latency',
-      html`<div class="columns">
-        <div>
-          <h3>Staleness</h3>
-          ${cdfPlot(
-            'Staleness of both',
-            'lag behind Consul',
-            both((histograms) => histograms.staleness.high),
-          )}
-        </div>
-        <div>
-          <h3>Latency of gateways</h3>
-          ${cdfPlot(
-            'Latency of both',
-            'response time',
-            both((histograms) => histograms.latency.target),
-          )}
-        </div>
-      </div>`,
-    ),
-  ];
+  return foldedSection('curves', 'Staleness and latency', [
+    measuresArrivals(a) === measuresArrivals(b) &&
+      distribution('Staleness, at most', 'time behind', both(x.staleness.high, y.staleness.high)),
+    distribution('Latency of gateways', 'response time', both(x.latency.target, y.latency.target)),
+  ]);
 }
 
 function keys(sets: KeySets): Markup {

@@ -1,8 +1,7 @@
 import { count } from '../../../compat/text/format.ts';
 import type { Report } from '../model.ts';
-import { msText, probabilityText, rateText } from '../number-text.ts';
-import { cdfPlot, visibilityPlot } from './charts.ts';
-import { quantilesOf } from '../counts.ts';
+import { cdfPlot } from './charts.ts';
+import { quantile } from '../evidence/histogram.ts';
 import { html, type Child } from './markup.ts';
 import { foldedSection } from './section.ts';
 import {
@@ -14,42 +13,27 @@ import {
   quantileText,
   table,
 } from './tables.ts';
-import { visibilitySeries } from './visibility-series.ts';
+import { quantileRange, rangeText } from '../staleness.ts';
 
 // Sections on how soon writes are seen, how far answers are behind, and how fast they come.
 
-export function visibility(report: Report): Child {
-  const { tvis } = report;
-  return (
-    tvis !== undefined &&
-    foldedSection('visibility', 'How soon a write is seen', [
-      html`<p class="hint">
-        Share of reads that saw a write, by time since it was acknowledged (t-visibility). Bands: 95 %. Bars:
-        how many reads each point rests on.
-      </p>`,
-      visibilityPlot('t-visibility', visibilitySeries(tvis)),
-      table(
-        [1, 10, 100, 1000, 10_000, 60_000],
-        [
-          { head: 'after', cell: (tMs) => msText(tMs) },
-          ...(['own', 'zone', 'all'] as const).map((where) => ({
-            head: { own: 'gateway of the write', zone: 'its region', all: 'all gateways' }[where],
-            cell: (tMs: number): Child => {
-              const bin = tvis.find((each) => each.where === where && each.tMs === tMs);
-              if (bin === undefined || bin.probability === null)
-                return html`<span class="hint">unknown</span>`;
-              return html`${probabilityText(bin.probability)}
-                <span class="hint">≥ ${probabilityText(bin.wilson95[0])}, n ${count(bin.n)}</span>`;
-            },
-          })),
-        ],
-      ),
-    ])
+const quantiles = Object.entries({ p50: 0.5, p90: 0.9, p99: 0.99, longest: 1 });
+
+export function visibility({ gateways = [] }: Report): Child {
+  const rows = gateways.flatMap(({ name, arrivals }) => (arrivals?.low.count ? { name, arrivals } : []));
+  type Row = (typeof rows)[number];
+  const columns = quantiles.map(([head, q]) =>
+    figure(head, ({ arrivals }: Row) => rangeText(quantileRange(arrivals, q))),
   );
+  const times = table(rows, [
+    { head: 'gateway', cell: ({ name }) => name },
+    figure('changes', ({ arrivals }) => count(arrivals.low.count)),
+    ...columns,
+  ]);
+  return rows.length > 0 && foldedSection('visibility', 'How long changes take to reach each gateway', times);
 }
 
-export function ageOfAnswers(report: Report): Child {
-  const { histograms, versionsBehind = [], ages = [] } = report;
+export function ageOfAnswers({ histograms }: Report): Child {
   if (histograms === undefined) return null;
   const { low, high, bounded } = histograms.staleness;
   const series =
@@ -59,90 +43,24 @@ export function ageOfAnswers(report: Report): Child {
           { name: 'at most', look: 2, histogram: high },
         ]
       : [{ name: 'staleness', look: 1, histogram: high }];
-  const reads = versionsBehind.reduce((sum, many) => sum + many, 0);
-  const behind = versionsBehind
-    .map((many, at) => ({ many, at }))
-    .filter(({ many, at }) => many > 0 || at === 0);
   return foldedSection('staleness', 'How stale responses are', [
     html`<p class="hint">
-      Age of what a gateway answers with, per compared read. The scale is one of nines, so that tails can be
-      read: p99 is where the curve crosses 99 %.
+      For how long a response had been outdated. The scale is one of nines, so that tails can be read: p99 is
+      where the curve crosses 99 %.
     </p>`,
-    html`<div class="columns">
-      <div>${cdfPlot('Staleness', 'lag behind Consul', series)}</div>
-      <div>
-        <h3>Versions behind (k-staleness)</h3>
-        ${
-          reads === 0
-            ? html`<p class="nothing">Nothing was measured.</p>`
-            : table(behind, [
-                {
-                  head: 'versions',
-                  cell: ({ at }) => (at === versionsBehind.length - 1 ? `${at} or more` : String(at)),
-                },
-                figure('reads', ({ many }) => count(many)),
-                figure('share', ({ many }) =>
-                  many * 2 > reads ? probabilityText(many / reads) : rateText(many / reads),
-                ),
-              ])
-        }
-        <h3>Consistent within (nines by age)</h3>
-        ${table(ages, [
-          { head: 'age', cell: (age) => msText(age.ageMs) },
-          figure('consistent', (age) =>
-            age.consistent === null ? 'unknown' : probabilityText(age.consistent),
-          ),
-          figure('at least (95 %)', (age) => (age.n === 0 ? 'unknown' : probabilityText(1 - age.upper95))),
-          figure('n', (age) => count(age.n)),
-        ])}
-      </div>
-    </div>`,
+    distribution('Staleness', 'time behind', series),
   ]);
 }
 
 export function latency(report: Report): Child {
   const { histograms, endpoints = [] } = report;
   if (histograms === undefined) return null;
-  const blocking = endpoints.filter((row) => row.wake !== undefined);
   return foldedSection('latency', 'Latency of both sides', [
     html`<p class="hint">The same questions asked of both. Scale of nines, as above.</p>`,
-    html`<div class="columns">
-      <div>
-        ${cdfPlot('Latency', 'time to the answer', [
-          { name: 'source', look: 2, histogram: histograms.latency.source },
-          { name: 'gateway', look: 1, histogram: histograms.latency.target },
-        ])}
-      </div>
-      <div>
-        <h3>To the answer</h3>
-        ${table(
-          [
-            ['source', quantilesOf(histograms.latency.source)] as const,
-            ['gateway', quantilesOf(histograms.latency.target)] as const,
-          ],
-          [
-            { head: 'of', cell: ([name]) => name },
-            figure('p50', ([, all]) => quantileText(all.p50)),
-            figure('p90', ([, all]) => quantileText(all.p90)),
-            figure('p99', ([, all]) => quantileText(all.p99)),
-            figure('p99.9', ([, all]) => quantileText(all.p999)),
-          ],
-        )}
-        ${
-          blocking.length > 0 &&
-          html`<h3>Blocking queries: who wakes first</h3>
-            ${table(blocking, [
-              { head: 'endpoint', className: 'name-cell', cell: (row) => html`<code>${row.endpoint}</code>` },
-              figure(
-                'gateway later, p50 / p99',
-                (row) => `${quantileText(row.wake?.later.p50)} / ${quantileText(row.wake?.later.p99)}`,
-              ),
-              figure('earlier', (row) => count(row.wake?.earlier.n ?? 0)),
-              figure('missed', (row) => count(row.wake?.missed ?? 0)),
-            ])}`
-        }
-      </div>
-    </div>`,
+    distribution('Latency', 'response time', [
+      { name: 'Consul', look: 2, histogram: histograms.latency.source },
+      { name: 'gateway', look: 1, histogram: histograms.latency.target },
+    ]),
     html`<h3>By endpoint</h3>
       ${table(endpoints, [
         { head: 'endpoint', className: 'name-cell', cell: (row) => html`<code>${row.endpoint}</code>` },
@@ -152,4 +70,15 @@ export function latency(report: Report): Child {
         ...latencyColumns<(typeof endpoints)[number]>(),
       ])}`,
   ]);
+}
+
+/** A plot beside its quantiles. */
+export function distribution(title: string, axis: string, series: Parameters<typeof cdfPlot>[2]): Child {
+  const columns = quantiles.map(([head, q]) =>
+    figure<(typeof series)[number]>(head, ({ histogram }) => quantileText(quantile(histogram, q))),
+  );
+  return html`<div class="columns">
+    <div>${cdfPlot(title, axis, series)}</div>
+    ${table(series, [{ head: title, cell: ({ name }) => name }, ...columns])}
+  </div>`;
 }

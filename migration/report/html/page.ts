@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { escapeMarkup, html, visible, type Child } from './markup.ts';
 import { script } from './script.ts';
 import { style } from './style.ts';
+import { diffContent } from './diff-html.ts';
 
 /**
  * A whole page in one file. Its content security policy allows this style and this script alone, by their hashes: the page
@@ -28,6 +29,11 @@ export function page(title: string, body: Child): string {
     `<script>${script}</script></body></html>`,
     '',
   ].join('\n');
+}
+
+export function diffHtml(...compared: Parameters<typeof diffContent>): string {
+  const { title, body } = diffContent(...compared);
+  return page(title, body);
 }
 
 function hashOf(text: string): string {

@@ -46,7 +46,7 @@ export function reportHtml(report: Report): string {
     samplesSection(report),
     notes(report),
     runSection(report),
-    report.run.mode === 'shadow' && html`<h2 class="part">Appendix: research measures</h2>`,
+    report.run.mode === 'shadow' && html`<h2 class="part">Appendix: distributions</h2>`,
     visibility(report),
     ageOfAnswers(report),
     latency(report),
@@ -67,13 +67,13 @@ function gates(report: Report): Child {
     gate.length > 0 &&
     foldedSection('gates', 'Gates of a cutover', [
       html`<p class="hint">
-        What the report must show before a cutover. An unknown gate stops it, as a red one does.
+        What the report must show before a cutover. It also waits for gates that are unknown.
       </p>`,
-      stopping.length === 0 ? html`<p>Nothing stops a cutover.</p>` : gatesTable(stopping),
+      stopping.length === 0 ? html`<p>Nothing stops a cutover.</p>` : gatesTable(report, stopping),
       passed.length > 0 &&
         html`<details>
           <summary>${plural(passed.length, 'gate')} that stop nothing</summary>
-          ${gatesTable(passed)}
+          ${gatesTable(report, passed)}
         </details>`,
     ])
   );

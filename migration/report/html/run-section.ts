@@ -29,7 +29,7 @@ export function runSection(report: Report): Markup {
       'sampled',
       run.sampling.percent === undefined
         ? run.sampling.kind
-        : `${run.sampling.percent} % of keys; of these compares ${run.sampling.noisePercent ?? 0} % also against Consul itself`,
+        : `up to ${run.sampling.percent} % of ${run.sampling.kind === 'random' ? 'reads' : 'keys'}; of these compares ${run.sampling.noisePercent ?? 0} % also against Consul itself`,
     ],
     [
       'reads and writes',
@@ -114,18 +114,9 @@ const about: readonly (readonly [name: string, what: string])[] = [
     'Bounds at 95 %',
     'Wilson intervals; where differences cluster by key, keys are resampled and the wider interval is printed. Zero of n is not zero: the bound is 3/n.',
   ],
-  ['Noise floor', 'How often Consul differs from itself when it is asked twice.'],
   [
-    't-visibility, staleness',
-    'After Probabilistically Bounded Staleness (PBS): how likely a read sees a write t after its acknowledgement, and how old answers are.',
-  ],
-  [
-    'φ, session guarantees',
-    'After the consistency study of TAO (SOSP 2015): how often gateways asked at once agree, and how often a client could notice.',
-  ],
-  [
-    'Γ',
-    'After Golab and others (ICDCS 2014): how often operations are out of order, and by how much when they are.',
+    'Stale read',
+    'It lacked a change that was acknowledged before the read began. What could not be timed exactly widens the range.',
   ],
 ];
 

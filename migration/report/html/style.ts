@@ -59,12 +59,9 @@ td.heat-4{background:rgba(var(--heat),.4)}td.heat-5{background:rgba(var(--heat),
 .base{stroke:var(--muted);fill:none}
 .line{fill:none;stroke-width:2.2;stroke-linejoin:round}
 .line.look-1{stroke:var(--c1)}.line.look-2{stroke:var(--c2);stroke-dasharray:7 3}.line.look-3{stroke:var(--c3);stroke-dasharray:2 3}.line.look-4{stroke:var(--c4);stroke-dasharray:9 3 2 3}
-.dot.look-1,.bar.look-1{fill:var(--c1)}.dot.look-2,.bar.look-2{fill:var(--c2)}.dot.look-3,.bar.look-3{fill:var(--c3)}.dot.look-4,.bar.look-4{fill:var(--c4)}
-.band{stroke:none;fill-opacity:.15}.band.look-1,.fill.look-1{fill:var(--c1)}.band.look-2{fill:var(--c2)}.band.look-3,.fill.look-3{fill:var(--c3)}.band.look-4{fill:var(--c4)}
+.fill.look-1{fill:var(--c1)}.fill.look-3{fill:var(--c3)}
 .fill{fill-opacity:.45}
 .bar.transient,.swatch.transient{fill:#d9a21b;background:#d9a21b}.bar.persistent,.swatch.persistent{fill:#c02626;background:#c02626}
-.limit{stroke:var(--bad);stroke-width:1.4;stroke-dasharray:5 4;fill:none}
-.plot .mark{fill:var(--bad)}
 .mark-line{stroke:var(--text);stroke-width:1.2;stroke-dasharray:4 3;fill:none}
 .mark-dot{fill:var(--text)}.plot .mark-number{fill:var(--card);font-weight:700;font-size:11px}
 .phase{fill:var(--soft);stroke:var(--line)}.phase-shadow{fill:rgba(29,95,209,.2)}.phase-local-reads{fill:rgba(15,118,110,.25)}.phase-dual{fill:rgba(124,58,237,.18)}.phase-cutover,.phase-final{fill:rgba(22,101,52,.25)}

@@ -1,4 +1,4 @@
-import { count, percent, plural } from '../../../compat/text/format.ts';
+import { count } from '../../../compat/text/format.ts';
 import { endOf, decisionOf, decisionReasons, decisionText, verdictWord } from '../decision.ts';
 import { differencesOf, keyText, lastingCount } from '../differences.ts';
 import {
@@ -9,7 +9,6 @@ import {
   isHashed,
   mismatchText,
   samplesMin,
-  spreadOf,
   whenText,
   whoText,
   windowTexts,
@@ -17,11 +16,12 @@ import {
 import { ruleName } from '../gates.ts';
 import type { Report, ReportDifference } from '../model.ts';
 import { nextCommands } from '../next-commands.ts';
-import { msText } from '../number-text.ts';
+import { consistencyOf } from '../staleness.ts';
 import { unservedTexts } from '../subjects/subject-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { section } from './section.ts';
 import { prose, table } from './tables.ts';
+import { failedHostTexts } from '../subjects/health-changes.ts';
 
 // The first screen of a page: whether the next step may be taken, what clients would notice, which keys, and what to do.
 
@@ -64,7 +64,7 @@ export function stamps(report: Report): Child {
 }
 
 export function unserved(report: Report): Child {
-  const [lines, contested] = [unservedTexts(report), contestedTexts(report)];
+  const [lines, contested] = [[...failedHostTexts(report), ...unservedTexts(report)], contestedTexts(report)];
   return [
     lines.length > 0 && section('unserved', 'Who is not served', list(lines)),
     contested.length > 0 && section('contested', 'Contested keys', list(contested)),
@@ -128,12 +128,12 @@ function tile(name: string, value: Child, hint: Child): Markup {
   return html`<div class="tile"><span class="name">${name}</span><b>${value}</b><span>${hint}</span></div>`;
 }
 
-/** At most six figures. Counts are exact; a share or a time is left out unless enough samples support it. */
+/** At most six figures. Counts are exact, and shares and times are ranges. */
 function tiles(report: Report): Child {
   if (report.run.mode === 'sweep') return null;
-  const { totals, coverage, staleness } = report;
+  const { totals, coverage } = report;
   const bound = boundText(report);
-  const spread = spreadOf(report);
+  const { share, staleness, slowest } = consistencyOf(report);
   const requests = coverage.shares?.requests;
   const lasting = lastingCount(report);
   return html`<div class="tiles">
@@ -145,21 +145,9 @@ function tiles(report: Report): Child {
         count(totals.compared),
         `of ${count(coverage.reads ?? totals.compared)} by clients`,
       ),
-      totals.compared >= samplesMin &&
-        tile('Brief', percent(totals.transient / totals.compared), plural(totals.transient, 'difference')),
-      spread !== undefined &&
-        tile(
-          'Changes spread in',
-          spread.withinMs === Infinity ? 'over 1 min' : msText(spread.withinMs),
-          `99 % of ${spread.of}`,
-        ),
-      staleness !== undefined &&
-        staleness.high.n >= samplesMin &&
-        tile(
-          'Behind Consul by',
-          msText(staleness.high.p99 ?? 0),
-          `at most, in 99 % of ${count(staleness.high.n)} reads`,
-        ),
+      share !== undefined && tile('Stale reads', share, 'with 95 % confidence'),
+      staleness !== undefined && tile('Staleness', staleness, '99th percentile of reads'),
+      slowest !== undefined && tile('Slowest gateway', slowest, '99th percentile of changes'),
       requests !== undefined &&
         requests.seen > 0 &&
         tile(

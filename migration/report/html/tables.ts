@@ -3,6 +3,8 @@ import { lowerOf, upperOf } from '../gates.ts';
 import type { Gate, Report, ReportQuantiles, ReportRate } from '../model.ts';
 import { hitsText, msText, rateText, shortCount } from '../number-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
+import { greatestValue } from '../evidence/histogram.ts';
+import { isWaiting } from '../decision.ts';
 
 export type Column<T> = {
   readonly head: Child;
@@ -53,13 +55,17 @@ export function prose(text: string): readonly Child[] {
   return text.split('`').map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part));
 }
 
-export function gatesTable(gates: readonly Gate[]): Markup {
+export function gatesTable(report: Report, gates: readonly Gate[]): Markup {
   const order = { red: 0, unknown: 1, green: 2, off: 3 };
   const words = { red: '✕ red', unknown: '? unknown', green: '✓ green', off: '– off' };
   return table(
     gates.toSorted((a, b) => order[a.state] - order[b.state]),
     [
-      { head: 'State', cell: (gate) => chip(gate.state, words[gate.state]) },
+      {
+        head: 'State',
+        cell: (gate) =>
+          isWaiting(report, gate) ? chip('off', '… waiting') : chip(gate.state, words[gate.state]),
+      },
       {
         head: 'Gate',
         cell: (gate) => html`${gate.title} <span class="hint mono nowrap">${gate.name}</span>`,
@@ -127,7 +133,7 @@ export function rateCell(rate: ReportRate): string {
 }
 
 export function quantileText(value: number | null | undefined): string {
-  return value === null || value === undefined ? '–' : msText(value);
+  return value === null || value === undefined ? '–' : value > greatestValue / 2 ? 'unknown' : msText(value);
 }
 
 export function latencyColumns<

@@ -1,13 +1,13 @@
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { Evidence } from '../evidence/evidence.ts';
-import { ageTimesMs, type CellKey, type ClientRef, type SampleOutcome } from '../evidence/snapshot.ts';
+import type { SampleOutcome } from '../evidence/snapshot.ts';
 import { lastLookSinceMs } from '../rules/recheck.ts';
 import { firstSegment, type Redactor } from '../rules/redactor.ts';
-import { needsAnotherLook, type BothSides, type Look } from './answers/both-sides.ts';
+import { needsAnotherLook, type BothSides, type ClientAnswer, type Look } from './answers/both-sides.ts';
 import { compareAnswers } from './answers/compare-answers.ts';
 import { withEntry, type NormalizedAnswer } from './answers/normalize.ts';
-import { isFoundAgain, lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
+import { lookAgain, openDifference, type OpenDifference } from './answers/open-difference.ts';
 import type { Question } from './answers/question.ts';
 import type { UntilScanned } from './scan-wait.ts';
 import type { DifferenceWatch } from './difference-watch.ts';
@@ -17,30 +17,14 @@ import type { BackgroundQueue } from './load/background-queue.ts';
 import { sampleSide } from './sample-side.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
 import type { Clock } from '../../../src/kernel/clock.ts';
-
-/** A response that a client got, to be compared with the other side's. Times are monotonic milliseconds. */
-export interface ClientAnswer {
-  readonly question: Question;
-  readonly at: CellKey;
-  readonly from: ClientRef;
-  readonly answeredBy: 'source' | 'here';
-  readonly answer: NormalizedAnswer;
-  /** When the request came, and when it was answered. */
-  readonly startMs: number;
-  readonly endMs: number;
-  /** Wall clock, from `Evidence.stamp`. */
-  readonly readMs: number;
-  /** Whether it was a blocking query that a change woke. */
-  readonly woken: boolean;
-}
+import type { StaleReads } from './versions/stale-reads.ts';
 
 export interface ComparisonsOptions {
   readonly evidence: Evidence;
   readonly redactor: Redactor;
   readonly queue: BackgroundQueue;
   readonly bothSides: BothSides;
-  /** How much later than at Consul a blocking query would have woken at this gateway. */
-  readonly onWake: (laterMs: number) => void;
+  readonly staleReads: StaleReads;
   readonly gatewayVersions: GatewayVersions;
   readonly watch: DifferenceWatch;
   /** Is told of each read that both sides answered. */
@@ -71,17 +55,12 @@ type Sides = Pick<Look, 'source' | 'here'>;
 
 const failuresMax = 5;
 const retryMs = 5_000;
-/** Consul is asked for its index only for so long after the latest comparison. */
-const activeMs = 10_000;
 
 /** Compares clients' answers in the background, looks again at those that differ, and counts what becomes of them. */
 export class Comparisons {
   readonly #options: ComparisonsOptions;
   readonly #open = new Set<Open>();
   readonly #missedWakes = new MissedWakes();
-  /** Persistent differences that are still looked at, at the ages that reports show. */
-  #followed = 0;
-  #offeredMs = -Infinity;
 
   constructor(options: ComparisonsOptions) {
     this.#options = options;
@@ -100,19 +79,10 @@ export class Comparisons {
   /** Never waits, never throws. `onDone`: called when the response is not needed any more. */
   offer(client: ClientAnswer, onDone: () => void): void {
     const { queue, evidence, clock } = this.#options;
-    this.#offeredMs = clock.monoMs();
     const isTaken = queue.offer(() => this.#guarded(() => this.#compare(client)).then(onDone));
     if (isTaken) return;
     evidence.dropped(client.at, clock.fleetMs());
     onDone();
-  }
-
-  /** Called a few times a second. */
-  tick(): void {
-    const { queue, clock, bothSides } = this.#options;
-    // If the request waited behind other work, the index would arrive too late to date any write.
-    if (clock.monoMs() - this.#offeredMs > activeMs || queue.waiting > 0) return;
-    queue.offer(() => this.#guarded(() => bothSides.noteSourceIndex()));
   }
 
   async #guarded(work: () => Promise<void>): Promise<void> {
@@ -139,39 +109,30 @@ export class Comparisons {
   }
 
   /** The client's answer is the first answer of Consul. */
-  async #compareSourceAnswer({ question, at, answer }: ClientAnswer): Promise<Look | undefined> {
-    const look = await this.#options.bothSides.look(question, at, answer);
-    if (look !== undefined) this.#countStaleness(at, question, look.here, look.atMs);
+  async #compareSourceAnswer(client: ClientAnswer): Promise<Look | undefined> {
+    const { bothSides, staleReads, clock } = this.#options;
+    const look = await bothSides.look(client.question, client.at, client.answer);
+    const sourceMs = look?.verdict.kind === 'differs' ? client.endMs : clock.monoMs();
+    if (look !== undefined) staleReads.compared(client, look, look.atMs, sourceMs);
     return look;
   }
 
-  /** Undefined: a side did not respond, or the difference is counted already. */
+  /** Undefined: a side did not respond. */
   async #compareGatewayAnswer(client: ClientAnswer): Promise<Look | undefined> {
-    const { question, at, answer, startMs, readMs } = client;
-    const { evidence, redactor, bothSides } = this.#options;
+    const { question, at, answer, startMs, endMs } = client;
+    const { bothSides, staleReads, clock } = this.#options;
     const source = await bothSides.readSource(question, at);
     if (source === undefined) return undefined;
-    this.#countStaleness(at, question, answer, startMs);
+    const sourceMs = clock.monoMs();
     const verdict = await scheduler.run('comparing a shadow read', compareAnswers(source, answer, source));
-    if (!needsAnotherLook(verdict)) return { source, here: answer, verdict, atMs: startMs };
+    // A blocking query shows the state at its end.
+    const first = { source, here: answer, verdict, atMs: question.blocking ? endMs : startMs };
+    staleReads.compared(client, first, endMs, sourceMs);
+    if (!needsAnotherLook(verdict)) return first;
     const look = await bothSides.look(question, at, source);
     if (look === undefined || needsAnotherLook(look.verdict)) return look;
-    // The gateway agrees with Consul by now. The versions tell whether the client's response was stale, or Consul changed
-    // afterwards.
-    const staleMs = bothSides.staleness(question, answer, startMs)?.lowMs ?? 0;
-    if (verdict.kind !== 'differs' || staleMs === 0) return { ...look, verdict: { kind: 'undecided' } };
-    evidence.opened(at, readMs);
-    const keyHmac = redactor.keyHmac(question.of, question.subject);
-    evidence.settled(at, verdict.difference, 'transient', keyHmac, staleMs, readMs);
-    this.#countAges(at, staleMs, readMs);
-    this.#sample(
-      client,
-      'transient',
-      openDifference(verdict, startMs, []),
-      { source, here: answer },
-      staleMs,
-    );
-    return undefined;
+    // The gateway agrees with Consul by now. Whether the client's response was stale is for `staleReads` to say.
+    return { ...look, verdict: { kind: 'undecided' } };
   }
 
   async #judged(client: ClientAnswer, look: Look): Promise<void> {
@@ -188,11 +149,8 @@ export class Comparisons {
     }
     switch (verdict.kind) {
       case 'matched':
-        evidence.matched(at, readMs);
-        this.#countWake(client);
-        return;
       case 'ignored':
-        evidence.ignored(at, readMs);
+        evidence.matched(at, readMs, verdict.kind);
         return;
       case 'undecided':
         evidence.indeterminate(at, readMs);
@@ -267,39 +225,8 @@ export class Comparisons {
     this.#open.delete(open);
     const keyHmac = redactor.keyHmac(question.of, question.subject);
     evidence.settled(at, difference.kind, outcome, keyHmac, openMs, readMs);
-    this.#sample(client, outcome, difference, open, openMs);
-    if (outcome === 'transient') {
-      this.#countAges(at, openMs, readMs);
-      this.#countWake(client);
-    } else if (outcome === 'persistent') {
-      watch.found(at, question, difference.entries, readMs, client.from);
-      if (this.#followed < shadowLimits.followedMax) {
-        this.#followed += 1;
-        this.#follow(open, 0);
-      } else for (const ageMs of ageTimesMs) evidence.aged(at, ageMs, true, readMs);
-    }
-  }
-
-  /** Looks at a persistent difference once more at each age that reports show. */
-  #follow(open: Open, age: number): void {
-    const ageMs = ageTimesMs[age];
-    if (ageMs === undefined) {
-      this.#followed -= 1;
-      return;
-    }
-    const { evidence, isCompared, bothSides } = this.#options;
-    const { question, at, readMs } = open.client;
-    const { recheck } = open.difference;
-    void this.#later(recheck.openSinceMs + ageMs, async () => {
-      const look = isCompared(question) ? await bothSides.look(question, at) : undefined;
-      if (look !== undefined) {
-        const { verdict, atMs } = look;
-        const isOpen = isFoundAgain(open.difference, verdict);
-        evidence.aged(at, ageMs, isOpen, readMs);
-        if (isOpen) evidence.stillOpen(at, atMs - recheck.openSinceMs, readMs);
-      }
-      this.#follow(open, age + 1);
-    });
+    this.#sample(open, outcome, openMs);
+    if (outcome === 'persistent') watch.found(at, question, difference.entries, readMs, client.from);
   }
 
   /** Does the work in the queue when it is due, and tries again each second while the queue is full. */
@@ -312,47 +239,16 @@ export class Comparisons {
 
   /** How long a difference that has cleared was open: until the version arrived here, or else until the look. */
   #openMs(open: Open, untilLookMs: number): number {
-    const arrivedMs = this.#arrivedMs(open.client.question, open.version);
+    const arrivedMs = this.#options.gatewayVersions.ofIndex(
+      open.client.question.key ?? '',
+      open.version ?? 0,
+    )?.atMs;
     if (arrivedMs === undefined) return untilLookMs;
     return Math.min(untilLookMs, Math.max(0, arrivedMs - open.difference.recheck.openSinceMs));
   }
 
-  /** When Consul's version of a key arrived at this gateway. Undefined: it has not, or nobody remembers. */
-  #arrivedMs({ key }: Question, version: number | undefined): number | undefined {
-    if (key === undefined || version === undefined) return undefined;
-    const { gatewayVersions, clock } = this.#options;
-    const { sinceMs } = gatewayVersions.since(key, version);
-    return sinceMs === null ? undefined : clock.monoMs() - sinceMs;
-  }
-
-  #countAges(at: CellKey, openMs: number, readMs: number): void {
-    for (const ageMs of ageTimesMs) this.#options.evidence.aged(at, ageMs, openMs > ageMs, readMs);
-  }
-
-  #countStaleness(at: CellKey, question: Question, shown: NormalizedAnswer, shownMs: number): void {
-    const { bothSides, evidence, clock } = this.#options;
-    const staleness = bothSides.staleness(question, shown, shownMs);
-    if (staleness === undefined) return;
-    evidence.stale(at, staleness.lowMs, staleness.highMs, clock.fleetMs());
-    evidence.behind(at, staleness.versionsBehind);
-  }
-
-  /** Counts how much later than the client a blocking query for one key would have woken here. */
-  #countWake({ question, at, answer, endMs, woken }: ClientAnswer): void {
-    if (!woken || question.key === undefined) return;
-    const arrivedMs = this.#arrivedMs(question, answer.entries.get(question.key)?.version);
-    if (arrivedMs === undefined) return;
-    this.#options.evidence.woke(at, arrivedMs - endMs);
-    this.#options.onWake(arrivedMs - endMs);
-  }
-
-  #sample(
-    { question, at }: ClientAnswer,
-    outcome: SampleOutcome,
-    difference: OpenDifference,
-    sides: Sides,
-    openMs: number,
-  ): void {
+  #sample({ client, difference, ...sides }: Open, outcome: SampleOutcome, openMs: number): void {
+    const { question, at } = client;
     const { evidence, redactor, clock } = this.#options;
     const ids = [...difference.entries.keys()];
     const shownId = sampledId(question, difference);

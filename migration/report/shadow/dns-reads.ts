@@ -4,16 +4,17 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { isCompared } from '../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../ports/parts.ts';
 import type { GatewayReader } from './answers/gateway-reader.ts';
+import type { Intake } from './intake.ts';
 
 interface DnsReadParts {
   readonly gatewayReader: GatewayReader;
-  readonly isSampledKey: (subject: string) => boolean;
+  readonly intake: Pick<Intake, 'sample' | 'observed'>;
   readonly note: (text: string) => void;
 }
 
 const endpoints = { service: 'health-service', node: 'catalog-node' } as const;
 /** Leaves most of the request limit to other reads. */
-const namesPerTickMax = 2;
+const namesPerTickMax = 10;
 
 /**
  * Has the look-ups of DNS compared. Answers are shuffled and cut short, so two correct ones differ. What is compared is the read
@@ -22,7 +23,8 @@ const namesPerTickMax = 2;
 export class DnsReads {
   readonly #context: PartContext;
   readonly #parts: DnsReadParts;
-  readonly #paths = new Set<string>();
+  /** With the number of look-ups for which each stands. */
+  readonly #paths = new Map<string, number>();
 
   constructor(context: PartContext, parts: DnsReadParts) {
     this.#context = context;
@@ -31,23 +33,23 @@ export class DnsReads {
 
   lookedUp(what: keyof typeof endpoints, name: string): void {
     if (this.#paths.size >= namesPerTickMax || !/^\w[\w.-]*$/.test(name)) return;
-    if (this.#parts.isSampledKey(`${endpoints[what]}/${name}`))
-      this.#paths.add(`/v1/${endpoints[what].replace('-', '/')}/${name}`);
+    const rule = this.#context.phases.catalog;
+    const weight = rule !== undefined && isCompared(rule.phase) ? this.#parts.intake.sample(rule) : 0;
+    const path = `/v1/${endpoints[what].replace('-', '/')}/${name}`;
+    if (weight > 0) this.#paths.set(path, weight + (this.#paths.get(path) ?? 0));
   }
 
   tick(): void {
-    if (isCompared(this.#context.phases.catalog?.phase ?? 'final')) {
-      for (const path of this.#paths)
-        this.#read(path).catch((error: unknown) =>
-          this.#context.gateway.log.error({ why: errorText(error) }, 'a DNS look-up could not be compared'),
-        );
-    }
+    for (const [path, weight] of this.#paths)
+      this.#read(path, weight).catch((error: unknown) =>
+        this.#context.gateway.log.error({ why: errorText(error) }, 'a DNS look-up could not be compared'),
+      );
     this.#paths.clear();
   }
 
-  async #read(url: string): Promise<void> {
-    const { gateway, settings, callerOf, evidence } = this.#context;
-    const { gatewayReader, note } = this.#parts;
+  async #read(url: string, weight: number): Promise<void> {
+    const { gateway, settings, callerOf } = this.#context;
+    const { gatewayReader, note, intake } = this.#parts;
     const token = forwardedToken(settings.acl.dnsToken);
     const caller = await callerOf(token);
     const asked = gatewayReader.asked({ method: 'GET', url, body: new Uint8Array(), caller, token });
@@ -62,13 +64,7 @@ export class DnsReads {
     }
     const { status, index, body } = answer;
     const request = { ...asked.request, remoteAddress: 'DNS' };
-    evidence.observed({
-      request,
-      answeredBy: 'here',
-      status,
-      index,
-      body,
-      tookMs: gateway.clock.monoMs() - startMs,
-    });
+    const tookMs = gateway.clock.monoMs() - startMs;
+    intake.observed({ request, answeredBy: 'here', status, index, body, tookMs }, weight);
   }
 }

@@ -15,17 +15,17 @@ import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
 import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
-import type { ClientAnswer, Comparisons } from './comparisons.ts';
+import type { ClientAnswer } from './answers/both-sides.ts';
+import type { Comparisons } from './comparisons.ts';
 import { clientOf, type DistinctReads } from './distinct-reads.ts';
 import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
 import { unpackedBytesMax } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
 import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
-import type { AgreementProbe } from './versions/agreement-probe.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
-import type { SourceVersions } from './versions/source-versions.ts';
-import type { VisibilityProbe } from './versions/visibility-probe.ts';
+import type { Arrivals } from './versions/arrivals.ts';
+import { ReadSampler } from './load/read-sampler.ts';
 
 export interface IntakeOptions {
   readonly gateway: GatewayPort;
@@ -35,17 +35,15 @@ export interface IntakeOptions {
   readonly queue: BackgroundQueue;
   readonly rate: AdaptiveRate;
   readonly distinct: DistinctReads;
-  readonly isSampledKey: (key: string) => boolean;
+  readonly areClientsSlow: () => boolean;
+  /** The highest share of reads that are sampled. If an operator has set it, it also applies to a busy gateway. */
+  readonly share: { readonly percent: number; readonly isSet: boolean };
   readonly gatewayNodes: () => NodeNames;
   readonly gatewayVersions: GatewayVersions;
-  readonly sourceVersions: SourceVersions;
   readonly guarantees: ClientGuarantees;
   /** Undefined: there is no source to compare with. */
   readonly comparisons: Comparisons | undefined;
-  readonly visibility: VisibilityProbe;
-  readonly agreement: AgreementProbe;
-  /** Share of compared reads of single keys for which all gateways are asked for their version. */
-  readonly agreementPercent: number;
+  readonly arrivals: Arrivals;
 }
 
 /** How many answers may wait to be taken apart. A guess, as are the other bounds. */
@@ -65,6 +63,7 @@ interface WaitingAnswer {
   readonly endMs: number;
   /** Wall clock, from `Evidence.stamp`. */
   readonly readMs: number;
+  readonly weight: number;
 }
 
 /**
@@ -76,6 +75,9 @@ export class Intake {
   isOpen = false;
   readonly #options: IntakeOptions;
   readonly #counts = new ReadCounts();
+  readonly #sampler: ReadSampler;
+  /** Of the reads that `wants` has sampled. */
+  readonly #weights = new WeakMap<ApiRequest, number>();
   readonly #waiting: WaitingAnswer[] = [];
   readonly #countDropped: (by?: number) => void;
   readonly #countSampled: (by?: number) => void;
@@ -86,7 +88,8 @@ export class Intake {
 
   constructor(options: IntakeOptions) {
     this.#options = options;
-    const { metrics } = options.gateway;
+    const { metrics, clock, random } = options.gateway;
+    this.#sampler = new ReadSampler(clock.monoMs, random);
     this.#countDropped = metrics.counter('shadow.dropped');
     this.#countSampled = metrics.counter('shadow.sampled');
   }
@@ -97,20 +100,28 @@ export class Intake {
 
   /** See `EvidenceSink.wants`. */
   wants(request: ApiRequest, rules: readonly PhaseRule[]): boolean {
-    const { rate, isSampledKey, distinct } = this.#options;
     const rule = rules[0];
     if (rule === undefined || rules.some(({ phase }) => phase !== rule.phase)) return false;
-    const isSampled = rule.of === 'catalog' || isSampledKey(request.rest);
-    if (isSampled && rate.admit()) return true;
-    const counts = this.#counts.ofRule(rule);
-    counts.reads += 1;
-    if (isSampled) counts.busy += 1;
-    else distinct.sawUnlessBusy(request, rule);
-    return false;
+    const weight = this.sample(rule);
+    if (weight > 0) this.#weights.set(request, weight);
+    else {
+      this.#counts.ofRule(rule).reads += 1;
+      this.#options.distinct.sawUnlessBusy(request, rule);
+    }
+    return weight > 0;
   }
 
-  observed(read: ObservedRead): void {
-    this.guarded(() => this.#observed(read));
+  /** For how many reads the next one stands. 0: it is not sampled. After the cutover no read is compared, so few are enough. */
+  sample(rule: PhaseRule): number {
+    const { share, rate, areClientsSlow } = this.#options;
+    if (!this.#sampler.draws(share.percent, share.isSet && rule.phase !== 'cutover')) return 0;
+    if (rule.phase === 'cutover' || (!areClientsSlow() && rate.admit())) return this.#sampler.takeWeight();
+    this.#counts.ofRule(rule).busy += 1;
+    return 0;
+  }
+
+  observed(read: ObservedRead, weight = this.#weights.get(read.request) ?? 1): void {
+    this.guarded(() => this.#observed(read, weight));
   }
 
   acknowledged(write: AcknowledgedWrite): void {
@@ -134,18 +145,18 @@ export class Intake {
     try {
       work();
     } catch (error) {
-      this.#noteDefect(error);
+      this.noteDefect(error);
     }
   }
 
-  #noteDefect(error: unknown): void {
+  noteDefect(error: unknown): void {
     const why = errorText(error);
     this.#options.gateway.log.error({ why }, 'evidence was lost by a defect');
     this.#options.evidence.note(`Evidence was lost by a defect: ${why.slice(0, 200)}`);
   }
 
-  #observed(read: ObservedRead): void {
-    const { gateway, phases, evidence, comparisons, isSampledKey, distinct } = this.#options;
+  #observed(read: ObservedRead, weight: number): void {
+    const { gateway, phases, evidence, comparisons, share, distinct } = this.#options;
     const { request, answeredBy, status, tookMs } = read;
     const kind = readKindOf(request, gateway.datacenter);
     const rule = kind && ruleOfRead(phases, kind);
@@ -156,7 +167,7 @@ export class Intake {
     if (!kind.blocking) counts.tookMs[answeredBy].push(tookMs);
     if (!(isDual(at.phase) || authorityOf(at.phase) === 'here')) return;
     distinct.saw(request, kind, rule);
-    if (!isSampledKey(kind.subject)) return;
+    if (share.percent === 0) return;
     if (status >= 500) {
       evidence.failed(at, answeredBy, gateway.clock.fleetMs());
       return;
@@ -176,7 +187,7 @@ export class Intake {
     }
     if (this.#hasRoom(bytes)) {
       const readMs = evidence.stamp(gateway.clock.fleetMs());
-      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs });
+      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs, weight });
       return;
     }
     this.#countDropped();
@@ -191,17 +202,13 @@ export class Intake {
     startMs: number,
     endMs: number,
   ): void {
-    const { gatewayVersions, sourceVersions, guarantees } = this.#options;
+    const { gatewayVersions, guarantees } = this.#options;
     const { request, answeredBy, status } = read;
     const { key } = kind;
     const index = indexOf(read);
     let version: number | undefined;
     if (key !== undefined && status === 200 && index > 0) {
       version = answeredBy === 'source' ? index : gatewayVersions.behindIndex(key, index);
-      // A blocking query shows what Consul had when it ended, not when it began.
-      if (answeredBy === 'source') {
-        sourceVersions.saw(key, index, kind.blocking ? endMs : startMs, endMs, false);
-      }
     }
     const answer = (): NormalizedAnswer | undefined => {
       // The sample of a list shows none of its entries.
@@ -244,23 +251,16 @@ export class Intake {
   async #takeApart(waiting: WaitingAnswer): Promise<void> {
     const release = (): void => void (this.#keptBytes -= waiting.bytes);
     this.#unpacking += 1;
-    const answer = await this.#clientAnswer(waiting).catch((error: unknown) => this.#noteDefect(error));
+    const answer = await this.#clientAnswer(waiting).catch((error: unknown) => this.noteDefect(error));
     if (answer === undefined) release();
-    else this.guarded(() => this.#compare(answer, release));
+    else this.guarded(() => this.#options.comparisons?.offer(answer, release));
     this.#unpacking -= 1;
     this.#tellIdle();
   }
 
   /** Undefined: the response is not compared. */
-  async #clientAnswer({
-    read,
-    body,
-    kind,
-    at,
-    startMs,
-    endMs,
-    readMs,
-  }: WaitingAnswer): Promise<ClientAnswer | undefined> {
+  async #clientAnswer(waiting: WaitingAnswer): Promise<ClientAnswer | undefined> {
+    const { read, body, kind, at, startMs, endMs, readMs, weight } = waiting;
     const { gateway, evidence, redactor } = this.#options;
     const { request, answeredBy, encoding } = read;
     const question = asQuestion(request, kind);
@@ -278,17 +278,7 @@ export class Intake {
       return undefined;
     }
     evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject), readMs);
-    const woken = kind.blocking && answer.index > Number(request.query.get('index'));
-    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, readMs, woken };
-  }
-
-  #compare(answer: ClientAnswer, onDone: () => void): void {
-    const { gateway, comparisons, queue, agreement, agreementPercent } = this.#options;
-    comparisons?.offer(answer, onDone);
-    const { key } = answer.question;
-    if (key !== undefined && gateway.random() * 100 < agreementPercent) {
-      queue.offer(() => agreement.ask(answer.at, key));
-    }
+    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, readMs, weight };
   }
 
   #normalize(
@@ -313,8 +303,8 @@ export class Intake {
   }
 
   #acknowledged(write: AcknowledgedWrite): void {
-    const { phases, evidence, sourceVersions, guarantees, isSampledKey, visibility } = this.#options;
-    const { key, index, sourceMs, hereMs, startedMs } = write;
+    const { phases, evidence, guarantees, share, arrivals } = this.#options;
+    const { key, index } = write;
     const rule = phases.ofKey(key);
     // A probe is no client.
     if (rule === undefined || isGatewayKey(key)) return;
@@ -325,16 +315,9 @@ export class Intake {
       );
       return;
     }
-    if (!this.isOpen || !isSampledKey(key)) return;
-    sourceVersions.saw(key, index, sourceMs, sourceMs, true);
-    // When the request came, neither this write nor a later one had been made.
-    if (startedMs !== undefined) sourceVersions.hadNothingAbove(index - 1, startedMs);
+    if (!this.isOpen || share.percent === 0) return;
     guarantees.wrote(write);
-    const ownMs = Math.max(0, hereMs - sourceMs);
-    evidence.visible(rule, 'own', ownMs, ownMs);
-    if (!visibility.watch(rule, key, index, sourceMs)) {
-      evidence.note('Not every write was watched on its way to the other gateways: there were too many.');
-    }
+    arrivals.acknowledged(write);
   }
 }
 

@@ -4,18 +4,18 @@ export const shadowLimits = {
   recheckDelaysMs: [1_000, 5_000, 30_000],
   /** Share of comparisons for which Consul is also compared with itself. */
   noisePercent: 1,
-  /** Share of compared reads of single keys for which all gateways are asked for their version. */
-  agreementPercent: 5,
   /** Share of keys whose histories are checked for linearizability. */
   linearizablePercent: 1,
   concurrencyMax: 4,
   queueMax: 1_000,
   /** Differences that are looked at again at a time. Others are indeterminate at once. */
   openMax: 1_000,
-  /** Persistent differences that are looked at once more after 1, 5 and 10 minutes. */
+  /** Differences of repeated reads that are looked at again at a time. */
   followedMax: 200,
-  /** Writes whose arrival at the other gateways is watched at a time. */
+  /** Writes about which a gateway of an earlier release asks at a time. */
   watchedMax: 512,
+  /** Changes whose arrival is recorded. */
+  changesPerSecondMax: 1_000,
   persistEveryMs: 30_000,
   /**
    * How often the gateway records that it is ready to compare. After an hour without such a record, the report's window restarts.

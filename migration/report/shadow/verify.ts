@@ -88,7 +88,7 @@ type SweepCounts = Omit<
 >;
 
 /** Zeros for a comparison that did not end. */
-export function countsOf(result: SweepResult | undefined): SweepCounts {
+export function countsOf(result?: SweepResult): SweepCounts {
   const tally = result?.tally ?? new Tally();
   const { byKind, ...total } = tally.total();
   return {

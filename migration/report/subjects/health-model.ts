@@ -17,21 +17,24 @@ const failure = {
   isInMaintenance: z.boolean(),
 };
 
+const instance = z.object({
+  ...failure,
+  id: z.string(),
+  service: named,
+  registeredAt: time,
+  passing: count.describe("The service's instances that pass."),
+  of: count,
+});
+
 export const healthModel = z
   .object({
     failedHosts: z.array(z.object({ ...failure, services: z.array(named).describe('At most 20.') })),
-    criticalInstances: z
-      .array(
-        z.object({
-          ...failure,
-          id: z.string(),
-          service: named,
-          registeredAt: time,
-          passing: count.describe("The service's instances that are not critical."),
-          of: count,
-        }),
-      )
-      .describe('Without those of failed hosts.'),
+    criticalInstances: z.array(instance).describe('Without those of failed hosts.'),
+    warningInstances: z.array(instance).optional().describe('They are missing from `?passing` too.'),
+    hosts: z
+      .array(z.object({ host: named, services: z.array(named), swappedAt: time.optional() }))
+      .optional()
+      .describe('Left out: the catalog has more than 20,000 nodes or instances.'),
     locks: z
       .array(z.object({ host: z.string(), key: z.string() }))
       .describe(

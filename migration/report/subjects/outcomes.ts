@@ -70,7 +70,7 @@ export function isByAcls(outcome: string): boolean {
 }
 
 export function isTiming(outcome: string): boolean {
-  return outcome === 'late' || outcome === 'slow' || outcome === 'behind' || outcome === 'at-once';
+  return outcome === 'slow' || outcome === 'behind' || outcome === 'at-once';
 }
 
 /** A subject with more keys gets no more that name another subject. */

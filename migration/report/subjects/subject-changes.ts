@@ -1,4 +1,3 @@
-import { groupBy } from '../counts.ts';
 import { chanceOfRise, isByFewerOthers, shareOf as rateOf, type Share } from '../evidence/statistics.ts';
 import type { Report } from '../model.ts';
 import {
@@ -58,7 +57,7 @@ interface Case extends Finding {
   readonly windows: Windows;
 }
 
-type WithSubjects = Pick<Report, 'gateways' | 'run'> & { readonly subjects: Subjects };
+type WithSubjects = Pick<Report, 'run'> & { readonly subjects: Subjects };
 
 /** `keyOf`: equal for the same subject in both reports. */
 export function changesOf(
@@ -68,8 +67,8 @@ export function changesOf(
 ): readonly Change[] {
   const [a, b] = [first.subjects, second.subjects];
   const hasDetails = a.isDetailed === true && b.isDetailed === true;
-  const earlier = new Map([...rowsOf(a), ...regionsOf(first)].map((each) => [keyOf(each), each]));
-  const pairs = [...(hasDetails ? rowsOf(b) : b.rows), ...regionsOf(second)].map((row): Pair => {
+  const earlier = new Map(rowsOf(a).map((each) => [keyOf(each), each]));
+  const pairs = (hasDetails ? rowsOf(b) : b.rows).map((row): Pair => {
     const was = earlier.get(keyOf(row));
     // A token that no longer exists has its name only in the first report.
     const subject = { ...row, name: row.name ?? was?.name, description: row.description ?? was?.description };
@@ -101,11 +100,12 @@ function casesOf(pair: Pair, windows: Windows): readonly Case[] {
   const { subject } = pair;
   return [...pair.now].flatMap(([kind, now]) => {
     const before = pair.before.get(kind);
-    // Lost sessions have a metric of their own.
+    // Lost sessions and late changes have metrics of their own.
     const outcomes = [...new Set([...now.outcomes.keys(), ...(before?.outcomes.keys() ?? [])])].filter(
       (outcome) =>
         classOf(outcome) !== 'served' &&
         outcome !== 'lost' &&
+        kind !== 'change' &&
         !(kind === 'session' && isNothingFound(outcome)),
     );
     return outcomes.map((outcome) => ({
@@ -178,8 +178,7 @@ function hasBegun(before: Share, each: Case): boolean {
  */
 function arrivesWith(each: Case): boolean {
   const { now, kind, outcome, windows } = each;
-  if (now.hits < hitsMin || rateOf(now) <= riseMinOf(each) || (isPlace(each) && kind !== 'change'))
-    return false;
+  if (now.hits < hitsMin || rateOf(now) <= riseMinOf(each) || isPlace(each)) return false;
   const usual = clientsOf(each).map(({ before }) => before.get(kind));
   if (classOf(outcome) === 'failed') usual.push(windows.fleet.get(kind));
   return usual.every(
@@ -188,13 +187,15 @@ function arrivesWith(each: Case): boolean {
 }
 
 /**
- * A token that is new to these requests, and that Consul treats alike, has lost nothing. But it may have replaced a token that was
- * served: its host, service or prefix is then served much less than before.
+ * A token that Consul treats alike has lost nothing if it is new, or comes unchanged from a new host. But it may have replaced one that
+ * was served: its host, service or prefix is then served much less than before.
  */
 function isConsulsAnswer(each: Case): boolean {
   const { seen, pair, kind, windows } = each;
   const token = windows.pairs.get(seen?.by[0] ?? '');
-  if (!isAsAtConsul(each, token?.subject) || token?.before.has(kind) === true) return false;
+  const isNewHost = windows.pairs.get(seen?.by[1] ?? '')?.before.has(kind) === false;
+  const isUnchanged = isNewHost && token?.subject.seen?.[`${kind}:${each.outcome}`]?.hasSameRights === true;
+  if (!isAsAtConsul(each, token?.subject) || (token?.before.has(kind) === true && !isUnchanged)) return false;
   const usual = servedOf(pair.before.get(kind)) * Math.min(1, windows.lengthRatio);
   return isPlace(each) || servedOf(pair.now.get(kind)) >= usual / 2;
 }
@@ -237,7 +238,7 @@ function clientsOf({ seen, subject, windows }: Case): readonly Pair[] {
 }
 
 function isPlace({ subject }: Case): boolean {
-  return subject.type === 'gateway' || subject.type === 'region';
+  return subject.type === 'gateway';
 }
 
 function riseMinOf(each: Case): number {
@@ -255,16 +256,4 @@ function sumOfRows(rows: readonly Subject[]): Pick<Subject, 'counts' | 'details'
     addCounts(details, row.details ?? {});
   }
   return { counts, details };
-}
-
-/** The gateways of a region together, each of which may have seen too few changes. */
-function regionsOf({ subjects, gateways = [] }: WithSubjects): readonly Subject[] {
-  const regions = groupBy(gateways, ({ region }) => region);
-  const rows = subjects.rows.filter(({ type }) => type === 'gateway');
-  return (regions.length < 2 ? [] : regions).map((members) => {
-    const name = members[0]?.region ?? '';
-    const own = rows.filter((row) => members.some((member) => member.name === row.name));
-    const seen = Object.fromEntries(own.flatMap((row) => Object.entries(row.seen ?? {})));
-    return { type: 'region', id: `region ${name}`, name, seen, ...sumOfRows(own) };
-  });
 }

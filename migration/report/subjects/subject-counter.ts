@@ -168,18 +168,24 @@ export class SubjectCounter {
       : { ...asker, service: undefined, key: undefined };
   }
 
-  /** A change of a key has reached a gateway, and so its watchers, at least `afterMs` after it was made. */
-  arrived(nodeName: string, afterMs: number): void {
+  /** A change has reached this gateway, and so its watchers, at least `afterMs` after it was made. */
+  arrived(afterMs: number): void {
     if (this.#waiting !== undefined) return;
     const isLate = afterMs >= lateMs;
-    this.table.add(this.#subject('gateway', nodeName), isLate ? 'change:late' : 'change:ok', 1, !isLate);
+    this.table.add(
+      this.#subject('gateway', this.#gateway.nodeName),
+      isLate ? 'change:late' : 'change:ok',
+      1,
+      !isLate,
+    );
   }
 
   within(window: EvidenceWindow): SubjectEvidence {
     const counted = this.table.within(window, this.#fleetMs());
     const sightings = counted.sightings?.map((each) => {
       const isAsAtConsul = this.#consulAnswers.of(`${each.id} ${each.key}`);
-      return isAsAtConsul === undefined ? each : { ...each, isAsAtConsul };
+      const hasSameRights = Boolean(this.table.withId(each.id)?.rights);
+      return isAsAtConsul === undefined ? each : { ...each, isAsAtConsul, hasSameRights };
     });
     return { ...counted, sightings, endedSessions: this.#endedSessions.toldWith(counted) };
   }
@@ -207,8 +213,15 @@ export class SubjectCounter {
     this.#redactor.keyHmac(type, identity).slice(0, 16);
 
   /** Notes what a request says of its token, and returns the outcome to count. */
-  #followToken(token: KnownSubject, outcome: string, { caller, logsOut }: Asker): string {
+  #followToken(token: KnownSubject, outcome: string, { caller, logsOut, key, method }: Asker): string {
     if (caller !== undefined && caller.accessorId !== '') {
+      const isFirst = token.rights === undefined && token.served === 0;
+      // Consul may refuse a key before this gateway has heard that the token has lost it.
+      const isOutdated =
+        outcome === '403' &&
+        key !== undefined &&
+        caller.rights.allows('key', key, method === 'GET' ? 'read' : 'write');
+      token.rights = !isOutdated && (isFirst || token.rights === caller.shares) ? caller.shares : null;
       token.name = caller.accessorId;
       token.endsMs ??= caller.expiresMs ?? null;
     }

@@ -106,7 +106,7 @@ const lostPermission =
   'a token has lost a permission, or no longer exists (`consul acl token read` shows it)';
 const oddIndex = "the client keeps an old index, or cannot hold the 16 digits of a gateway's index";
 const causes = new Map([
-  ['late', 'a gateway, or a link between gateways, is slow (`grapevine status` shows who is behind)'],
+  ['429', 'the client exceeds a limit on connections or requests (`limits` in the configuration)'],
   [
     'behind',
     'a server is cut off from its leader, or replication is late (`grapevine migrate status` shows it)',

@@ -36,6 +36,7 @@ const sighting = z
       .boolean()
       .optional()
       .describe('Of a valid token: whether Consul refuses or filters the same.'),
+    hasSameRights: z.boolean().optional().describe('Its permissions are those that gateways first saw.'),
     by: z.array(z.string()).describe('The ids of the token and the host of the example.'),
   })
   .meta({ id: 'sighting' });
@@ -50,7 +51,7 @@ const subject = z
       .describe('Of a token: its accessor ID. Left out: not known, or not revealed.'),
     description: z.string().optional(),
     counts: counts.describe(
-      'Responses by `kind:outcome`, as in `responses`. More outcomes: empty; lost: the first 404 for the renewal of a session; logged-out: 403 for a token that was logged out or has expired; unregistered: nothing found of a service that is not in the catalog. Of gateways also change:ok and change:late: changes of keys that arrived within a second, or later.',
+      'Responses by `kind:outcome`, as in `responses`. More outcomes: empty; lost: the first 404 for the renewal of a session; logged-out: 403 for a token that was logged out or has expired; unregistered: nothing found of a service that is not in the catalog. Of gateways also change:ok and change:late: changes that arrived within a second, or later.',
     ),
     details: counts
       .optional()
@@ -133,7 +134,11 @@ const savedSighting = z.object({
   example: example.nullable(),
   by: z.array(text).max(2),
 });
-const toldSighting = savedSighting.extend({ isOngoing: z.boolean(), isAsAtConsul: z.boolean().optional() });
+const toldSighting = savedSighting.extend({
+  isOngoing: z.boolean(),
+  isAsAtConsul: z.boolean().optional(),
+  hasSameRights: z.boolean().optional(),
+});
 
 export type SavedSighting = z.infer<typeof savedSighting>;
 export type ToldSighting = z.infer<typeof toldSighting>;
@@ -163,6 +168,8 @@ const knownSubject = z.object({
   isRefused: z.boolean(),
   endsMs: z.number().nullable(),
   isLoggedOut: z.boolean(),
+  /** The fingerprint of a token's permissions. Null: they have changed, or may have. */
+  rights: z.string().nullish(),
   /** By kind, since it was first seen. */
   requests: counts.default(() => ({})),
 });

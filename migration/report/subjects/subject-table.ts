@@ -128,7 +128,7 @@ export class SubjectTable {
       isDetailed: sum.isDetailed,
       sightings: this.sightings.within(
         { fromMs, toMs: window.toMs },
-        (id, kind) => this.#withId(id)?.requests[kind] ?? 0,
+        (id, kind) => this.withId(id)?.requests[kind] ?? 0,
       ),
       dropped: sum.dropped,
       loggedOut: [...this.#known.token.values()].filter((each) => each.isLoggedOut).map(({ id }) => id),
@@ -201,11 +201,11 @@ export class SubjectTable {
         rows.delete(subject);
       }
     }
-    this.sightings.keepOnly((id) => this.#withId(id) !== undefined);
+    this.sightings.keepOnly((id) => this.withId(id) !== undefined);
     this.#onDrop(type);
   }
 
-  #withId(id: string): KnownSubject | undefined {
+  withId(id: string): KnownSubject | undefined {
     return Object.values(this.#known)
       .find((known) => known.has(id))
       ?.get(id);

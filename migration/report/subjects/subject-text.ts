@@ -4,7 +4,7 @@ import type { Share } from '../evidence/statistics.ts';
 import type { Report } from '../model.ts';
 import { msText, timeText } from '../number-text.ts';
 import { kindName } from '../../../compat/wire/response-counts.ts';
-import { classOf, isNothingFound, lateMs, slowMs, talliesOf } from './outcomes.ts';
+import { classOf, isNothingFound, slowMs, talliesOf } from './outcomes.ts';
 import { rowsOf, type Sighting, type Subject } from './subject-model.ts';
 
 // Sentences about subjects, and what one report says of them.
@@ -94,7 +94,7 @@ function hitsOf(rows: readonly Finding[]): number {
 
 /** Clients say more about a harm than the gateways at which it happened. */
 function isPlace([first]: readonly Finding[]): boolean {
-  return first?.subject.type === 'gateway' || first?.subject.type === 'region';
+  return first?.subject.type === 'gateway';
 }
 
 /** Several outcomes of one subject and kind are shares of the same requests. */
@@ -136,7 +136,7 @@ function byCause(rows: readonly Finding[]): readonly (readonly Finding[])[] {
   return groupBy(alike, (group) => {
     const ids = subjectsOf(byType(group).find(isOfService) ?? byType(group)[0] ?? []).map(({ id }) => id);
     const outcome = outcomeOf(group);
-    const isOwnCause = outcome === 'late' || ['degraded', 'explained'].includes(classOf(outcome));
+    const isOwnCause = ['degraded', 'explained'].includes(classOf(outcome));
     return `${isUnexplainedMiss(outcome) ? 'empty' : isOwnCause ? outcome : classOf(outcome)} ${ids.toSorted().join()}`;
   }).map((groups) => groups.flat());
 }
@@ -152,7 +152,6 @@ function isOfService([first]: readonly Finding[]): boolean {
 /** `64 of 64 reads of keys and 9 of 9 transactions got 403`. */
 function whatText(rows: readonly Finding[]): string {
   const shares = (of: readonly Finding[]): string => shareText(of, 'now');
-  if (rows[0]?.kind === 'change') return `${shares(rows)} changes arrived ${msText(lateMs)} late or more`;
   const kinds = groupBy(rows, ({ kind }) => kind);
   const requests =
     kinds.length > namesShown
@@ -257,15 +256,19 @@ export function failingOf({
   });
 }
 
-/** Whether the token of a finding's example has had its outcome from the start, and gets the same from Consul. */
+/** Whether the token of a finding's example has lost no permission, and gets the same from Consul. */
 export function isAsAtConsul({ kind, outcome }: Finding, token: Subject | undefined): boolean {
   const seen = token?.seen?.[`${kind}:${outcome}`];
-  return seen?.isAsAtConsul === true && seen.run?.wasServed !== true;
+  return (
+    seen?.isAsAtConsul === true &&
+    ((outcome === '403' && seen.hasSameRights === true) || seen.run?.wasServed !== true)
+  );
 }
 
 /** A key that does not exist is an ordinary answer. An empty catalog is not. */
 function isFailure(kind: string, outcome: string): boolean {
-  if (['served', 'explained'].includes(classOf(outcome)) || outcome === 'lost') return false;
+  if (['served', 'explained'].includes(classOf(outcome)) || outcome === 'lost' || kind === 'change')
+    return false;
   return !isNothingFound(outcome) || outcome === 'vanished' || catalogKinds.has(kind);
 }
 

@@ -35,6 +35,7 @@ function sumOfOne(all: readonly ToldSighting[], toMs: number, mayName: MayName):
     longestRun: all.reduce((total, { longest, hits }) => total + Math.max(longest, hits), 0),
     by,
     ...(answers.length > 0 && { isAsAtConsul: !answers.includes(false) }),
+    ...(all.every((each) => each.hasSameRights) && { hasSameRights: true }),
     ...(example && { example: exampleText(example, mayName) }),
     ...(example?.of && { about: example.of }),
     ...(isInside && {

@@ -1,14 +1,7 @@
 import type { EvidencePart } from '../evidence/snapshot.ts';
 import { falseLosses } from './ended-sessions.ts';
 import { addCount, addCounts, sumOf, type Counts } from './outcomes.ts';
-import {
-  rowsOf,
-  subjectsMax,
-  subjectTypes,
-  type Subject,
-  type SubjectEvidence,
-  type Subjects,
-} from './subject-model.ts';
+import { rowsOf, subjectsMax, subjectTypes, type SubjectEvidence, type Subjects } from './subject-model.ts';
 import { sumSightings } from './sum-sightings.ts';
 
 type Row = SubjectEvidence['rows'][number];
@@ -112,42 +105,4 @@ function recounted(counts: Counts, from: string, to: string, most: number): Coun
   addCount(others, to, moved);
   if (held > moved) addCount(others, from, held - moved);
   return others;
-}
-
-/** What `outer` counted beyond `inner`. */
-export function subjectsLess(outer: Subjects | undefined, inner: Subjects | undefined): Subjects | undefined {
-  if (outer === undefined || inner === undefined) return undefined;
-  const earlier = new Map(rowsOf(inner).map((row) => [row.id, row]));
-  const less = (rows: readonly Subject[]): readonly Subject[] =>
-    rows
-      .map((row) => ({
-        ...row,
-        counts: countsLess(row.counts, earlier.get(row.id)?.counts ?? {}),
-        details: row.details && countsLess(row.details, earlier.get(row.id)?.details ?? {}),
-      }))
-      .filter(({ counts }) => sumOf(counts) > 0);
-  return {
-    ...outer,
-    since: outer.since === inner.since ? inner.until : outer.since,
-    rows: less(outer.rows),
-    prefixes: outer.prefixes && less(outer.prefixes),
-    isDetailed: outer.isDetailed === true && inner.isDetailed === true,
-    dropped: countsLess(outer.dropped, inner.dropped),
-  };
-}
-
-function countsLess(all: Readonly<Counts>, part: Readonly<Counts>): Counts {
-  const rest: Counts = { ...all };
-  for (const [key, count] of Object.entries(part)) {
-    // A service may have been registered between the two reports, so that the same responses have two names.
-    const [kind, outcome] = key.split(':');
-    const names = outcome === 'unregistered' ? [key, `${kind}:empty`, `${kind}:NXDOMAIN`] : [key];
-    let left = count;
-    for (const name of names) {
-      const taken = Math.min(left, rest[name] ?? 0);
-      rest[name] = (rest[name] ?? 0) - taken;
-      left -= taken;
-    }
-  }
-  return Object.fromEntries(Object.entries(rest).filter(([, count]) => count > 0));
 }

@@ -80,7 +80,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
     fleet = await ReferenceFleet.start({
       source: consul,
       prepare: filesOfInit(consul),
-      // With a tenth of the keys, these few clients would need a quarter of an hour for the 1,000 comparisons of a diff.
+      // A diff needs 1,000 comparisons, so none is left out.
       serverConfig: { migration: { bypass_window: '10s', ...(!isPatient && { shadow: { percent: 100 } }) } },
     });
     if (!isPatient) await Promise.all([programs.start(consul), tasks.start(consul)]);
@@ -140,7 +140,7 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       'keys below "us/": shadow -> local-reads',
     );
     await after('local-reads');
-    // The counter below us/ is read with ?consistent, which Consul serves. A tenth of these keys is sampled for comparison.
+    // The counter below us/ is read with ?consistent, which Consul serves.
     const readBelowUs = async (): Promise<void> => {
       for (let n = 0; n < 50; n++) await balanced.get(`/v1/kv/us/absent-${n}`);
     };

@@ -2,7 +2,7 @@ import { describe, expect, test } from '@jest/globals';
 import { parse, type DefaultTreeAdapterTypes } from 'parse5';
 import { buildReport } from '../../../migration/report/build.ts';
 import { compareReports } from '../../../migration/report/diff.ts';
-import { diffHtml } from '../../../migration/report/html/diff-html.ts';
+import { diffHtml } from '../../../migration/report/html/page.ts';
 import { reportHtml } from '../../../migration/report/html/report-html.ts';
 import { comparisonJunit, gatesJunit } from '../../../migration/report/junit.ts';
 import type { Report } from '../../../migration/report/model.ts';
@@ -31,33 +31,61 @@ describe('two reports compared', () => {
     const worse = compareReports(base, bad, defaultThresholds);
     expect(worse).toMatchObject({ result: 'worse', exitCode: 1 });
     const names = worse.metrics.filter((metric) => metric.verdict === 'worse').map((metric) => metric.name);
-    expect(names).toEqual(expect.arrayContaining(['persistent', 'first-look', 'latency:p50']));
+    expect(names).toEqual(expect.arrayContaining(['persistent', 'latency:p50']));
     expect(compareReports(bad, base, defaultThresholds)).toMatchObject({ result: 'better', exitCode: 0 });
     expect(worse.keys.known && worse.keys.appeared.length).toBeGreaterThan(0);
   });
 
   test.each([
-    [14, 24, []],
-    [2, 3.5, []],
-    [14, 300, ['visible:all:100', 'visible:all:1000', 'visible:all:10000']],
-  ])('writes that were visible after %i ms and now after %i ms are worse in %j', (was, is, worse) => {
+    [14, 24, 'same'],
+    [2, 3.5, 'same'],
+    [14, 300, 'worse'],
+    [60, 900, 'worse'],
+    [300, 14, 'better'],
+  ])('changes that arrived after %d ms and now after %d ms are %s', (was, is, verdict) => {
     const { metrics } = compareReports(
       report({ stalenessMs: was }),
       report({ stalenessMs: is }, 'run-2'),
       defaultThresholds,
     );
-    const ofAll = metrics.filter(
-      ({ name, verdict }) => name.startsWith('visible:all') && verdict === 'worse',
-    );
-    expect(ofAll.map(({ name }) => name)).toEqual(worse);
+    expect(metrics.find(({ name }) => name === 'spread')?.verdict).toBe(verdict);
   });
 
-  test('writes that were all visible after 60 ms, and now after 900 ms, are worse', () => {
-    const after = (ms: number, id: string): Report => ({
-      ...report({}, id),
-      tvis: must(base.tvis).map((bin) => ({ ...bin, fresh: bin.tMs >= ms ? bin.n : 0 })),
-    });
-    expect(compareReports(after(60, 'run-1'), after(900, 'run-2'), defaultThresholds).exitCode).toBe(1);
+  test('the staleness of a report of 0.8 is not compared with that of today, and its sampling is no obstacle', () => {
+    const old = { ...base, minor: 8, run: { ...base.run, sampling: { kind: 'key-hash', percent: 10 } } };
+    expect(
+      comparisonText(compareReports(old, report({ stalenessMs: 100 }, 'run-2'), defaultThresholds)),
+    ).toMatch(/^NO REGRESSION[^]*measured them differently/);
+  });
+
+  test("times are not worse where Consul's own have risen alike", () => {
+    const timed = (of: Report, slow: number): Report => {
+      const row = { kind: 'kv-write', gateway: 'gw-1', by: 'gateway', outcome: 'ok' };
+      return {
+        ...of,
+        responses: [
+          { ...row, fromMs: 25, count: 1000 - slow },
+          { ...row, fromMs: 200, count: slow },
+        ],
+      };
+    };
+    const worseOf = (sourceMs: number): readonly string[] =>
+      compareReports(
+        timed(base, 1),
+        timed(report({ sourceMs, hereMs: 3, stalenessMs: 70 }, 'run-2'), 300),
+        defaultThresholds,
+      ).metrics.flatMap(({ name, verdict }) => (verdict === 'worse' ? name : []));
+    expect(worseOf(5 * healthy.sourceMs)).toEqual([]);
+    expect(worseOf(healthy.sourceMs)).toEqual(
+      expect.arrayContaining(['responses:kv-write:slow', 'spread', 'latency:p50']),
+    );
+  });
+
+  test('a difference that awaits its second look turns no gate red', () => {
+    const evidence = syntheticEvidence({ reads: 300 });
+    const { counts } = must(evidence.parts[0]?.cells[0]);
+    Object.assign(counts, { open: 20, matched: counts.matched - 20 });
+    expect(buildReport(evidence, facts()).gate?.filter(({ state }) => state === 'red')).toEqual([]);
   });
 
   test('responses that have become too large to compare are worse', () => {

@@ -140,7 +140,7 @@ test.each<
   expect(comparison).toMatchObject({ result: 'unknown', exitCode: 4 });
 });
 
-test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85'])(
+test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85', '0d4cca37'])(
   'a report of %s is shown, and compares with one of today in both orders',
   (release) => {
     const read = parseReport(

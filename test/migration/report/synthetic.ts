@@ -138,6 +138,7 @@ function partOf(process: Process, at: number, chance: () => number): EvidencePar
       name: names(process)[at] ?? '',
       region: at === 2 ? 'eu-west' : 'eu-north',
     },
+    peers: [],
     epoch: 1,
     seq: 1,
     sinceMs,
@@ -269,13 +270,15 @@ function scopeOf(process: Process, prefix: string, chance: () => number): ScopeE
   const keys: number[] = [];
   for (let i = 0; i < 1000; i++) addHash(keys, floor(chance() * 2 ** 48));
   const violations = drawn(checked, process.violationsPerMillion / 1e6, chance);
+  const arrivals = logNormal(reads / 5, process.stalenessMs, 0.5, seededChance(process.seed));
   const low = logNormal(reads, process.stalenessMs, 1, chance, 0.8);
   return {
     of: 'kv',
     prefix,
     phase: 'shadow',
     coverage: { reads: reads * 4, writes: reads / 5, failed: 0, sampled: reads, busy: 0, tooLarge: 0, keys },
-    staleness: { low, high: structuredClone(low), exact: reads, bounded: 0 },
+    staleness: { low, high: structuredClone(low), exact: low.count, bounded: 0, excess: 0 },
+    arrivals: { low: arrivals, high: structuredClone(arrivals) },
     versionsBehind: [reads * 0.995, reads * 0.004, reads * 0.001].map(round),
     visibility: {
       own: visibility(process, 0.2, chance),

@@ -17,6 +17,7 @@ import { Redactor } from '../../../migration/report/rules/redactor.ts';
 import { FakeReader } from '../fake-consul/reader.ts';
 import { jumpingClock } from '../support.ts';
 import { endMs, facts, healthy, syntheticEvidence } from './synthetic.ts';
+import { clockText } from '../../../migration/report/number-text.ts';
 
 const good = buildReport(syntheticEvidence(), facts());
 const bad = buildReport(syntheticEvidence({ reads: 9000, persistent: 2e-3 }), facts());
@@ -65,7 +66,7 @@ describe('a report as text', () => {
   test('answers four questions in order, on one screen', () => {
     const text = reportText(bad);
     expect(text).toMatch(
-      /^DIFFERENT: No, .* may not go to local-reads\.\n[^]*^What clients would notice[^]*^Which keys and clients[^]*^What to do next/m,
+      /^DIFFERENT: No, .* may not go to local-reads\. The gate report-persistent is red\.\n[^]*^What clients would notice[^]*^Which keys and clients[^]*^What to do next/m,
     );
     expect(text.split('\n').length).toBeLessThanOrEqual(30);
     expect(text).toContain('report-persistent: 308 of 148,500 compared reads met a lasting difference');
@@ -101,11 +102,11 @@ describe('a report as text', () => {
     expect(reportHtml(report)).toContain('Lasting</span><b>0</b>');
   });
 
-  test('states no figure that rests on a handful of samples', () => {
-    const tvis = good.tvis?.map((bin) => ({ ...bin, n: 1, fresh: 1, unknown: 0, probability: 1 }));
-    expect(reportText({ ...good, tvis })).toContain('Too few writes were seen');
-    expect(reportHtml({ ...good, tvis })).not.toContain('Changes spread in');
-    expect(reportHtml(good)).toContain('Changes spread in');
+  test('states no time that was not measured', () => {
+    const gateways = good.gateways?.map((each) => ({ ...each, arrivals: undefined }));
+    expect(reportText({ ...good, gateways })).toContain('No change was timed');
+    expect(reportHtml({ ...good, gateways })).not.toContain('Slowest gateway');
+    expect(reportHtml(good)).toContain('Slowest gateway');
     expect(reportHtml(good).match(/class="tile"/g)?.length).toBeLessThanOrEqual(6);
   });
 
@@ -194,7 +195,7 @@ test('an override of the catalog is named so, in the text and among the caveats'
 });
 
 describe('a report as a page', () => {
-  test('groups marks that are too close, and says where there is nothing to judge by', () => {
+  test('groups marks that are too close, and shows a research measure only with a finding', () => {
     const marks = [0, 1000, 2000].map((ms) => ({
       atMs: endMs - 3_600_000 + ms,
       what: 'step',
@@ -204,8 +205,8 @@ describe('a report as a page', () => {
     const report = buildReport(syntheticEvidence(), facts({ marks }));
     const page = reportHtml({ ...report, gamma: { ...gammaOf(report), writes: 0, violations: 0 } });
     expect(page.match(/class="mark-number"[^>]*>\s*([^<]*?)\s*</g)?.at(-1)).toMatch(/\d+–\d+/);
-    expect(page).toContain('nothing to judge by.');
-    expect(page).not.toContain('nothing to judge by operations');
+    expect(page).not.toMatch(/Γ|φ|lineariz|woken/i);
+    expect(reportHtml(report)).toContain('Γ');
   });
 
   test('shows a pause among hundreds of writes that bypassed the gateways', () => {
@@ -278,3 +279,9 @@ function hostOf(printed: string[]): ReportHost {
     stdin: () => Promise.resolve(''),
   };
 }
+
+test('a time on another day has its date', () => {
+  const at = '2026-03-02T14:02:11.000Z';
+  expect(clockText(at, '2026-03-02T01:00:00.000Z')).toBe('14:02:11 UTC');
+  expect(clockText(at, '2026-03-01T14:02:11.000Z')).toBe('2026-03-02 14:02:11 UTC');
+});

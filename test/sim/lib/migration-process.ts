@@ -27,7 +27,7 @@ export interface MigrationProcessOptions {
   readonly onDefect: (error: unknown) => void;
   readonly writePauseMsMax: number;
   readonly requestsPerSecondMax: number;
-  readonly shadowPercent: number;
+  readonly shadowPercent: number | undefined;
   readonly lagMsMax: number;
 }
 
@@ -65,11 +65,11 @@ export class MigrationProcess {
             writePauseMsMax: options.writePauseMsMax,
             lagMsMax: options.lagMsMax,
             reverseKeysMax: 10_000,
-            shadowPercent: options.shadowPercent,
+            shadowPercent: options.shadowPercent ?? 100,
             shadowRequestsPerSecondMax: 50,
             reportWindowMs: 0,
             bypassWindowMs: 600_000,
-            isSet: () => false,
+            isSet: (key) => key === 'migration.shadow.percent' && options.shadowPercent !== undefined,
             acl: defaultAclSettings,
           },
           gateway: this.#context.gateway,

@@ -69,7 +69,7 @@ export interface Plan {
   /** Whether the catalog is migrated beside those zones. */
   readonly migratesCatalog: boolean;
   /** The share of reads that the migration compares with Consul. */
-  readonly shadowPercent: number;
+  readonly shadowPercent: number | undefined;
   /** `migration.limits.lag`. Left out: a minute. */
   readonly lagMsMax?: number;
   /** `migration.limits.requests_per_second` */

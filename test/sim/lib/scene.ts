@@ -23,8 +23,9 @@ export async function play(
   script: (scene: Scene) => Promise<void>,
   groupSize = 0,
   plan: Partial<Plan> = {},
+  seed = '1',
 ): Promise<Readonly<Record<string, number>>> {
-  const { problems, migration } = await runSeed('1', {
+  const { problems, migration } = await runSeed(seed, {
     limits: { moves: true, gatewaysMax: 3, faults: ['restore-backup'] },
     mutation: {
       name: 'one region, and sessions with a TTL',

@@ -2,10 +2,9 @@ import { isUnrestricted, unrestricted, type Caller } from '../../../../compat/ac
 import type { NodeNames } from '../../../consul/rules/gateway-names.ts';
 import { scheduler } from '../../../../src/runtime/scheduler.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
-import type { CellKey, MismatchKind } from '../../evidence/snapshot.ts';
+import type { CellKey, ClientRef, MismatchKind } from '../../evidence/snapshot.ts';
 import type { BackgroundQueue } from '../load/background-queue.ts';
 import type { GatewayVersions } from '../versions/gateway-versions.ts';
-import type { SourceVersions, Staleness } from '../versions/source-versions.ts';
 import { compareAnswers, differs, type Difference, type AnswerComparison } from './compare-answers.ts';
 import type { GatewayReader } from './gateway-reader.ts';
 import { normalizeAnswer, type NormalizedAnswer, type SideAnswer } from './normalize.ts';
@@ -22,11 +21,26 @@ export interface BothSidesOptions {
   readonly consul: Consul;
   readonly gatewayReader: GatewayReader;
   readonly gatewayVersions: GatewayVersions;
-  readonly sourceVersions: SourceVersions;
   readonly gatewayNodes: () => NodeNames;
   readonly clock: Clock;
   /** What a token allows by now. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
+}
+
+/** A response that a client got, to be compared with the other side's. Times are monotonic milliseconds. */
+export interface ClientAnswer {
+  readonly question: Question;
+  readonly at: CellKey;
+  readonly from: ClientRef;
+  readonly answeredBy: 'source' | 'here';
+  readonly answer: NormalizedAnswer;
+  /** When the request came, and when it was answered. */
+  readonly startMs: number;
+  readonly endMs: number;
+  /** Wall clock, from `Evidence.stamp`. */
+  readonly readMs: number;
+  /** For how many reads this sample stands. */
+  readonly weight: number;
 }
 
 /** One comparison of both sides: source, gateway, and Consul again where they differ. */
@@ -41,7 +55,7 @@ export interface Look {
 
 /**
  * Asks both sides a client's question again and compares their answers. What the responses tell beside their content is
- * counted, too: latencies, errors, and which versions Consul has. Undefined: a side did not respond, or at too great a length.
+ * counted, too: latencies and errors. Undefined: a side did not respond, or at too great a length.
  */
 export class BothSides {
   readonly #options: BothSidesOptions;
@@ -51,7 +65,7 @@ export class BothSides {
   }
 
   async readSource(question: Question, at: CellKey): Promise<NormalizedAnswer | undefined> {
-    const { queue, consul, evidence, clock, sourceVersions } = this.#options;
+    const { queue, consul, evidence, clock } = this.#options;
     let startMs = clock.monoMs();
     const { path, token } = question;
     const answer = await readSource(consul, { path, token, onSend: () => (startMs = clock.monoMs()) });
@@ -63,12 +77,6 @@ export class BothSides {
       return undefined;
     }
     evidence.latency(at, 'source', endMs - startMs);
-    const { key } = question;
-    if (key === undefined) return normalized;
-    const version = normalized.entries.get(key)?.version;
-    if (version !== undefined) sourceVersions.saw(key, version, startMs, endMs, false);
-    // For a missing key, Consul responds with the index of all keys.
-    if (normalized.status === 404) this.#noteSourceIndex(normalized.index, startMs);
     return normalized;
   }
 
@@ -173,33 +181,6 @@ export class BothSides {
     const verdict = third && (await compared(first, second, third));
     if (verdict === undefined || verdict.kind === 'undecided') return undefined;
     return verdict.kind === 'differs' ? verdict.difference : null;
-  }
-
-  /** How long a response of the gateway, given at `readMs`, was behind Consul. Undefined: not known. */
-  staleness(question: Question, shown: NormalizedAnswer, readMs: number): Staleness | undefined {
-    const { key } = question;
-    if (key === undefined) return undefined;
-    const version = shown.entries.get(key)?.version ?? this.#versionOfDeletion(key, shown);
-    return version === undefined ? undefined : this.#options.sourceVersions.staleness(key, version, readMs);
-  }
-
-  /** Notes the newest index of all keys at Consul, by which later writes are dated. */
-  async noteSourceIndex(): Promise<void> {
-    const { consul, clock } = this.#options;
-    const startMs = clock.monoMs();
-    const index = await consul.index();
-    if (index.ok) this.#noteSourceIndex(index.value, startMs);
-  }
-
-  #noteSourceIndex(index: number, startMs: number): void {
-    // Consul responds with index 1 if it has no index.
-    if (index > 1) this.#options.sourceVersions.hadNothingAbove(index, startMs);
-  }
-
-  /** The version that deleted a key, where the gateway answered that there is no such key. */
-  #versionOfDeletion(key: string, shown: NormalizedAnswer): number | undefined {
-    const current = shown.status === 404 ? this.#options.gatewayVersions.current(key) : undefined;
-    return current?.deleted === true ? current.version : undefined;
   }
 }
 

@@ -47,11 +47,6 @@ export function lookAgain(
   return { outcome, openMs, difference: { kind: differs(entries).difference, entries, isPartial, recheck } };
 }
 
-/** Whether a later look still finds the difference. */
-export function isFoundAgain(open: OpenDifference, verdict: AnswerComparison): boolean {
-  return verdict.kind === 'differs' && findAgain(open, verdict).found !== 'cleared';
-}
-
 function findAgain(
   { entries: before, isPartial }: OpenDifference,
   verdict: AnswerComparison,

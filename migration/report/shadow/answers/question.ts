@@ -25,7 +25,7 @@ export interface ReadKind {
   readonly form: AnswerForm;
   /** Undefined for lists and the catalog. */
   readonly key: string | undefined;
-  /** The key, the prefix, or the endpoint and name in the catalog. Sampling goes by it. */
+  /** The key, the prefix, or the endpoint and name in the catalog. */
   readonly subject: string;
   readonly blocking: boolean;
 }

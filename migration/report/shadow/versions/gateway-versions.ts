@@ -1,51 +1,53 @@
+import { compareVersions, type Version } from '../../../../src/crdt/version.ts';
+import { countLeading } from '../../../../src/kernel/binary-search.ts';
+import { TokenBucket } from '../../../../src/kernel/token-bucket.ts';
+import { keysOfNode } from '../../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import { sourceIndexOf } from '../../../../src/state/migration/source-index.ts';
-import type { ReadView } from '../../../../src/state/store.ts';
-import { keyOfTopic, topic } from '../../../../src/state/topics.ts';
+import type { ReadView, Row } from '../../../../src/state/store.ts';
+import { keyOfTopic, prefixOfManyKeys, topic } from '../../../../src/state/topics.ts';
 import { readGrants, Zones } from '../../../../src/state/zones/zones.ts';
-import { LruMap } from '../load/lru-map.ts';
+import { shadowLimits } from '../limits.ts';
 
-/** A version of a key as this gateway holds it. */
-interface StoredVersion {
-  /** Consul's ModifyIndex. */
-  readonly version: number;
-  readonly deleted: boolean;
-  /** The index that this gateway shows for it. */
-  readonly shownIndex: number;
-}
-
-interface Arrival extends StoredVersion {
-  /** When it was committed, and readers began to see it (monotonic milliseconds). */
-  readonly atMs: number;
-}
+/** A version that was committed at this gateway at `atMs` (monotonic). */
+type Arrival = Version & { readonly modifyIndex: number; readonly atMs: number };
 
 export interface GatewayVersionsOptions {
   readonly view: ReadView;
   readonly monoMs: () => number;
-  /** Whether arrivals of a key's versions are recorded. */
-  readonly isRecorded: (key: string) => boolean;
-  /** A version that a gateway has made, and not Consul, was committed here. Its stamp is the time of its writer. */
-  readonly onOwnVersion?: (stampUs: number) => void;
+  /** Whether the arrivals of a key, or else of the catalog, are recorded. */
+  readonly isRecorded: (key?: string) => boolean;
+  readonly onArrival: (row: Row, isFromConsul: boolean) => void;
   /** Consul's timeline. Undefined: not known. */
   readonly timeline: () => number | undefined;
 }
 
-/** Guesses. */
-const keysMax = 20_000;
-const arrivalsPerKeyMax = 8;
+const arrivalsMax = 10_000;
+const nodeTopic = topic.node('');
+const nodeParts = [
+  [Kind.service, topic.services],
+  [Kind.check, topic.checks],
+] as const;
 
-/**
- * Which of Consul's versions of a key this gateway holds, and since when, by its own clock. Other gateways ask for it
- * as a duration, so that nobody compares the clocks of two machines.
- */
+/** Which versions of keys and catalog entries this gateway holds, and since when. */
 export class GatewayVersions {
+  /** When there were last more changes than are recorded. */
+  skippedMs = -Infinity;
   readonly #options: GatewayVersionsOptions;
-  readonly #arrivals = new LruMap<Arrival[]>(keysMax);
+  readonly #budget: TokenBucket;
+  /** By kind and key. When the newer half is full, the older one is forgotten. */
+  #newer = { sinceMs: -Infinity, size: 0, arrivals: new Map<string, Arrival[]>() };
+  #older = { ...this.#newer, arrivals: new Map<string, Arrival[]>() };
   #zones: Zones;
+  /** Catalog entries up to this index are no news. */
+  #catalogIndex: number;
 
   constructor(options: GatewayVersionsOptions) {
+    const { changesPerSecondMax } = shadowLimits;
     this.#options = options;
     this.#zones = new Zones(readGrants(options.view));
+    this.#catalogIndex = options.view.highestIndex();
+    this.#budget = new TokenBucket(changesPerSecondMax, changesPerSecondMax, options.monoMs());
   }
 
   /** Called after every commit with the topics that it touched. */
@@ -54,54 +56,102 @@ export class GatewayVersions {
     if (touched.has(topic.zones)) this.#zones = new Zones(readGrants(view));
     for (const name of touched) {
       const key = keyOfTopic(name);
-      if (key === undefined || !isRecorded(key)) continue;
-      const stored = this.#stored(key);
-      if (stored === undefined) {
-        const row = view.get(Kind.kv, key);
-        if (row !== undefined && sourceIndexOf(this.#zones, row) === undefined)
-          this.#options.onOwnVersion?.(row.stamp);
-        continue;
-      }
-      const arrivals = this.#arrivals.get(key) ?? [];
-      if (arrivals.at(-1)?.version === stored.version) continue;
-      arrivals.push({ ...stored, atMs: monoMs() });
-      if (arrivals.length > arrivalsPerKeyMax) arrivals.shift();
-      this.#arrivals.set(key, arrivals);
+      if (key !== undefined && isRecorded(key) && this.#affords(1)) this.#record(view.get(Kind.kv, key));
+      else if (prefixOfManyKeys(name) !== undefined) this.skippedMs = monoMs();
     }
+    if (![topic.nodes, topic.services, topic.checks].some((name) => touched.has(name))) return;
+    if (isRecorded()) for (const row of [...this.#changedEntries(touched)]) this.#record(row);
+    this.#catalogIndex = view.highestIndex();
   }
 
   /** Undefined: what is stored was not written by Consul. A key that was never held is deleted at version 0. */
-  current(key: string): Pick<StoredVersion, 'version' | 'deleted'> | undefined {
-    if (this.#options.view.get(Kind.kv, key) === undefined) return { version: 0, deleted: true };
-    return this.#stored(key);
+  current(key: string): { readonly version: number; readonly deleted: boolean } | undefined {
+    const row = this.#options.view.get(Kind.kv, key);
+    const version = row === undefined ? 0 : this.#consulIndex(key, row);
+    return version === undefined ? undefined : { version, deleted: !row?.value };
   }
 
   /** Consul's version of a key that this gateway showed under an index of its own; undefined: not known any more. */
   behindIndex(key: string, shownIndex: number): number | undefined {
-    const stored = this.#stored(key);
-    if (stored?.shownIndex === shownIndex) return stored.version;
-    return this.#arrivals.peek(key)?.find((arrival) => arrival.shownIndex === shownIndex)?.version;
-  }
-
-  /** How long this gateway has had a version, or a newer one. `sinceMs` null: longer than is remembered. */
-  since(key: string, version: number): { readonly here: boolean; readonly sinceMs: number | null } {
-    const current = this.current(key);
-    if (current === undefined || current.version < version) return { here: false, sinceMs: null };
-    const arrivals = this.#arrivals.peek(key) ?? [];
-    const first = arrivals.findIndex((arrival) => arrival.version >= version);
-    const arrival = arrivals[first];
-    // Before the oldest arrival that is remembered another one may have been new enough, too.
-    if (arrival === undefined || (first === 0 && arrival.version !== version))
-      return { here: true, sinceMs: null };
-    return { here: true, sinceMs: Math.max(0, this.#options.monoMs() - arrival.atMs) };
-  }
-
-  #stored(key: string): StoredVersion | undefined {
     const row = this.#options.view.get(Kind.kv, key);
-    const timeline = this.#options.timeline();
-    if (row === undefined || (timeline !== undefined && row.timeline !== timeline)) return undefined;
-    const version = sourceIndexOf(this.#zones, row);
-    if (version === undefined) return undefined;
-    return { version, deleted: row.value === null, shownIndex: row.modifyIndex };
+    const shown =
+      row?.modifyIndex === shownIndex
+        ? row
+        : this.#first(Kind.kv, key, (each) => each.modifyIndex < shownIndex);
+    return shown?.modifyIndex === shownIndex ? this.#consulIndex(key, shown) : undefined;
+  }
+
+  /** The arrival of Consul's version of a key. Undefined: there was none, or it is forgotten. */
+  ofIndex(key: string, index: number): Arrival | undefined {
+    const among = (all?: readonly Arrival[]) => all?.findLast(({ stamp }) => stamp === index);
+    const id = `${Kind.kv} ${key}`;
+    return among(this.#newer.arrivals.get(id)) ?? among(this.#older.arrivals.get(id));
+  }
+
+  /** Between which times this gateway got a version that was made at `madeMs`, or a newer one. Undefined: it still lacks it. */
+  arrivalOf(
+    kind: Kind,
+    key: string,
+    version: Version,
+    madeMs: number,
+  ): readonly [number, number] | undefined {
+    const first = this.#first(kind, key, (each) => compareVersions(each, version) < 0);
+    if (first === undefined) {
+      const row = this.#options.view.get(kind, key);
+      return row && compareVersions(row, version) >= 0 ? [-Infinity, this.#options.monoMs()] : undefined;
+    }
+    const isExact =
+      compareVersions(first, version) === 0 || madeMs > Math.max(this.skippedMs, this.#older.sinceMs);
+    return [isExact ? first.atMs : -Infinity, first.atMs];
+  }
+
+  /** Topics name only the node, so its entries are scanned. Ten of them cost about as much as one look-up. */
+  *#changedEntries(touched: ReadonlySet<string>): Iterable<Row> {
+    const { view } = this.#options;
+    for (const name of touched) {
+      if (!name.startsWith(nodeTopic) || !this.#affords(1)) continue;
+      const node = name.slice(nodeTopic.length);
+      const own = touched.has(topic.nodes) ? view.get(Kind.node, node) : undefined;
+      if (own !== undefined && own.modifyIndex > this.#catalogIndex) yield own;
+      const { from, to } = keysOfNode(node);
+      for (const [kind, table] of nodeParts)
+        for (const row of touched.has(table) ? view.range(kind, from, to) : []) {
+          if (!this.#affords(0.1)) return;
+          if (row.modifyIndex > this.#catalogIndex) yield row;
+        }
+    }
+  }
+
+  #affords(lookUps: number): boolean {
+    const nowMs = this.#options.monoMs();
+    if (this.#budget.tryTake(lookUps, nowMs)) return true;
+    this.skippedMs = nowMs;
+    return false;
+  }
+
+  #record(row: Row | undefined): void {
+    if (row === undefined) return;
+    const { kind, key, term, timeline, stamp, modifyIndex } = row;
+    const [id, atMs] = [`${kind} ${key}`, this.#options.monoMs()];
+    if (this.#newer.size >= arrivalsMax)
+      [this.#older, this.#newer] = [this.#newer, { sinceMs: atMs, size: 0, arrivals: new Map() }];
+    const arrivals = this.#newer.arrivals.get(id) ?? [];
+    if (arrivals.at(-1)?.modifyIndex === modifyIndex) return;
+    arrivals.push({ term, timeline, stamp, modifyIndex, atMs });
+    this.#newer.arrivals.set(id, arrivals);
+    this.#newer.size += 1;
+    this.#options.onArrival(row, sourceIndexOf(this.#zones, row) !== undefined);
+  }
+
+  #first(kind: Kind, key: string, isEarlier: (arrival: Arrival) => boolean): Arrival | undefined {
+    const among = (all: readonly Arrival[] = []) => all[countLeading(all, isEarlier)];
+    return (
+      among(this.#older.arrivals.get(`${kind} ${key}`)) ?? among(this.#newer.arrivals.get(`${kind} ${key}`))
+    );
+  }
+
+  #consulIndex(key: string, { term, timeline, stamp }: Version): number | undefined {
+    if (timeline !== (this.#options.timeline() ?? timeline)) return undefined;
+    return sourceIndexOf(this.#zones, { kind: Kind.kv, key, term, timeline, stamp });
   }
 }

@@ -10,7 +10,7 @@ import {
   type EvidencePart,
   type EvidenceSnapshot,
 } from '../../../../migration/report/evidence/snapshot.ts';
-import { clustersOf, sumCells, sumScopes } from '../../../../migration/report/evidence/sums.ts';
+import { sumCells, sumScopes } from '../../../../migration/report/evidence/sums.ts';
 import { cellKey, evidenceOf, keyHmac } from './support.ts';
 
 type Step = { readonly gateway: number; readonly what: number; readonly key: number; readonly ms: number };
@@ -33,8 +33,8 @@ function apply(evidence: Evidence, { what, key, ms }: Step): void {
     evidence.opened(at, ms);
     evidence.settled(at, kind, what === 1 ? 'transient' : 'persistent', keyHmac(key), ms, ms);
   } else if (what === 3) evidence.sampled(at, keyHmac(key), ms);
-  else if (what === 4) evidence.stale(at, ms, ms * 2, ms);
-  else if (what === 5) evidence.visible(at, 'all', ms, ms + 5);
+  else if (what === 4) evidence.stale({ at, lowMs: ms, highMs: ms * 2, many: 1 }, 1, ms);
+  else if (what === 5) evidence.arrived({ at, from: 'all', lowMs: ms, highMs: ms + 5, many: 1 }, 0);
   else evidence.guarantee(at, 'monotonicReads', key === 0, ms);
 }
 
@@ -136,7 +136,9 @@ describe('evidence', () => {
     expect(part.notes.join()).toContain('(others)');
     const sum = sumCells(part.cells);
     expect(sum.counts.persistent).toBe(20_000);
-    expect(clustersOf(sum, 'persistent').reduce((all, { hits }) => all + hits, 0)).toBe(20_000);
+    expect([...sum.clusters, sum.otherClusters].reduce((all, { persistent }) => all + persistent, 0)).toBe(
+      20_000,
+    );
     expect(sumScopes(part.scopes).sessions.monotonicReads.violations).toBe(20_000);
   });
 
@@ -161,8 +163,8 @@ describe('evidence', () => {
 
   test('counts a write that became visible between two bounds as fresh above them, stale below, and unknown between', () => {
     const evidence = evidenceOf('a');
-    evidence.visible(cellKey(), 'own', 15, 60);
-    evidence.visible(cellKey(), 'own', 70_000, Infinity);
+    evidence.arrived({ at: cellKey(), from: 'own', lowMs: 15, highMs: 60, many: 1 }, 0);
+    evidence.arrived({ at: cellKey(), from: 'own', lowMs: 70_000, highMs: Infinity, many: 1 }, 0);
     const bins = evidence.part(0).scopes[0]?.visibility.own ?? [];
     const bin = (tMs: number): object | undefined => bins.find((each) => each.tMs === tMs);
     expect(bin(10)).toEqual({ tMs: 10, fresh: 0, stale: 2, unknown: 0 });
@@ -195,8 +197,8 @@ describe('evidence', () => {
 
   test('counts staleness of writes past the fleet at both of its bounds', () => {
     const evidence = evidenceOf('a');
-    evidence.stale(cellKey(), 0, 0, 1);
-    evidence.stale(cellKey(), 100, 900, 1);
+    evidence.stale({ at: cellKey(), lowMs: 0, highMs: 0, many: 1 }, 1, 1);
+    evidence.stale({ at: cellKey(), lowMs: 100, highMs: 900, many: 1 }, 1, 1);
     const staleness = evidence.part(0).scopes[0]?.staleness;
     expect(staleness).toMatchObject({ exact: 1, bounded: 1 });
     expect(quantile(staleness?.low ?? { count: 0, sum: 0, max: 0, zero: 0, buckets: [] }, 1)).toBeCloseTo(

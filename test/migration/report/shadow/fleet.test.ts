@@ -6,6 +6,11 @@ import { facts } from '../synthetic.ts';
 import { FakeTime } from './fake-time.ts';
 import { FakeFleet, Rig } from './rig.ts';
 import { SourceDouble } from './source-double.ts';
+import { must } from '../../../../src/kernel/assert.ts';
+import { quantileRange, rangeText, shareAbove } from '../../../../migration/report/staleness.ts';
+import { ask } from '../../../../migration/calls/calls.ts';
+import { calls } from '../../../../migration/calls/table.ts';
+import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 
 /** Two gateways of two regions before one source. */
 async function pair(
@@ -28,64 +33,80 @@ function acknowledge(rig: Rig, key: string, value: string): ReturnType<SourceDou
   return entry;
 }
 
-describe('the visibility of writes on other gateways', () => {
-  test('is measured by when a write arrived, whatever the round trip', async () => {
-    const [a, b, fleet] = await pair();
-    fleet.latencyMs = 15;
-    for (let at = 0; at < 40; at += 1) {
-      const entry = acknowledge(a, `k/${at}`, 'x');
-      await a.time.advance(140);
-      b.copy(entry);
-      await a.time.advance(2_000);
-    }
-    const { visibility } = sumScopes(a.shadow.ownEvidence().scopes);
-    const bin = (where: 'own' | 'all', ms: number): object | undefined =>
-      visibility[where].find(({ tMs }) => tMs === ms);
-    expect(bin('own', 2)).toEqual({ tMs: 2, fresh: 0, stale: 40, unknown: 0 });
-    expect(bin('own', 5)).toEqual({ tMs: 5, fresh: 40, stale: 0, unknown: 0 });
-    expect(bin('all', 100)).toEqual({ tMs: 100, fresh: 0, stale: 40, unknown: 0 });
-    expect(bin('all', 200)).toEqual({ tMs: 200, fresh: 40, stale: 0, unknown: 0 });
-    expect(visibility.zone.every(({ fresh, stale, unknown }) => fresh + stale + unknown === 0)).toBe(true);
-    await a.stop();
-    await b.stop();
+const countsOf = (rig: Rig) => sumScopes(rig.shadow.ownEvidence().scopes);
+
+describe('a write at another gateway', () => {
+  test.each([15, 600])(
+    'is timed exactly, with the reads that lack it, over a link of %i ms',
+    async (latencyMs) => {
+      const [a, b, fleet] = await pair();
+      fleet.latencyMs = latencyMs;
+      for (let at = 0; at < 20; at += 1) {
+        const entry = acknowledge(a, `k/${at}`, 'x');
+        await a.time.advance(100);
+        b.read(`/v1/kv/k/${at}`);
+        await a.time.advance(40);
+        b.copy(entry);
+      }
+      await a.time.advance(6000);
+      const { arrivals, staleness, versionsBehind } = countsOf(b);
+      expect([arrivals.low.sum, arrivals.high.sum, staleness.low.sum, staleness.high.sum]).toEqual([
+        2800, 2800, 2000, 2000,
+      ]);
+      expect(versionsBehind[1]).toBe(20);
+    },
+  );
+
+  test('that has not arrived counts without an upper bound, and only once when it comes', async () => {
+    const [a, b] = await pair();
+    const entry = acknowledge(a, 'lost', 'x');
+    await a.time.advance(30_000);
+    expect(rangeText(quantileRange(countsOf(b).arrivals, 1))).toMatch(/^(29|30).* s or more$/);
+    b.copy(entry);
+    await a.time.advance(5000);
+    expect(countsOf(b).arrivals.high).toMatchObject({ count: 1, max: 30_000 });
   });
 
-  test('counts a write that never arrives as stale, and says nothing of a silent gateway', async () => {
-    const [a, b, fleet] = await pair();
-    acknowledge(a, 'lost', 'x');
-    await a.time.advance(70_000);
-    fleet.silent.add('gw-b');
-    acknowledge(a, 'unheard', 'x');
-    await a.time.advance(70_000);
-    const { all } = sumScopes(a.shadow.ownEvidence().scopes).visibility;
-    expect(all.find(({ tMs }) => tMs === 30_000)).toEqual({ tMs: 30_000, fresh: 0, stale: 1, unknown: 0 });
-    expect(all.reduce((sum, { fresh }) => sum + fresh, 0)).toBe(0);
-    await a.stop();
-    await b.stop();
+  test('from before the start of this one is not late', async () => {
+    const [a, , fleet] = await pair();
+    const entry = acknowledge(a, 'old', 'x');
+    await a.time.advance(30_000);
+    const started = await new Rig({ fleet, time: a.time, source: a.source, name: 'gw-c' }).start();
+    started.copy(entry);
+    await a.time.advance(5000);
+    expect(countsOf(started).arrivals.low.count).toBe(0);
   });
-});
 
-describe('the agreement of gateways', () => {
-  test('is counted by key, and unknown where a gateway is silent', async () => {
-    const [a, b, fleet] = await pair({ agreementPercent: 100 });
-    for (let at = 0; at < 10; at += 1) {
-      const entry = a.put(`k/${at}`, 'x');
-      if (at < 7) b.copy(entry);
-    }
-    await a.reads(...Array.from({ length: 10 }, (_, at) => `/v1/kv/k/${at}`));
-    expect(sumScopes(a.shadow.ownEvidence().scopes).agreement).toEqual({
-      all: { asked: 10, agreed: 7, unknown: 0 },
-      zone: { asked: 0, agreed: 0, unknown: 0 },
+  test.each(['is silent', 'writes more than it times'])(
+    'may make any read stale while the owner %s',
+    async (fault) => {
+      const [a, b, fleet] = await pair({ phases: new FakePhases(ruleOf('kv', '', 'cutover')) });
+      const read = async (): Promise<void> => {
+        const response = { kind: 'kv-read', outcome: 'ok', by: 'gateway', fromMs: 0, count: 1 };
+        for (let n = 0; n < 50; n += 1) must(b.shadow.responses()).add(response, { host: 'h', key: 'k' });
+        await a.time.advance(5000);
+      };
+      await read();
+      expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.07)]);
+      if (fault === 'is silent') fleet.silent.add('gw-a');
+      else for (let n = 0; n < 1100; n += 1) a.put(`k/${n}`, 'x');
+      await read();
+      expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.6)]);
+    },
+  );
+
+  test('can still be timed by an earlier release', async () => {
+    const [a, b] = await pair();
+    const entry = a.put('k', 'x');
+    b.copy(entry);
+    await a.time.advance(70);
+    const keys = [0, 1].map((more) => ({ key: 'k', version: entry.modifyIndex + more }));
+    expect(await a.time.until(ask(a.gateway, 'gw-b', calls.peek, { keys }))).toEqual({
+      keys: [
+        { here: true, sinceMs: expect.closeTo(70, -1) },
+        { here: false, sinceMs: null },
+      ],
     });
-    fleet.silent.add('gw-b');
-    await a.reads('/v1/kv/k/0');
-    expect(sumScopes(a.shadow.ownEvidence().scopes).agreement.all).toEqual({
-      asked: 10,
-      agreed: 7,
-      unknown: 1,
-    });
-    await a.stop();
-    await b.stop();
   });
 });
 

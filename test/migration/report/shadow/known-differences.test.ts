@@ -224,30 +224,6 @@ describe('an answer that is behind by a known time', () => {
     await rig.stop();
   });
 
-  test('has an exact staleness where the write came through this fleet', async () => {
-    const rig = await new Rig().start();
-    for (let at = 0; at < 40; at += 1) {
-      const key = `late/${at}`;
-      rig.put(key, 'old');
-      const sourceMs = rig.time.nowMs;
-      const entry = rig.source.put(key, 'new');
-      rig.shadow.acknowledged({ key, index: entry.modifyIndex, deleted: false, sourceMs, hereMs: sourceMs });
-      await rig.time.advance(300);
-      rig.read(`/v1/kv/${key}`);
-      await rig.idle();
-      rig.copy(entry);
-      await rig.time.advance(2_000);
-    }
-    const { staleness, versionsBehind } = sumScopes(rig.shadow.ownEvidence().scopes);
-    expect(staleness.low.count).toBe(40);
-    for (const q of [0.01, 0.5, 0.99]) {
-      expect(quantile(staleness.low, q)).toBeGreaterThan(290);
-      expect(quantile(staleness.low, q)).toBeLessThan(310);
-    }
-    expect(versionsBehind[1]).toBe(40);
-    await rig.stop();
-  });
-
   test('has two bounds where the write went past this fleet, no wider apart than the reads were', async () => {
     const rig = await new Rig().start();
     rig.put('late/a', 'old');
@@ -269,7 +245,7 @@ describe('an answer that is behind by a known time', () => {
     await rig.stop();
   });
 
-  test('is not taken for stale since the beginning where the key was never seen before', async () => {
+  test('has no upper bound, and is not surely stale, where nothing dates the write', async () => {
     const rig = await new Rig().start();
     await rig.time.advance(500_000);
     rig.put('late/a', 'old');
@@ -282,9 +258,7 @@ describe('an answer that is behind by a known time', () => {
     rig.copy(entry);
     await rig.time.advance(2_000);
     const { staleness } = sumScopes(rig.shadow.ownEvidence().scopes);
-    // The write is dated by the index of another one, not by the beginning.
-    expect(staleness.high.max).toBeGreaterThanOrEqual(10);
-    expect(staleness.high.max).toBeLessThan(600);
+    expect([staleness.low.max, staleness.high.max, staleness.bounded]).toEqual([0, 1e9, 1]);
     await rig.stop();
   });
 });

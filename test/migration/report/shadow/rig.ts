@@ -134,7 +134,6 @@ export class Rig {
         store: disk,
         noisePercent: 0,
         linearizablePercent: 0,
-        agreementPercent: 0,
         load: () => 0,
         ...given,
       },

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { allowsAll, type Authorizer } from '../../../../compat/acl/authorizer.ts';
 import { compareReports, type Comparison } from '../../../../migration/report/diff.ts';
-import { diffHtml } from '../../../../migration/report/html/diff-html.ts';
+import { diffHtml } from '../../../../migration/report/html/page.ts';
 import type { Report } from '../../../../migration/report/model.ts';
 import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
 import { responseMetricsOf } from '../../../../migration/report/response-metrics.ts';

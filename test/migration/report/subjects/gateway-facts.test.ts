@@ -12,7 +12,6 @@ import {
   ruleOf,
   sourceSettings,
 } from '../../../support/live-gateway.ts';
-import { Rig } from '../shadow/rig.ts';
 import { syntheticEvidence } from '../synthetic.ts';
 import { CountingFleet } from './rig.ts';
 
@@ -46,22 +45,4 @@ test('after the cutover a service is excused if it was deregistered, and not if 
     { name: 'deregistered', counts: { 'catalog-read:unregistered': 1 } },
     { name: 'typo', counts: { 'catalog-read:unregistered': 1 } },
   ]);
-});
-
-test('changes that a gateway catches up on after its start are not late, and later ones can be', async () => {
-  const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'cutover')) }).start();
-  const { base } = rig.gateway;
-  const arrive = async (key: string, ageMs: number): Promise<void> => {
-    base.state.nowUs = (rig.time.clock.fleetMs() - ageMs) * 1000;
-    await base.propose({ kind: 'kv-put', key, value: Buffer.from('x'), flags: 0n, mode: { kind: 'plain' } });
-  };
-  await rig.time.advance(10_000);
-  await arrive('before-the-start', 60_000);
-  await arrive('late', 5000);
-  await arrive('soon', 10);
-  const { parts } = await rig.time.until(rig.shadow.gatherEvidence(allTime, 0, true));
-  expect(parts[0]?.subjects?.rows.map(({ counts }) => counts)).toEqual([
-    { 'change:late': 1, 'change:ok': 1 },
-  ]);
-  await rig.stop();
 });

@@ -16,8 +16,14 @@ describe('health', () => {
     return fleet;
   }
 
-  function fail(fleet: CountingFleet, Node: string, CheckID: string, ServiceID = ''): void {
-    const Check = { CheckID, Name: CheckID, Status: 'critical', ServiceID };
+  function fail(
+    fleet: CountingFleet,
+    Node: string,
+    CheckID: string,
+    ServiceID = '',
+    Status = 'critical',
+  ): void {
+    const Check = { CheckID, Name: CheckID, Status, ServiceID };
     fleet.write('PUT', 'catalog/register', JSON.stringify({ Node, Address: '10.0.0.9', Check }));
   }
 
@@ -41,6 +47,7 @@ describe('health', () => {
       /^WORSE: Failed hosts: host n, with 2 services \(db, web\) and the lock of locks\/leader, since/,
     );
     expect(textOf(before, after)).not.toMatch(/n[23]/);
+    expect(reportText(after)).toContain('Failed hosts: host n, with');
     expect(textOf(after, reportOf(fleet))).not.toMatch(/WORSE|host n/);
     expect(textOf({ ...before, health: undefined }, after)).toMatch(/^NO REGRESSION[^]*Not compared.*host n/);
   });
@@ -86,6 +93,35 @@ describe('health', () => {
     const before = reportOf(fleet);
     fail(fleet, 'n', check, service);
     expect(textOf(before, reportOf(fleet, failedMs))).toMatch(text);
+  });
+
+  test.each([
+    ['http', 'db'],
+    ['disk', ''],
+  ])('an instance that leaves ?passing by a warning of %s is WORSE once', (check, service) => {
+    const fleet = site();
+    const before = reportOf(fleet);
+    fail(fleet, 'n', check, service, 'warning');
+    const after = reportOf(fleet);
+    expect(textOf(before, after)).toMatch(/^WORSE: No longer passing: .*db.* on host n,/);
+    expect(textOf(after, reportOf(fleet))).not.toContain('WORSE');
+  });
+
+  test('a host that has lost a service is named, and is WORSE after its swap unless the service has moved', () => {
+    const fleet = site();
+    const before = reportOf(fleet);
+    const swapped = (): Report => {
+      const { health, ...report } = reportOf(fleet);
+      const hosts = health?.hosts?.map((each) => ({ ...each, swappedAt: report.run.finishedAt }));
+      return { ...report, health: { ...must(health), hosts } };
+    };
+    fleet.write('PUT', 'catalog/deregister', '{"Node":"n2","ServiceID":"web"}');
+    expect(textOf(before, reportOf(fleet))).toMatch(
+      /^NO REGRESSION[^]*No longer registered: service web on host n2\./,
+    );
+    expect(textOf(before, swapped())).toMatch(/^WORSE: Lost services: service web on host n2\./);
+    fleet.register('web', 'n4');
+    expect(textOf(before, swapped())).not.toContain('WORSE');
   });
 
   test('a host that has left is no harm', () => {
@@ -135,4 +171,23 @@ describe.each<Pick<Sent, 'path' | 'got'> & Partial<Sent>>([
     for (const token of ['vault', 'replaced'])
       expect(textOf(...(await reportsOf(true, { ...vault, ...served, token })))).toMatch(/^WORSE/);
   });
+});
+
+test.each([
+  ['/v1/snapshot', '409', 6],
+  ['DELETE /v1/kv/app/?recurse', '409', 6],
+  ['/v1/kv/app/a', '429', 6],
+  ['PUT /v1/kv/app/a', '413', 6],
+  ['PUT /v1/txn', '409', 0],
+])('of six requests %s that got %s, %i have failed, and their client is named', (path, got, failed) => {
+  const fleet = new CountingFleet();
+  const usual = { host: '10.0.0.1', token: 'app', path, got: '200' };
+  fleet.send(usual, 1000);
+  const before = fleet.report('cutover');
+  fleet.send(usual, 1000);
+  fleet.send({ ...usual, host: '10.0.0.7', got }, 6);
+  const text = textOf(before, fleet.report('cutover'));
+  expect(text).toMatch(new RegExp(`failed +0 +${failed}`));
+  expect(/^WORSE.*host 10\.0\.0\.7/.test(text)).toBe(failed > 0);
+  expect(text).not.toContain('Likely causes');
 });

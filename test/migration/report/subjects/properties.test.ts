@@ -35,7 +35,7 @@ function changeOf(rng: Rng, { path }: Sent): Partial<Sent> {
 function blindSpotOf({ path }: Sent, { got, body, headers, tookMs }: Partial<Sent>): string | undefined {
   const isWrite = path.startsWith('PUT');
   if (got !== undefined)
-    return Number(got) < 400 || got === '401' || got === '409'
+    return Number(got) < 400 || got === '401' || (got === '409' && path.includes('txn'))
       ? 'another status below 400, 401, or a 409'
       : undefined;
   if (tookMs !== undefined) {

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { expect, test } from '@jest/globals';
 import { decisionOf } from '../../../../migration/report/decision.ts';
 import { compareReports, type Comparison } from '../../../../migration/report/diff.ts';
-import { diffHtml } from '../../../../migration/report/html/diff-html.ts';
+import { diffHtml } from '../../../../migration/report/html/page.ts';
 import type { Report } from '../../../../migration/report/model.ts';
 import { parseReport } from '../../../../migration/report/parse.ts';
 import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
@@ -14,7 +14,7 @@ import {
   type Subjects,
 } from '../../../../migration/report/subjects/subject-model.ts';
 import { SubjectTable } from '../../../../migration/report/subjects/subject-table.ts';
-import { subjectsLess } from '../../../../migration/report/subjects/sum-subjects.ts';
+import { subjectsLess } from '../../../../migration/report/remainder.ts';
 import { allTime } from '../../../../migration/report/evidence/window.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
@@ -180,16 +180,6 @@ test.each([
   },
 );
 
-test('changes that arrive late at one region are named by gateway and region', () => {
-  const changes = (ms: number) => (fleet: CountingFleet) => {
-    for (const { counter, gateway } of fleet.gateways)
-      for (let n = 0; n < 15; n += 1) counter.arrived(gateway.name, gateway.region === 'eu-west' ? ms : 20);
-  };
-  expect(textOf(changes(20), changes(4000))).toMatch(
-    /^WORSE: Gateway gw-3: 15 of 15 changes arrived 1 s late or more. Before: 0 of 15. Also seen for region eu-west/,
-  );
-});
-
 test('a clean pair across the cutover is judged by the responses, and shows them', () => {
   const text = textOf(
     () => undefined,
@@ -201,31 +191,6 @@ test('a clean pair across the cutover is judged by the responses, and shows them
   );
   expect(text).not.toMatch(/Not enough data|Clients made/);
 });
-
-test.each([
-  ['shadow', 'shadow', 1],
-  ['dual', 'dual', 1],
-  ['shadow', 'cutover', 0],
-] as const)(
-  'if writes became visible late between a report in %s and one in %s, the exit code is %i',
-  (first, phase, exitCode) => {
-    const fleet = new CountingFleet();
-    const window = (fresh: number, of: CountingFleet['phase']): Report => {
-      fleet.send(key, 3000);
-      const bin = {
-        where: 'all',
-        n: 1000,
-        fresh,
-        unknown: 0,
-        probability: fresh / 1000,
-        wilson95: [0, 1] as const,
-      };
-      const all = { ...bin, tMs: 200, fresh: 1000, probability: 1 };
-      return { ...fleet.report(of), tvis: [{ ...bin, tMs: 50 }, { ...bin, tMs: 100 }, all] };
-    };
-    expect(diff(window(1000, first), window(500, phase)).exitCode).toBe(exitCode);
-  },
-);
 
 test('a second rule that enters shadow does not hide what is no longer measured', () => {
   const fleet = new CountingFleet();

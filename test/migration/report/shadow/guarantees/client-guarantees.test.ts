@@ -181,9 +181,8 @@ describe('a blocking query', () => {
       rig.shadow.ownEvidence().cells.filter(({ endpoint }) => endpoint === 'kv-get?index'),
     );
     expect(sum.counts).toMatchObject({ compared: 10, transient: 10, persistent: 0 });
-    expect(sum.wake.later.count).toBe(10);
-    expect(sum.wake.later.max).toBeGreaterThan(75);
-    expect(sum.wake.later.max).toBeLessThan(90);
+    expect(sum.openMs.max).toBeGreaterThan(75);
+    expect(sum.openMs.max).toBeLessThan(90);
     await rig.stop();
   });
 });

@@ -1,0 +1,147 @@
+import { unescape } from 'node:querystring';
+import type { Asker } from '../../../../compat/wire/response-counts.ts';
+import type { PartContext } from '../../../ports/parts.ts';
+import type { Evidence } from '../../evidence/evidence.ts';
+import type { ScopeKey } from '../../evidence/snapshot.ts';
+import type { ClientAnswer, Look } from '../answers/both-sides.ts';
+import { LruMap } from '../load/lru-map.ts';
+import type { Arrivals, Change } from './arrivals.ts';
+
+/** A sampled read. Times are monotonic, except `readMs`. */
+interface Read extends Pick<ClientAnswer, 'startMs' | 'endMs' | 'readMs' | 'weight'> {
+  readonly at: ScopeKey;
+  /** The key, prefix or service. Of other reads of the catalog: ''. */
+  readonly name: string;
+  readonly isList: boolean;
+  /** Whether the response would show every change under that name. */
+  readonly showsAll: boolean;
+  readonly addedMs: number;
+  /** The bounds that Consul's responses give. Left out: it was not compared. */
+  readonly byConsul?: readonly [lowMs: number, highMs: number] | undefined;
+}
+
+/** When both sides last agreed on a question, and their indexes at the looks since. */
+interface History {
+  equalMs: number;
+  looks: { readonly atMs: number; readonly source: number; readonly here: number }[];
+}
+
+const looksMax = 32;
+
+/**
+ * Finds out by how much reads were stale. A read is stale if it lacks a change that was acknowledged before it began:
+ *
+ *     acknowledged at eu-1        read at us-1          arrives at us-1
+ *     0 ms                        300 ms                700 ms            the read was stale by 300 ms
+ *
+ * That is known only in hindsight, so all reads wait until the gateways have told their changes.
+ */
+export class StaleReads {
+  readonly #gateway: PartContext['gateway'];
+  readonly #evidence: Evidence;
+  readonly #histories = new LruMap<History>(5000);
+  #waiting: Read[] = [];
+
+  constructor(gateway: PartContext['gateway'], evidence: Evidence) {
+    this.#gateway = gateway;
+    this.#evidence = evidence;
+  }
+
+  /** The gateway's response in `look` was made from `look.atMs` to `endMs`. At `sourceMs` Consul had its own. */
+  compared(client: ClientAnswer, look: Look, endMs: number, sourceMs: number): void {
+    const { question, at, answeredBy, readMs, weight } = client;
+    const { verdict, source, here, atMs } = look;
+    const { id, of, key, subject, endpoint } = question;
+    const history = this.#histories.get(id) ?? { equalMs: -Infinity, looks: [] };
+    this.#histories.set(id, history);
+    const differs =
+      verdict.kind === 'undecided' || (verdict.kind === 'differs' && verdict.difference !== 'access');
+    if (!differs) Object.assign(history, { equalMs: Math.max(history.equalMs, atMs), looks: [] });
+    else if (history.looks.push({ atMs: sourceMs, source: source.index, here: here.index }) > looksMax)
+      history.looks.splice(1, 1);
+    const version = here.entries.get(key ?? '')?.version ?? Infinity;
+    const first = history.looks.find((each) => each.here === here.index || version < each.source);
+    const lowMs = Math.max(0, atMs - (first?.atMs ?? atMs));
+    // In `local-reads` a client whose read was forwarded has got Consul's response.
+    const isFresh = !differs || (answeredBy === 'source' && at.phase !== 'shadow');
+    const service = /-(service|checks|connect)\b/.test(endpoint)
+      ? subject.slice(subject.indexOf('/') + 1)
+      : '';
+    this.#waiting.push({
+      at,
+      readMs,
+      weight,
+      endMs,
+      startMs: atMs,
+      addedMs: this.#gateway.clock.monoMs(),
+      name: of === 'kv' ? subject : service.toLowerCase(),
+      isList: of === 'kv' ? key === undefined : service === '',
+      showsAll: of === 'kv' || service !== '',
+      byConsul: isFresh ? [0, 0] : [lowMs, history.equalMs < atMs ? atMs - history.equalMs : Infinity],
+    });
+  }
+
+  /** A read after the cutover, which has just been answered. */
+  served(at: ScopeKey, { key, service, url = '', isNarrowed }: Asker, weight: number): void {
+    const { monoMs, fleetMs } = this.#gateway.clock;
+    const nowMs = monoMs();
+    this.#waiting.push({
+      at,
+      weight,
+      readMs: this.#evidence.stamp(fleetMs()),
+      startMs: nowMs,
+      endMs: nowMs,
+      addedMs: nowMs,
+      name: key === undefined ? unescape(service ?? '').toLowerCase() : unescape(key),
+      isList: key === undefined ? service === undefined : /[?&](recurse|keys)/.test(url),
+      showsAll:
+        key === undefined
+          ? url.startsWith('/v1/health/service/') && isNarrowed !== true
+          : !/[?&]keys/.test(url),
+      byConsul: key !== undefined && /[?&]consistent/.test(url) ? [0, 0] : undefined,
+    });
+  }
+
+  /** Counts the reads from before `beforeMs`. The gateways have been asked for their changes since then. */
+  count({ changes, feed }: Arrivals, beforeMs: number): void {
+    const due = this.#waiting.filter(({ addedMs }) => addedMs <= beforeMs);
+    this.#waiting = this.#waiting.slice(due.length);
+    const byName = Map.groupBy(changes, nameOf);
+    const names = new Map<string | undefined, string>(
+      this.#gateway.gateways().map((each) => [each.nodeId, each.nodeName]),
+    );
+    for (const read of due) {
+      const { at, name, isList, startMs, endMs, byConsul } = read;
+      // The change of a node has no name, and may concern any service.
+      const near =
+        byConsul?.[1] === 0 ? [] : isList ? changes : [name, ''].flatMap((each) => byName.get(each) ?? []);
+      const lacked = near.filter(
+        (each) =>
+          (each.arrived?.[1] ?? Infinity) > startMs &&
+          each.earliestMs <= read.addedMs &&
+          each.rule.of === at.of &&
+          (!isList || nameOf(each).startsWith(name)),
+      );
+      const surely = lacked.filter(
+        (each) =>
+          read.showsAll &&
+          nameOf(each) !== '' &&
+          each.latestMs < startMs &&
+          (each.arrived?.[0] ?? Infinity) > endMs,
+      );
+      const lowMs = Math.max(0, byConsul?.[0] ?? 0, ...surely.map(({ latestMs }) => startMs - latestMs));
+      let highMs = Math.max(0, ...lacked.map(({ earliestMs }) => startMs - earliestMs));
+      if (byConsul === undefined) {
+        const owner = at.of === 'kv' && !isList ? names.get(this.#gateway.ownerOf(name)) : undefined;
+        highMs = Math.max(highMs, startMs - feed.untoldSinceMs(startMs, owner));
+      } else highMs = lacked.length === 0 || highMs < lowMs ? byConsul[1] : Math.min(highMs, byConsul[1]);
+      const versions = Math.max(surely.length, Math.sign(lowMs));
+      highMs = Math.max(lowMs, highMs);
+      this.#evidence.stale({ at, lowMs, highMs, many: read.weight }, versions, read.readMs);
+    }
+  }
+}
+
+function nameOf({ rule, told }: Change): string {
+  return rule.of === 'kv' ? told.key : told.service;
+}
