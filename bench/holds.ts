@@ -1,6 +1,5 @@
 import { Resolver } from 'node:dns/promises';
 import type { Report } from '../migration/report/model.ts';
-import { must } from '../src/kernel/assert.ts';
 import type { Phase } from '../src/state/migration/phases.ts';
 import type { AgentProcess } from '../test/support/agent-process.ts';
 import { startGateway } from '../test/support/gateway-process.ts';

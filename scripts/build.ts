@@ -86,6 +86,8 @@ for (const name of readdirSync('ui').filter((file) => /\.(html|css|svg)$/.test(f
 const pagesBundle = await rolldown({
   input: 'ui/app/main.tsx',
   platform: 'browser',
+  // The pages share the report's code, which must not import a module of Node.
+  onLog: (level, log, handle) => handle(log.code === 'UNRESOLVED_IMPORT' ? 'error' : level, log),
   transform: { jsx: { runtime: 'automatic', importSource: 'preact' } },
   tsconfig: false,
 });

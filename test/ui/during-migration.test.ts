@@ -258,6 +258,20 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
       expect(await report.locator('html').getAttribute('class')).toBe('js');
     });
 
+    test('it saves a report, compares it with the present, and refuses another file', async () => {
+      await open('reports');
+      const [saved] = await Promise.all([
+        page.waitForEvent('download'),
+        page.getByRole('button', { name: 'Save as JSON' }).click(),
+      ]);
+      const picker = page.locator('input[type=file]');
+      await picker.setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer: Buffer.from('{}') });
+      await page.getByText('That file is no report').waitFor();
+      await picker.setInputFiles(await saved.path());
+      await page.getByText('is compared with the present').waitFor();
+      expect(await page.frameLocator('iframe').locator('h1').textContent()).toContain('Two reports compared');
+    });
+
     const pages = [
       'services',
       'services/web',

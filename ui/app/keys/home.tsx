@@ -33,7 +33,7 @@ export function useHome(name: string): Home | null | undefined {
       const isRead = answer.ok || answer.problem.status === 404;
       if (datacenter) setHome({ datacenter, ageMs: Number(answer.headers?.get('X-Consul-LastContact')) });
       else setHome((before) => (isRead ? null : (before ?? null)));
-      if (datacenter || !isRead) timer = setTimeout(() => setRound(round + 1), ageEveryMs);
+      if (datacenter || !isRead) timer = window.setTimeout(() => setRound(round + 1), ageEveryMs);
     });
     return () => {
       stop.abort();

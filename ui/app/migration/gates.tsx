@@ -11,13 +11,19 @@ const tones: Readonly<Record<Gate['state'], Tone>> = { green: 'good', red: 'bad'
 function GateList({ gates, label }: { readonly gates: readonly Gate[]; readonly label: string }) {
   return (
     <ul class="gates" aria-label={label}>
-      {gates.map(({ name, state, detail, warns, question, remedy }, at) => (
+      {gates.map(({ name, state, detail, warns, isWaiting, question, remedy }, at) => (
         <li key={name} data-state={state}>
           {question !== null && question !== gates[at - 1]?.question && (
             <em class="question">{visible(question)}</em>
           )}
           <span>
-            {warns ? <Chip tone="unknown">! warning</Chip> : <Chip tone={tones[state]}>{words[state]}</Chip>}
+            {warns ? (
+              <Chip tone="unknown">! warning</Chip>
+            ) : isWaiting ? (
+              <Chip tone="off">… waiting</Chip>
+            ) : (
+              <Chip tone={tones[state]}>{words[state]}</Chip>
+            )}
           </span>
           <strong>{visible(name)}</strong>
           <span class="hint">
@@ -60,8 +66,8 @@ export function stoppingOf(gates: readonly Gate[]): readonly Gate[] {
   return [...questions].flatMap((asked) => open.filter(({ question }) => question === asked));
 }
 
-function order({ state }: Gate): number {
-  return state === 'red' ? 0 : 1;
+function order({ state, isWaiting }: Gate): number {
+  return isWaiting ? 2 : state === 'red' ? 0 : 1;
 }
 
 /** The next steps that a rule may take, with their gates. */
@@ -110,10 +116,16 @@ export function GateCount({ gates }: { readonly gates: readonly Gate[] }) {
       </Chip>
     );
   }
-  const red = stopping.filter(({ state }) => state === 'red').length;
-  const parts = [red > 0 && `${red} red`, stopping.length > red && `${stopping.length - red} unknown`];
+  const [red = 0, unknown = 0, waiting = 0] = [0, 1, 2].map(
+    (rank) => stopping.filter((gate) => order(gate) === rank).length,
+  );
+  const parts = [
+    red > 0 && `${red} red`,
+    unknown > 0 && `${unknown} unknown`,
+    waiting > 0 && `${waiting} waiting`,
+  ];
   return (
-    <Chip tone={red > 0 ? 'bad' : 'unknown'}>
+    <Chip tone={red > 0 ? 'bad' : unknown > 0 ? 'unknown' : 'off'}>
       {parts.filter(Boolean).join(', ')} of {counted(gates.length, 'gate')}
     </Chip>
   );

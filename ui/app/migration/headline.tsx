@@ -74,7 +74,10 @@ function next(rules: readonly Rule[], checks: ReadonlyMap<string, RuleChecks>): 
   const to = phases[rule.phase + 1] ?? '';
   const gates = checks.get(ruleKey(rule))?.ways.find((way) => way.to === to)?.gates;
   if (gates === undefined) return `Next: ${ruleName(rule)} to ${to}.`;
-  const stopping = stoppingOf(gates).length;
-  if (stopping === 0) return `Next: ${ruleName(rule)} to ${to}; all its gates are green.`;
+  const open = stoppingOf(gates);
+  const stopping = open.filter(({ isWaiting }) => !isWaiting).length;
+  if (open.length === 0) return `Next: ${ruleName(rule)} to ${to}; all its gates are green.`;
+  if (stopping === 0)
+    return `Next: ${ruleName(rule)} to ${to}; ${counted(open.length, 'gate is', 'gates are')} waiting for time or for migrate run.`;
   return `Next: ${ruleName(rule)} to ${to}, which ${stopping === 1 ? 'one gate stops' : `${stopping} gates stop`}.`;
 }

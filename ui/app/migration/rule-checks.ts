@@ -10,6 +10,8 @@ export interface Gate {
   readonly remedy: string | null;
   /** It is green, and the operator should read its detail. */
   readonly warns: boolean;
+  /** It only needs time, or `migrate run` satisfies it by itself. */
+  readonly isWaiting: boolean;
   /** What the step would open to everybody; the order has to name it. */
   readonly opens: string | null;
   /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
@@ -80,6 +82,7 @@ export function readGate(each: unknown): Gate {
     state: gate['state'] === 'green' || gate['state'] === 'red' ? gate['state'] : 'unknown',
     detail: text(gate['detail']) ?? '',
     warns: gate['warns'] === true,
+    isWaiting: gate['isWaiting'] === true,
     opens: text(gate['opens']),
     passedBy: text(gate['passedBy']),
     evidence: text(gate['evidence']),

@@ -9,14 +9,50 @@ export function ReportPage() {
   const secret = token.use();
   const [asked, setAsked] = useState(0);
   const [report, setReport] = useState<Live<string>>({});
+  const [comparison, setComparison] = useState<string>();
+  const [note, setNote] = useState('');
+  const picker = useRef<HTMLInputElement>(null);
   useEffect(() => {
     const stop = new AbortController();
     setReport({});
+    setComparison(undefined);
+    setNote('');
     void askText(`${base}report`, { secret, signal: stop.signal, timeoutMs: 60_000 }).then((answer) => {
       if (!stop.signal.aborted) setReport(answer.ok ? { value: answer.body } : { problem: answer.problem });
     });
     return () => stop.abort();
   }, [secret, asked]);
+  /** Gives `use` the present report as JSON, with the names that the token may read. Shows the text that `use` returns. */
+  const withJson = async (use: (json: string) => string | Promise<string>): Promise<void> => {
+    setNote('Asking all gateways…');
+    const answer = await askText('/v1/grapevine/migration/report?reveal&settle=6s', {
+      secret,
+      timeoutMs: 60_000,
+    });
+    try {
+      setNote(answer.ok ? await use(answer.body) : `No report was made: ${answer.problem.text}`);
+    } catch (error) {
+      setNote(`That failed: ${String(error)}. Reload this page.`);
+    }
+  };
+  const saveJson = (json: string): string => {
+    save(json, `migration-report-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.json`);
+    return 'Saved. The file names the keys, hosts and services that your token may read.';
+  };
+  const compare = async (file: File, json: string): Promise<string> => {
+    const { comparisonPage } = await import('../migration/compare-reports.ts');
+    const page = comparisonPage(await file.text(), json, report.value ?? '');
+    setComparison(page.ok ? page.value : undefined);
+    return page.ok
+      ? `${file.name} is compared with the present. Refresh shows the report again.`
+      : page.error;
+  };
+  const pick = (input: HTMLInputElement): void => {
+    const [file] = input.files ?? [];
+    input.value = '';
+    if (file !== undefined) void withJson((json) => compare(file, json));
+  };
+  const isMissing = report.value === undefined;
   return (
     <>
       <div class="page-head">
@@ -24,11 +60,35 @@ export function ReportPage() {
         <button type="button" onClick={() => setAsked(asked + 1)}>
           Refresh
         </button>
-        <button type="button" disabled={report.value === undefined} onClick={() => save(report.value ?? '')}>
+        <button
+          type="button"
+          disabled={isMissing}
+          onClick={() =>
+            save(comparison ?? report.value ?? '', `migration-${comparison ? 'diff' : 'report'}.html`)
+          }
+        >
           Save as HTML
         </button>
+        <button type="button" disabled={isMissing} onClick={() => void withJson(saveJson)}>
+          Save as JSON
+        </button>
+        <button type="button" disabled={isMissing} onClick={() => picker.current?.click()}>
+          Compare with an earlier report…
+        </button>
+        <input
+          ref={picker}
+          type="file"
+          accept=".json"
+          hidden
+          onChange={(event) => pick(event.currentTarget)}
+        />
       </div>
-      <Loaded of={report}>{(html) => <Frame html={html} />}</Loaded>
+      {note !== '' && (
+        <p class="hint" role="status">
+          {note}
+        </p>
+      )}
+      <Loaded of={report}>{(html) => <Frame key={comparison} html={comparison ?? html} />}</Loaded>
     </>
   );
 }
@@ -53,10 +113,10 @@ function Frame({ html }: { readonly html: string }) {
   );
 }
 
-function save(html: string): void {
+function save(text: string, name: string): void {
   const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob([html], { type: 'text/html' }));
-  link.download = 'migration-report.html';
+  link.href = URL.createObjectURL(new Blob([text]));
+  link.download = name;
   link.click();
   URL.revokeObjectURL(link.href);
 }
