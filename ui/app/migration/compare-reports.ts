@@ -1,3 +1,4 @@
+// oxlint-disable-next-line import/no-unassigned-import -- It configures the modules below.
 import './without-eval.ts';
 import { compareReports, windowsOf } from '../../../migration/report/diff.ts';
 import { diffContent } from '../../../migration/report/html/diff-html.ts';
