@@ -250,7 +250,7 @@ export function openMigrator(
     reader: consul?.reader,
     version: host.version,
   });
-  const ownAcl = consul && aclOfSource(consul, settings.source?.addresses);
+  const ownAcl = consul && aclOfSource(consul, settings.source?.addresses, settings.source?.aclStaleMsMax);
   if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
   const origin = ownAcl ?? aclOfPeers(gateway, peers);
   const access = new SourceAccess({

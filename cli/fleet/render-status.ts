@@ -27,7 +27,10 @@ export function renderStatus(
   const problems = [...statusProblems(status, nowMs), ...textsOf(ofMigration, true)];
   const notes = [
     ...standbyNote(status.Zones, status.Members),
-    ...groups.flatMap(groupWarnings),
+    // A full core makes round trips long, and is named itself.
+    ...groups
+      .filter(({ Servers }) => !Servers.some(({ Name }) => status.FullCores?.includes(Name)))
+      .flatMap(groupWarnings),
     ...policyWarnings(status, false),
     ...tombstoneNotes(status),
     ...(status.Space?.NotEnforcedBy ?? []).map(

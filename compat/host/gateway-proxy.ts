@@ -46,6 +46,7 @@ const rateLimitBackoff = { firstMs: 200, ceilingMs: 2000 };
 /**
  * Clients give up a lock at an error of its monitor or renewal. So these wait for a gateway until so long after the last one was
  * heard. It must not be longer: Vault needs another 10 s to step down, and the successor of a lost host may begin after 25 s.
+ * Other requests wait too, unless all gateways refuse connections.
  */
 const holdMs = 15_000;
 const holdLookMs = 100;
@@ -74,8 +75,8 @@ class Journey {
   isIdempotent = false;
   /** `#lookForSlowRequests` has seen it before. */
   isOld = false;
-  /** It waits for a gateway: see `holdMs`. */
-  isHeld = false;
+  /** When it waits for a gateway: see `holdMs`. */
+  held: 'never' | 'while-silent' | 'always' = 'never';
   /** Its client was served from the cache, which still needs the response. */
   isForCache = false;
   hasSucceeded = false;
@@ -165,8 +166,8 @@ export class GatewayProxy {
       if (value !== undefined) headers[name] = value;
     }
     const sign = signOfLife(method, path);
-    journey.isHeld =
-      cached?.isKept !== true && (blocksMs !== undefined || sign === 'renewal' || sign === 'monitor');
+    const isPatient = blocksMs !== undefined || sign === 'renewal' || sign === 'monitor';
+    if (cached?.isKept !== true) journey.held = isPatient ? 'always' : 'while-silent';
     try {
       let { body } = given;
       if (body !== undefined && !(body instanceof Uint8Array)) {
@@ -258,8 +259,9 @@ export class GatewayProxy {
   }
 
   /** Whether a request goes on waiting for a gateway. */
-  #holds({ isHeld, isCancelled }: Journey): boolean {
-    const { isAttached, isStopping, servedMs } = this.#options.link;
+  #holds({ held, isCancelled }: Journey): boolean {
+    const { isAttached, isStopping, servedMs, hasSilentGateway } = this.#options.link;
+    const isHeld = held === 'always' || (held === 'while-silent' && hasSilentGateway);
     return isHeld && !isCancelled && !isAttached && !isStopping && performance.now() - servedMs < holdMs;
   }
 

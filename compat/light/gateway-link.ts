@@ -123,6 +123,7 @@ export class GatewayLink {
   #running: Promise<void> | undefined;
   #isStopping = false;
   #servedMs = -Infinity;
+  #hasSilentGateway = false;
 
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
@@ -142,6 +143,11 @@ export class GatewayLink {
   /** When a gateway that could serve this host last responded to it. */
   get servedMs(): number {
     return this.#servedMs;
+  }
+
+  /** The last search has waited in vain for some gateway. One that refuses connections is down, but a silent one may only stall. */
+  get hasSilentGateway(): boolean {
+    return this.#hasSilentGateway;
   }
 
   get isAttached(): boolean {
@@ -293,9 +299,12 @@ export class GatewayLink {
     this.#next = undefined;
     const refreshed = this.#options.gateways.refresh();
     if (this.#gateway === undefined && next === undefined) await refreshed;
+    const beganMs = this.#options.ports.monoMs();
     const choice = next?.gateway
       ? { gateway: next.gateway }
       : await this.#choice.nearest(this.#gateway, failed);
+    // A timer may fire a little early.
+    this.#hasSilentGateway = this.#options.ports.monoMs() - beganMs > 0.9 * answerMsMax;
     const from = this.#gateway;
     this.#gateway = choice.gateway;
     const fault = next?.isEscape ? 'hindered' : from === failed ? 'silent' : undefined;

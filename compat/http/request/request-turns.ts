@@ -2,7 +2,8 @@
 //
 // Node reads all ready sockets in each round, but accepts only one new connection. If 150 busy clients made each round last 50 ms,
 // a renewal on a new connection would wait 45 s behind 900 others. So requests begin only while the round's slice lasts. The rest
-// wait for later rounds, where their clients take turns. Signs of life have a slice and a queue of their own.
+// wait for later rounds, where their clients take turns. Signs of life have a slice and a queue of their own. So have blocking
+// queries, of which one change brings thousands back at once.
 
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
@@ -19,22 +20,26 @@ const acceptingRoundsMax = 32;
 
 export class RequestTurns {
   readonly #signsOfLife: Lane;
+  readonly #blocking: Lane;
   readonly #others: Lane;
 
   constructor(loop: EventLoop = { monoMs: () => performance.now(), defer: setImmediate }) {
     this.#signsOfLife = new Lane(loop);
+    this.#blocking = new Lane(loop);
     this.#others = new Lane(loop);
   }
 
   /** To be called for each new connection, since more may be waiting behind it. */
   accepted(): void {
+    this.#blocking.shouldYield = true;
     this.#others.shouldYield = true;
   }
 
   /** Calls `begin` now if this round has room, and otherwise in the client's turn. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
     const sign = signOfLife(method, url);
-    const lane = sign === undefined ? this.#others : this.#signsOfLife;
+    const lane =
+      sign !== undefined ? this.#signsOfLife : url.includes('index=') ? this.#blocking : this.#others;
     if (lane.tryEnter()) return begin();
     const client = clientKey(
       headers[nodeHeader],

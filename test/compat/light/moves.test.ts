@@ -111,11 +111,13 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     ['PUT', '/v1/session/renew/id'],
     ['GET', '/v1/kv/lock?consistent'],
     ['GET', '/v1/kv/lock?index=7'],
+    ['PUT', '/v1/kv/if-silent'],
   ])('without a gateway, %s %s waits until 15 s after the last one was heard', async (method, path) => {
     const { url, held } = await gatewayWith({});
     const found = [undefined, undefined, url];
     let silentMs = 14_000;
     const proxy = newProxy({
+      hasSilentGateway: path.endsWith('if-silent'),
       chosen: async () => found.shift(),
       get servedMs() {
         return performance.now() - silentMs;
