@@ -25,7 +25,7 @@ const deployed = ['bench/deployed.ts'];
 const parts: Readonly<Record<string, readonly string[]>> = {
   holds: ['bench/holds.ts', '100000'],
   crowds: ['bench/crowds.ts'],
-  writes: ['bench/migration/run.ts'],
+  writes: ['bench/migration/run.ts', '--variant=plain', '--phase=shadow,local-reads'],
   rights: ['bench/rights.ts'],
   start: ['bench/start.ts'],
   idle: ['bench/idle.ts'],

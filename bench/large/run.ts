@@ -70,7 +70,7 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
       [copy, busy, idle].map((each) => percent(each, 'gatewayCpuSeconds')).join('; '),
     ],
     [
-      "gateway's steady CPU / Consul's before (goal: 2.5)",
+      "gateway's steady CPU / Consul's before (goal: 4 at scale 3)",
       ratio(share(busy, 'gatewayCpuSeconds'), share(before, 'consulCpuSeconds')),
     ],
     [

@@ -1,50 +1,23 @@
+import { readFileSync } from 'node:fs';
 import http from 'node:http';
-import type { AddressInfo } from 'node:net';
+import https from 'node:https';
 
-// A proxy that does nothing but pass requests on: no proxy in Node can be faster. It runs in a process of its own, tells its
-// port over IPC, and ends with its parent.
+// A proxy of `node:http` that does nothing but forward requests. It shows what the further hop alone costs.
 //
-//   node bare-proxy.ts PORT    PORT: that of the server, on loopback
-//   node bare-proxy.ts PORT txn    makes each PUT a transaction with one check, as a gateway has to
+//   node bare-proxy.ts ADDRESS PORT CONSUL_PORT [CA_FILE CERT_FILE KEY_FILE]
 
-const port = Number(process.argv[2]);
-const asTxn = process.argv[3] === 'txn';
-const agent = new http.Agent({ keepAlive: true });
+const [host, ownPort, port, ...files] = process.argv.slice(2);
+const [ca, cert, key] = files.map((file) => readFileSync(file));
+const { Agent, request: send } = ca === undefined ? http : https;
+const agent = new Agent({ keepAlive: true, ca });
 
-const server = http.createServer({ keepAliveTimeout: 600_000 }, (request, response) => {
-  void (async () => {
-    const value = await whole(request);
-    const { method, url = '' } = request;
-    const [path, body] = asTxn ? ['/v1/txn', txnOf(url.slice('/v1/kv/'.length), value)] : [url, value];
-    const passed = http.request({
-      host: '127.0.0.1',
-      port,
-      method,
-      path,
-      agent,
-      headers: { 'content-length': body.length },
-    });
-    passed.on('response', (answer) => {
-      void whole(answer).then((results) => {
-        const said = asTxn ? 'true' : results;
-        response.writeHead(answer.statusCode ?? 0, { 'content-length': said.length });
-        response.end(said);
-      });
-    });
-    passed.on('error', () => response.destroy());
-    passed.end(body);
-  })();
+const server = ca === undefined ? http.createServer() : https.createServer({ cert, key });
+server.keepAliveTimeout = 0;
+server.on('request', (request: http.IncomingMessage, response: http.ServerResponse) => {
+  const { method, url: path, headers } = request;
+  const forwarded = send({ host, port, method, path, headers, agent }, (reply) =>
+    reply.pipe(response.writeHead(reply.statusCode ?? 0, reply.rawHeaders)),
+  );
+  request.pipe(forwarded.on('error', () => response.destroy()));
 });
-server.listen(0, '127.0.0.1', () => process.send?.((server.address() as AddressInfo).port));
-process.once('disconnect', () => process.exit());
-
-async function whole(message: http.IncomingMessage): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  for await (const part of message) parts.push(part as Buffer);
-  return Buffer.concat(parts);
-}
-
-function txnOf(Key: string, value: Buffer): Buffer {
-  const set = { Verb: 'set', Key, Value: value.toString('base64') };
-  return Buffer.from(JSON.stringify([{ KV: { Verb: 'check-not-exists', Key: 'none' } }, { KV: set }]));
-}
+server.listen(Number(ownPort), host);

@@ -1,27 +1,57 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { cpus, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findConsulBinary, startRealConsul } from '../../test/support/real-consul.ts';
+import { parseArgs } from 'node:util';
+import { consulVersion, findConsulBinary, startRealConsul } from '../../test/support/real-consul.ts';
 import { SourceCluster } from '../../test/support/source-cluster.ts';
 import type { Server } from '../wan/region-orders.ts';
 import { measureBackfill, measureExportImport } from './backfill.ts';
 import { fill, keyAt, prefix, valueOf } from './keys.ts';
-import { measureDualWrites } from './dual-writes.ts';
+import { CostClients } from './cost-clients.ts';
+import { CostSite, variants, type Variant } from './cost-site.ts';
+import { measureCost, printGoals, stages } from './cost.ts';
 import { type MigratingGateway, startMigratingGateway } from './migrating-gateway.ts';
 import { measureShadowReads, type ReadFigures } from './shadow-reads.ts';
 import { printHead, printRow, seconds, times } from './table.ts';
 
 // `npm run bench -- migration`: how fast a real Consul is migrated, and what that costs its clients, compared with Consul itself.
 //
+//   --only cost,copy,reads       the cost of each phase, the initial copy, and reads that are all compared
+//   --variant plain,tls,agent    the sites whose cost is measured (cost-site.ts), in about five minutes each
+//   --phase proxy,shadow,...     the rows of that table. Gateways that skip phases are colder, so compare only equal runs
+//   --seconds 8 --rate 100       the mixed load
+//   --no-peaks
+//
+// With --variant or --phase, only the cost is measured.
+//
 //   GRAPEVINE_BENCH_KEYS      how many keys are moved (100,000)
 //   GRAPEVINE_BENCH_IMPORT    how many of them `consul kv import` imports (4,000); the time for all is estimated
-//   GRAPEVINE_BENCH_ROUND     milliseconds of a round of writes or reads (1,000)
-//   GRAPEVINE_BENCH_ONLY      `copy`, `writes` or `reads` alone
+//   GRAPEVINE_BENCH_ROUND     milliseconds of a round of reads (1,000)
 
 const keys = Number(process.env['GRAPEVINE_BENCH_KEYS'] ?? 100_000);
 const imported = Number(process.env['GRAPEVINE_BENCH_IMPORT'] ?? 4000);
 const roundMs = Number(process.env['GRAPEVINE_BENCH_ROUND'] ?? 1000);
-const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
+
+const { values } = parseArgs({
+  options: {
+    only: { type: 'string' },
+    variant: { type: 'string' },
+    phase: { type: 'string' },
+    seconds: { type: 'string', default: '8' },
+    rate: { type: 'string', default: '100' },
+    'no-peaks': { type: 'boolean', default: false },
+  },
+});
+if ((values.variant ?? values.phase) !== undefined) values.only ??= 'cost';
+const [parts, sites] = [chosen('only', ['cost', 'copy', 'reads']), chosen('variant', variants)];
+const costOptions = {
+  stages: chosen('phase', stages),
+  seconds: Number(values.seconds),
+  rate: Number(values.rate),
+  hasPeaks: !values['no-peaks'],
+};
+if (![costOptions.seconds, costOptions.rate].every((each) => Number.isInteger(each) && each > 0))
+  throw new Error('--seconds and --rate take whole numbers above 0');
 
 const rounds = 5;
 
@@ -40,8 +70,9 @@ try {
       .map((load) => load.toFixed(1))
       .join(' ')}.`,
   );
-  if (only === '' || only === 'copy') await copying();
-  if (only !== 'copy') await serving();
+  if (parts.includes('cost')) for (const variant of sites) await cost(variant);
+  if (parts.includes('copy')) await copying();
+  if (parts.includes('reads')) await comparing();
   console.log(
     `\nLoad at the end: ${loadavg()
       .map((load) => load.toFixed(1))
@@ -52,6 +83,17 @@ try {
   clearInterval(alive);
 }
 
+/** The names that a flag lists, or all. */
+function chosen<Name extends string>(
+  flag: 'only' | 'variant' | 'phase',
+  all: readonly Name[],
+): readonly Name[] {
+  const given = new Set(values[flag]?.split(',') ?? all);
+  const known = all.filter((name) => given.has(name));
+  if (known.length < given.size) throw new Error(`--${flag} takes ${all.join(', ')}`);
+  return known;
+}
+
 function close(): Promise<void> {
   closing ??= endAll();
   return closing;
@@ -59,6 +101,23 @@ function close(): Promise<void> {
 
 async function endAll(): Promise<void> {
   for (const end of ends.splice(0).toReversed()) await end();
+}
+
+async function cost(variant: Variant): Promise<void> {
+  const site = new CostSite(variant);
+  const clients = new CostClients(site);
+  ends.push(() => {
+    clients.stop();
+    return site.close();
+  });
+  console.log(
+    `\nThe site "${variant}", beside Consul ${consulVersion()}. CPU and medians are at ${costOptions.rate} requests a second.\n`,
+  );
+  await site.start();
+  await clients.start();
+  const ratios = await measureCost(site, clients, costOptions);
+  if (variant === 'plain' && costOptions.rate === 100) printGoals(ratios);
+  await endAll();
 }
 
 /** One Consul server, and a gateway that copies its keys. */
@@ -88,51 +147,26 @@ async function copying(): Promise<void> {
 }
 
 /** Three Consul servers, and a gateway between them and the clients. */
-async function serving(): Promise<void> {
+async function comparing(): Promise<void> {
   const cluster = await SourceCluster.start(3);
   ends.push(() => cluster.stop());
   await cluster.untilLed();
   const leader = await cluster.leader();
   const follower = cluster.servers.find((server) => server !== leader) ?? leader;
   await fill(leader.agent.url, 1000);
-  if (only === '' || only === 'writes') {
-    const migrating = await started(leader.agent.url);
-    await migrating.walk(prefix, ['mirror', 'dual']);
-    printHead('PUT in phase dual, three servers', 'through the gateway', 'through a bare proxy');
-    for (const clients of [1, 16]) {
-      const { through, direct, bare, txn, ratio } = await measureDualWrites(
-        serverOf(migrating.gateway),
-        serverOf(leader.agent),
-        prefix,
-        { clients, rounds, roundMs },
-      );
-      printRow(`${clients} at once, p50 / p99`, times(through), times(bare));
-      printRow('    times as long, p50, median of the rounds', ratio.toFixed(2), '', {
-        text: 'at most 1.15',
-        value: ratio,
-        max: 1.15,
-      });
-      printRow('    as a transaction, as the gateway sends it', '', times(txn));
-      printRow('    straight at Consul', '', times(direct));
-    }
-    await migrating.stop();
-  }
-  if (only === '' || only === 'reads') {
-    const migrating = await started(follower.agent.url, { shadow: { percent: 100 } });
-    await migrating.walk(prefix, ['mirror', 'dual', 'shadow']);
-    for (let n = 0; n < 100; n++) await cluster.first.client.putKey(`o${keyAt(n)}`, valueOf('passed on '));
-    for (const clients of [1, 16]) {
-      const { shadowed, passed } = await measureShadowReads(
-        serverOf(migrating.gateway),
-        { shadowed: (n) => keyAt(n % 100), passed: (n) => `o${keyAt(n % 100)}` },
-        { clients, rounds: 2 * rounds, roundMs: roundMs / 2 },
-      );
-      printHead(`GET, ${clients} at once`, 'compared, every one', 'only passed on');
-      printRow('p50 / p99', times(shadowed), times(passed));
-      printRow('requests/s (slowest to fastest round)', rates(shadowed), rates(passed));
-      printRow('    times as long, p50', (shadowed.p50 / passed.p50).toFixed(2), '');
-    }
-    await migrating.stop();
+  const migrating = await started(follower.agent.url, { shadow: { percent: 100 } });
+  await migrating.walk(prefix, ['mirror', 'dual', 'shadow']);
+  for (let n = 0; n < 100; n++) await cluster.first.client.putKey(`o${keyAt(n)}`, valueOf('passed on '));
+  for (const clients of [1, 16]) {
+    const { shadowed, passed } = await measureShadowReads(
+      serverOf(migrating.gateway),
+      { shadowed: (n) => keyAt(n % 100), passed: (n) => `o${keyAt(n % 100)}` },
+      { clients, rounds: 2 * rounds, roundMs: roundMs / 2 },
+    );
+    printHead(`GET, ${clients} at once`, 'compared, every one', 'only passed on');
+    printRow('p50 / p99', times(shadowed), times(passed));
+    printRow('requests/s (slowest to fastest round)', rates(shadowed), rates(passed));
+    printRow('    times as long, p50', (shadowed.p50 / passed.p50).toFixed(2), '');
   }
   await endAll();
 }

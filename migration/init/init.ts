@@ -19,6 +19,7 @@ import { blocks } from '../swap/findings.ts';
 import { hostsInContainers, hostsUnder, inPlaceUnder } from './by-hand.ts';
 import { checkThisServer, containerText, findThisServer } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
+import { cpuLines, measureCpu } from './cpu-room.ts';
 import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
 import { inPlace, type Federation } from './in-place.ts';
@@ -160,6 +161,8 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     say(
       'Run this command for each datacenter, in the same directory. docs/datacenters.md has the order of their steps.',
     );
+  if (!('grapevine' in body.Stats))
+    for (const line of cpuLines(here && (await measureCpu(here.pid)), !reached)) say(line);
   const supervisor = here?.supervisor;
   if (reached) {
     const hostsFile = must(result.files.find((path) => basename(path) === 'hosts.hcl'));

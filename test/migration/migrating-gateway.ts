@@ -92,11 +92,15 @@ export class MigratingGateway {
   constructor(address: string | undefined, phases: FakePhases, options: MigratingGatewayOptions = {}) {
     const { sessions, passMs, ...limits } = options;
     this.phases = phases;
+    const forwardsCatalog = (): boolean => this.requests.interceptor.forwardsCatalog;
     this.http = new HttpFixture({
       routes: routeTable,
       dispatcher: {
         interceptor: {
           responses: () => undefined,
+          get forwardsCatalog() {
+            return forwardsCatalog();
+          },
           intercept: (...request) => this.requests.interceptor.intercept(...request),
           observerOf: (...request) => this.requests.interceptor.observerOf(...request),
           proxiesUnknownPath: (path) => this.requests.interceptor.proxiesUnknownPath(path),

@@ -256,6 +256,18 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: ['migration/replication/catalog/hidden-entries-real-consul', 'deregistered'],
   },
   {
+    name: 'the transaction of an ordinary token needs no lease',
+    file: 'migration/dual-write/term-checked-txns.ts',
+    change: ['this.#underLease(plan.rules,', 'this.#underLease([],'],
+    caughtBy: ['sim/leased-writes', 'nothing else'],
+  },
+  {
+    name: 'a write that outlives its lease is acknowledged',
+    file: 'migration/dual-write/leased-writes.ts',
+    change: ['unwritten.has(sent.kind)', 'true'],
+    caughtBy: ['sim/leased-writes', 'seconds late'],
+  },
+  {
     name: 'a refused migration token fails the writes of clients',
     file: 'migration/dual-write/term-checked-txns.ts',
     change: ['if (outcome.denied)', 'if (false)'],
