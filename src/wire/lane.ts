@@ -3,3 +3,6 @@
  * its connection lasts; those under way when it breaks are lost.
  */
 export type Lane = 'packet' | 'stream';
+
+/** Messages from this size on always use the bulk stream, so that others do not wait behind them. */
+export const bulkBytesMin = 256 * 1024;

@@ -1,3 +1,4 @@
+import { bulkBytesMin } from '../../wire/lane.ts';
 import { createServer, isIPv4, type Server } from 'node:net';
 import { StartupError } from '../../kernel/startup-error.ts';
 import { endpointText, type Endpoint } from '../../wire/endpoint.ts';
@@ -90,8 +91,6 @@ export interface GossipTransport {
 }
 
 const flushMsMax = 500;
-/** Messages from this size on always use the bulk stream, so that others do not wait behind them. */
-const bulkBytesMin = 256 * 1024;
 /** The same problem is logged once a minute. */
 const logAgainMs = 60_000;
 

@@ -9,7 +9,7 @@ import { DriveLoop, type AdapterEffect } from '../../../src/runtime/drive-loop.t
 import type { Timers } from '../../../src/runtime/timers.ts';
 import type { Endpoint } from '../../../src/wire/endpoint.ts';
 import { envelopeOverheadBytes } from '../../../src/wire/envelope.ts';
-import type { Lane } from '../../../src/wire/lane.ts';
+import { bulkBytesMin, type Lane } from '../../../src/wire/lane.ts';
 import type { NodeClock } from './clock.ts';
 import type { Disk } from './disk.ts';
 import type { EventQueue } from './event-queue.ts';
@@ -271,9 +271,10 @@ export class SimGateway implements Host {
     return this.#ports.effect(this, effect);
   }
 
-  #send({ to, lane, message }: Extract<Effect, { kind: 'send' }>): void {
+  #send({ to, lane, bulk, message }: Extract<Effect, { kind: 'send' }>): void {
     const bytes = messageBytes(message);
-    if (lane === 'stream' || bytes > bodyBytesMax) return this.#post(to, 'stream', [message], bytes);
+    if (lane === 'stream' || bytes > bodyBytesMax)
+      return this.#post(to, 'stream', [message], bytes, bulk || bytes >= bulkBytesMin);
     const place = `${to.address}:${to.port}`;
     const open = this.#packets.get(place);
     if (open !== undefined && open.bytes + bytes <= bodyBytesMax) {
@@ -295,14 +296,22 @@ export class SimGateway implements Host {
     this.#packets.clear();
   }
 
-  #post(to: Endpoint, lane: Lane, messages: readonly Message[], bytes: number): void {
+  #post(to: Endpoint, lane: Lane, messages: readonly Message[], bytes: number, isBulk = false): void {
     const { network, sent } = this.#ports;
     sent?.(this, to, lane, messages);
     const parcel: Parcel = { cluster: this.process.machine.cluster, messages };
     const { run } = this;
-    network.send(this, this.endpoint, to, lane, bytes + envelopeOverheadBytes, parcel, () => {
-      if (this.run === run) this.propose({ kind: 'lost', pool: 'lan', to, reason: 'connection refused' });
-    });
+    network.send(
+      this,
+      this.endpoint,
+      to,
+      isBulk ? 'bulk' : lane,
+      bytes + envelopeOverheadBytes,
+      parcel,
+      () => {
+        if (this.run === run) this.propose({ kind: 'lost', pool: 'lan', to, reason: 'connection refused' });
+      },
+    );
   }
 }
 

@@ -70,6 +70,8 @@ export class Nemesis {
       }
       case 'slow-links':
         return this.#degrade({ slowness: rng.pick([2, 5, 20]), jitterMs: rng.pick([1, 20, 100]) }, lastMs);
+      case 'narrow-links':
+        return this.#degrade({ mbit: rng.pick([1, 4, 50]) }, 3 * lastMs);
       case 'loss-burst':
         return this.#degrade({ loss: rng.pick([0.1, 0.3, 0.6]) }, lastMs);
       case 'slow-disk': {

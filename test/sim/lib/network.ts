@@ -2,6 +2,7 @@ import type { Lane } from '../../../src/wire/lane.ts';
 import type { Endpoint } from '../../../src/wire/endpoint.ts';
 import { oneWayMs, type City } from './cities.ts';
 import type { EventQueue } from './event-queue.ts';
+import { NarrowLink } from './narrow-link.ts';
 import type { Rng } from './rng.ts';
 
 /** A machine on the network. */
@@ -24,6 +25,8 @@ export interface LinkFaults {
   jitterMs: number;
   /** Factor on the delay between regions. */
   slowness: number;
+  /** The rate of each direction between two regions, in Mbit/s. */
+  mbit: number;
 }
 
 export const perfectLinks: LinkFaults = {
@@ -33,6 +36,7 @@ export const perfectLinks: LinkFaults = {
   reorderMs: 0,
   jitterMs: 0,
   slowness: 1,
+  mbit: Infinity,
 };
 
 /** Bytes of the headers around one datagram: IPv4 20, UDP 8. */
@@ -74,6 +78,7 @@ export type Cut = (from: Host, to: Host) => boolean;
  * - lane `packet`: each datagram is lost, duplicated and delayed independently;
  * - lane `stream`: messages arrive in order, and none is lost while the connection lasts. Opening one takes a round
  *   trip, and loss on the link costs time for retransmissions. A cut or a restart loses the messages on their way.
+ * - `bulk`: a second stream between the same hosts.
  */
 export class Network {
   readonly faults: LinkFaults = { ...perfectLinks };
@@ -83,7 +88,8 @@ export class Network {
   readonly #rng: Rng;
   readonly #delays: readonly Float64Array[];
   readonly #places = new Map<string, Map<number, Host>>();
-  readonly #connections = new Map<Host, Map<Host, Connection>>();
+  readonly #connections = new Map<Host, Map<string, Connection>>();
+  readonly #narrow = new Map<string, NarrowLink>();
   readonly #traffic: Traffic[] = [];
   readonly #cuts = new Set<Cut>();
 
@@ -140,9 +146,12 @@ export class Network {
 
   /** Whether the stream of either direction delivers nothing for another second: it still waits out the retransmissions of a cut. */
   isHeldUpBetween(a: Host, b: Host): boolean {
-    return [this.#connections.get(a)?.get(b), this.#connections.get(b)?.get(a)].some(
-      (connection) => connection?.broken === false && connection.arrivesMs > this.#queue.nowMs + 1000,
-    );
+    return ['stream', 'bulk']
+      .flatMap((lane) => [
+        this.#connections.get(a)?.get(lane + b.index),
+        this.#connections.get(b)?.get(lane + a.index),
+      ])
+      .some((connection) => connection?.broken === false && connection.arrivesMs > this.#queue.nowMs + 1000);
   }
 
   /** Calls `lost` when a message of the stream certainly did not arrive. */
@@ -150,7 +159,7 @@ export class Network {
     source: Host,
     from: Endpoint,
     to: Endpoint,
-    lane: Lane,
+    lane: Lane | 'bulk',
     bytes: number,
     payload: unknown,
     lost: () => void = () => {},
@@ -167,7 +176,7 @@ export class Network {
     if (lane === 'packet') {
       if (target !== undefined) this.#sendPacket(source, from, target, bytes, payload);
     } else if (target !== undefined) {
-      this.#sendStream(source, from, target, bytes, payload, lost);
+      this.#sendStream(source, from, target, lane + target.index, bytes, payload, lost);
     } else {
       // No process listens there, and the connection is refused.
       this.#queue.after(refusedMs, lost);
@@ -177,10 +186,13 @@ export class Network {
   #sendPacket(source: Host, from: Endpoint, target: Host, bytes: number, payload: unknown): void {
     const { faults } = this;
     if (this.#lost(source, target) || this.withoutPackets.has(source)) return;
+    const link = this.#narrowLink(source, target);
+    const queuedMs = link === undefined ? 0 : link.packet(bytes + packetHeaderBytes);
+    if (queuedMs === undefined) return;
     const copies = faults.duplication > 0 && this.#rng.chance(faults.duplication) ? 2 : 1;
     const { run } = target;
     for (let copy = 0; copy < copies; copy++) {
-      this.#queue.after(this.#delay(source, target), () => {
+      this.#queue.after(queuedMs + this.#delay(source, target), () => {
         if (target.run !== run || this.#isCut(source, target)) return;
         this.#arrived(target, bytes + packetHeaderBytes);
         target.receive(from, payload);
@@ -192,14 +204,15 @@ export class Network {
     source: Host,
     from: Endpoint,
     target: Host,
+    name: string,
     bytes: number,
     payload: unknown,
     lost: () => void,
   ): void {
     const nowMs = this.#queue.nowMs;
     let peers = this.#connections.get(source);
-    if (peers === undefined) this.#connections.set(source, (peers = new Map<Host, Connection>()));
-    let connection = peers.get(target);
+    if (peers === undefined) this.#connections.set(source, (peers = new Map<string, Connection>()));
+    let connection = peers.get(name);
     let sendMs = nowMs;
     if (
       connection === undefined ||
@@ -208,7 +221,7 @@ export class Network {
       nowMs - connection.usedMs > idleMs
     ) {
       connection = { arrivesMs: 0, usedMs: nowMs, broken: false, targetRun: target.run };
-      peers.set(target, connection);
+      peers.set(name, connection);
       sendMs += this.#delay(source, target) + this.#delay(target, source);
       this.trafficOf(source).sentBytes += connectBytes;
     }
@@ -216,8 +229,7 @@ export class Network {
     // TCP sends lost segments again after its timeout, and later ones wait for them.
     for (let tries = 0; tries < 6 && this.#lost(source, target); tries++) sendMs += tcpTimeoutMs * 2 ** tries;
     const live = connection;
-    live.arrivesMs = Math.max(live.arrivesMs, sendMs + this.#delay(source, target));
-    this.#queue.at(live.arrivesMs, () => {
+    const arrive = (): void => {
       if (live.broken || target.run !== live.targetRun || this.#isCut(source, target)) {
         live.broken = true;
         lost();
@@ -225,7 +237,26 @@ export class Network {
       }
       this.#arrived(target, bytes + streamHeaderBytes);
       target.receive(from, payload);
-    });
+    };
+    const travel = (): void => {
+      live.arrivesMs = Math.max(
+        live.arrivesMs,
+        Math.max(sendMs, this.#queue.nowMs) + this.#delay(source, target),
+      );
+      this.#queue.at(live.arrivesMs, arrive);
+    };
+    const link = this.#narrowLink(source, target);
+    if (link === undefined) travel();
+    else link.stream(live, bytes + streamHeaderBytes, travel);
+  }
+
+  /** Undefined: nothing waits on the way between the two. */
+  #narrowLink(source: Host, target: Host): NarrowLink | undefined {
+    if (source.region === target.region) return undefined;
+    const name = `${source.region} ${target.region}`;
+    const link = this.#narrow.get(name) ?? new NarrowLink(this.#queue, () => this.faults.mbit * 125);
+    this.#narrow.set(name, link);
+    return this.faults.mbit === Infinity && link.isIdle ? undefined : link;
   }
 
   /** Closes the connections of a process that has ended. */

@@ -7,6 +7,7 @@ export const faultKinds = [
   'partition-region',
   'partition-one-way',
   'slow-links',
+  'narrow-links',
   'loss-burst',
   'slow-disk',
   'crash',
@@ -108,7 +109,10 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
     regions: rng.between(2, limits.regionsMax ?? 4),
     activeMs: rng.between(8000, limits.activeMsMax ?? 25_000),
     settleMs: 180_000,
-    faults: kinds.filter(() => limits.faults !== undefined || rng.chance(share)),
+    faults: kinds.filter(
+      (kind) =>
+        limits.faults !== undefined || (kind === 'narrow-links' ? rng.split(kind) : rng).chance(share),
+    ),
     faultEveryMs: rng.range(500, 5000),
     links: lossy
       ? {
