@@ -10,7 +10,7 @@ import { bodyOf, isOverwritten, type EntryBody, type OriginRanges } from './mess
 import type { WantMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
-import { chunked } from './sizes.ts';
+import { chunked, streamBytesMin } from './sizes.ts';
 import type { Links } from './links.ts';
 import type { TreeBroadcast } from './tree-broadcast.ts';
 import type { MissingEntries, ReplicationStats } from './stats.ts';
@@ -173,16 +173,14 @@ export class GapRepair {
 
   /** Sends the entries that a peer asks for, as far as they are here. */
   answer(message: WantMessage, from: Endpoint, nowMs: number): void {
-    const { log, outbox, broadcast, stats } = this.#options;
+    const { log, outbox, broadcast, stats, topology, origins } = this.#options;
     const held = log.originLog(message.origin);
     if (held === undefined) return;
-    if (includesCollected(held, message.ranges)) {
-      // The peer needs whole state, which a sync brings.
-      const { self } = this.#options.topology;
-      const { digest } = this.#options.origins;
-      outbox.sendNow(from, 'packet', { kind: 'sync-hint', by: self.id, digest, root: self.id });
-      return;
-    }
+    const by = topology.self.id;
+    const offerSync = (): void =>
+      outbox.sendNow(from, 'packet', { kind: 'sync-hint', by, digest: origins.digest, root: by });
+    // The peer needs whole state, which a sync brings.
+    if (includesCollected(held, message.ranges)) return offerSync();
     const entries: EntryBody[] = [];
     let room = answerBytesMax;
     const add = (range: SeqRanges[number]): void => {
@@ -197,6 +195,9 @@ export class GapRepair {
     // Overwritten entries count only with the later ones. If the peer had to ask for those, they could be overwritten by then too.
     const later = { from: headOf(message.ranges) + 1, to: headOf(held.seen) };
     if (later.from <= later.to && entries.some(isOverwritten)) add(later);
+    // A want would be repeated before a large answer has crossed a narrow link. A sync waits for its pages.
+    if (answerBytesMax - room > streamBytesMin && topology.farRegionOf(message.by) !== undefined)
+      return offerSync();
     entries.sort((a, b) => a.seq - b.seq);
     const [first, last] = [entries[0], entries.at(-1)];
     if (first === undefined || last === undefined) return;

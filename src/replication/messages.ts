@@ -344,7 +344,13 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
       }),
     ),
   ],
-  'sync-hint': [42, struct<Omit<SyncHintMessage, 'kind'>>({ by: nodeId, digest: uint32, root: nodeId })],
+  'sync-hint': [
+    42,
+    extended<Omit<SyncHintMessage, 'kind'>>(
+      { by: nodeId, digest: uint32, root: nodeId },
+      { fetching: list(originId, originsMax) },
+    ),
+  ],
   'state-pull': [43, struct<Omit<StatePullMessage, 'kind'>>({ id: uint32, by: nodeId, from: cursor })],
   'state-page': [
     44,

@@ -1,4 +1,5 @@
 import type { ReplicatedLog } from './log.ts';
+import type { EntryBody } from './message-parts.ts';
 import type { Self } from './topology.ts';
 
 export interface ReplicationTiming {
@@ -15,6 +16,8 @@ export interface ReplicationOptions {
   readonly self: Self;
   /** From 0 up to, not including, 1. */
   readonly random: () => number;
+  /** Entries of a class with a name are urgent: they pass a burst of other entries on a link. Left out: none is. */
+  readonly classOf?: (entry: EntryBody) => string;
   readonly timing?: Partial<ReplicationTiming>;
   /** Monotonic clock now. */
   readonly nowMs: number;

@@ -5,6 +5,7 @@ import type { Endpoint } from '../wire/endpoint.ts';
 import { Acks } from './acks.ts';
 import { Audit } from './audit.ts';
 import { EntryApplier, type Applied } from './entry-applier.ts';
+import { Flows } from './flows.ts';
 import { GapRepair } from './gap-repair.ts';
 import { Heads } from './heads.ts';
 import { Heartbeats } from './heartbeats.ts';
@@ -102,7 +103,8 @@ export class Replication {
     const outbox = (this.#outbox = new Outbox(nowMs));
     const ownLog = (this.#ownLog = new OwnLog(log, origins, outbox, options.startStamp ?? 0));
     const applier = (this.#applier = new EntryApplier(log, origins, stats));
-    const broadcast = (this.#broadcast = new TreeBroadcast(topology, links, outbox, stats, random));
+    const flows = new Flows(options.classOf ?? (() => ''));
+    const broadcast = (this.#broadcast = new TreeBroadcast(topology, links, outbox, stats, random, flows));
     const ownHeadQuery = (this.#ownHeadQuery = new OwnHeadQuery(ownLog, topology, links, outbox, nowMs));
     this.#acks = new Acks(outbox, self.id);
     const regionFreshness = (this.#regionFreshness = new RegionFreshness(origins));
@@ -504,6 +506,8 @@ export class Replication {
     // A group never uses a seq twice, and its standbys have seen nearly all that it broadcasts.
     if (!this.#heads.groups.has(writerId)) this.#logReports.reportReusedSeqs(origin, writerId, entries);
     const applied = this.#applier.apply(origin, entries, context, now);
+    if (applied.fresh.some(({ seq }) => seq <= applied.seenUpTo))
+      this.#sync.crossing.pushed(origin, now.monoMs);
     if (tag !== 0) this.#acks.owe(from, tag, now.monoMs);
     else this.#stats.repaired += applied.fresh.length;
     // A standby gets entries because the region's relay did not acknowledge them. It forwards also those that had

@@ -105,6 +105,8 @@ export interface SyncHintMessage {
   readonly digest: number;
   /** The member that brought the entries into the region: the root of the tree along which hints are forwarded. */
   readonly root: string;
+  /** The sender is fetching a backlog of these logs from another region. Releases before 0.9 take this for a plain hint. */
+  readonly fetching?: readonly OriginId[];
 }
 
 /** Asks for the next page of whole state. */

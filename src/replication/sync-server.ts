@@ -165,7 +165,8 @@ export class SyncServer {
       superseded.length > 0 || bodies.some(isOverwritten) ? [origin] : [],
     );
     const context = overwritten.length > 0 ? contextOfOrigins(this.#log, overwritten) : [];
-    const small = bytes + 40 * (groups.length + context.length + 1) < packetBytes;
+    // The answer to a probe must not overtake the pages before it.
+    const small = message.items.length > 0 && bytes + 40 * (groups.length + context.length + 1) < packetBytes;
     this.#outbox.send(
       'resync',
       {

@@ -29,6 +29,10 @@ export interface Session {
   /** The member that brought the news into this region, where a hint named it. */
   readonly root: string | undefined;
   readonly opening: Opening;
+  /** When the neighbours were last told that this session fetches a backlog from another region. */
+  announcedMs?: number;
+  /** The probe that was sent since the last page came: see `Sync`. */
+  probe?: { readonly id: number; readonly sinceMs: number; isAnswered: boolean } | undefined;
   stage: 'opening' | 'pulling' | 'transferring';
   /** While opening or transferring: when the request is repeated, or the session has failed. */
   dueMs: number;

@@ -8,6 +8,8 @@ import type { OriginRanges } from './message-parts.ts';
 import type { DotsMessage } from './messages.ts';
 import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
+import { CrossingLogs } from './crossing-logs.ts';
+import { streamBytesMin } from './sizes.ts';
 import { secondUs, type Stability } from './stability.ts';
 import { StateTransfer } from './state-transfer.ts';
 import type { ReplicationStats } from './stats.ts';
@@ -65,6 +67,9 @@ const incompleteEveryMs = 500;
 const newcomerEntries = 5000;
 /** How long a hint from another region waits for a neighbour that may be fetching the same. */
 const distantHintMs = 500;
+/** A stream from another region that delivers neither a page nor the answer to a probe for so long has stopped. */
+const stalledMs = 20_000;
+const announceEveryMs = 1000;
 const openSlackMs = 150;
 /** A sync that brings no more entries than this was merely faster than the broadcast. */
 const fewEntries = 64;
@@ -72,6 +77,12 @@ const fewEntries = 64;
 /**
  * Anti-entropy. Compares what is seen here with what a peer has seen, and fetches the missing entries newest first,
  * page by page at this gateway's pace. One session runs at a time, so that no two peers are asked for the same.
+ *
+ * Between regions, entries should cross the link once:
+ *
+ * - A member that fetches a backlog announces that to its region. The others leave those logs to it, and fetch them from it.
+ * - A late page may still be queued. So a *probe* is sent, a pull of nothing, whose answer follows the pages in their stream. Only
+ *   if that answer comes first were the pages lost, and are asked for again.
  */
 export class Sync {
   readonly #options: SyncOptions;
@@ -84,6 +95,7 @@ export class Sync {
   /** When this machine must next be stepped. */
   #nextMs: number;
   #hasCompared = false;
+  readonly crossing = new CrossingLogs((id) => this.#options.topology.peer(id)?.live === true);
   /** What the peer of the last sync had seen. An incomplete gateway becomes complete once it has seen all of that. */
   #target: SyncVectorMessage['seen'] | undefined;
 
@@ -142,6 +154,12 @@ export class Sync {
 
   receiveHint(message: SyncHintMessage, nowMs: number): void {
     const { origins, topology } = this.#options;
+    const { by, fetching } = message;
+    if (fetching !== undefined) {
+      this.#leaveToNeighbour(by, fetching, nowMs);
+      // The other neighbours get their hints down the tree.
+      if (!topology.childrenOf(`news ${by}`, by, by, false).includes(topology.self.id)) return;
+    }
     if (message.digest === origins.digest) return;
     const { region } = topology.self;
     // A neighbour may already be fetching it from the other region. It will send a hint, too.
@@ -157,6 +175,7 @@ export class Sync {
     else if (session !== undefined) this.#repeatRequests(session, now);
     if (nowMs >= this.#periodicMs) {
       this.#periodicMs = nowMs + this.#pauseMs();
+      this.crossing.forgetExpired(nowMs);
       if (this.#schedule.size === 0 && (this.#session === undefined || this.#options.isComplete()))
         this.plan(undefined, nowMs);
     }
@@ -220,25 +239,53 @@ export class Sync {
     session.peerLacks ||= this.#vectorDiff.hasOriginsUnknownTo(message);
     const isNewcomer =
       !this.#options.isComplete() && countItems(missing) > Math.max(newcomerEntries, 4 * seenHere);
-    if (isRepair || isNewcomer || this.#hasMissedCollected(missing, message)) {
-      session.stage = 'transferring';
-      session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(message, session.opening));
-      this.#options.stats.transfers += 1;
-      this.#requestStatePage(session, now.monoMs);
-    } else {
-      session.stage = 'pulling';
-      session.queue = missing;
-      for (const { origin } of missing) session.origins.add(origin);
-      this.#pullMore(session, now.monoMs);
-    }
+    this.#fetch(
+      session,
+      message,
+      missing,
+      isRepair || isNewcomer || this.#hasMissedCollected(missing, message),
+      now.monoMs,
+    );
     this.#updateNextMs();
+  }
+
+  #fetch(
+    session: Session,
+    vector: SyncVectorMessage,
+    missing: readonly OriginRanges[],
+    needsWholeState: boolean,
+    nowMs: number,
+  ): void {
+    const { log, stats } = this.#options;
+    const isFar = this.#isFar(session);
+    const own = missing.filter(({ origin }) => !isFar || !this.crossing.isFetched(origin, nowMs));
+    if (own.length < missing.length) {
+      // The neighbour may fail.
+      this.plan(session.peerId, nowMs + announceEveryMs, session.root);
+      if (needsWholeState) return this.#finish(session, nowMs);
+    }
+    session.stage = needsWholeState ? 'transferring' : 'pulling';
+    session.queue = own.filter(
+      ({ origin }) => needsWholeState || !isFar || !this.crossing.isPushed(origin, nowMs),
+    );
+    for (const { origin } of session.queue) session.origins.add(origin);
+    if (!needsWholeState) return this.#pullMore(session, nowMs);
+    session.transfer = new StateTransfer(log, this.#vectorDiff.seenByPeer(vector, session.opening));
+    stats.transfers += 1;
+    return this.#requestStatePage(session, nowMs);
   }
 
   /** Entries that were asked for. */
   receivePage(message: SyncPageMessage, now: Instant): void {
     const session = this.#session;
     const pull = session?.pulls.get(message.id);
+    if (session?.probe?.id === message.id) {
+      session.probe.isAnswered = true;
+      this.#postpone(session, now.monoMs);
+      this.#updateNextMs();
+    }
     if (session === undefined || pull === undefined) return;
+    session.probe = undefined;
     session.pulls.delete(message.id);
     session.pace.learn(message);
     // The other pulls have only waited behind this one.
@@ -269,6 +316,7 @@ export class Sync {
     if (!message.whole && fresh > 0) {
       session.queue = [...this.#vectorDiff.stillMissing(pull.items), ...session.queue];
     }
+    this.#announce(session, now.monoMs);
     this.#pullMore(session, now.monoMs);
     this.#updateNextMs();
   }
@@ -279,6 +327,8 @@ export class Sync {
     const transfer = session?.transfer;
     if (session === undefined || transfer === undefined || message.id !== session.id) return false;
     if (!transfer.take(message)) return true;
+    session.probe = undefined;
+    this.#announce(session, now.monoMs);
     this.#options.stats.transferRows += message.rows.length;
     this.#joinSlice(session, transfer, now);
     this.#updateNextMs();
@@ -380,6 +430,7 @@ export class Sync {
       return;
     }
     if (session.stage === 'opening' && nowMs >= session.dueMs) this.#sendOpen(session, nowMs);
+    else if (this.#awaitsProbe(session, nowMs)) return;
     if (session.stage === 'transferring' && nowMs >= session.dueMs) {
       if ((session.transfer?.tries ?? 0) >= triesMax) this.#fail(session, nowMs);
       else this.#requestStatePage(session, nowMs);
@@ -394,6 +445,70 @@ export class Sync {
       this.#sendPull(session, id, pull, nowMs);
     }
     if (session.stage === 'pulling') this.#pullMore(session, nowMs);
+  }
+
+  /** Whether pages from another region are late, and may still be queued. Sends the probe for them. */
+  #awaitsProbe(session: Session, nowMs: number): boolean {
+    const { topology, outbox } = this.#options;
+    const peer = topology.peer(session.peerId);
+    const requests = session.stage === 'transferring' ? [session] : [...session.pulls.values()];
+    if (peer === undefined || !this.#isFar(session) || requests.every(({ dueMs }) => nowMs < dueMs))
+      return false;
+    const { id, sinceMs, isAnswered } = (session.probe ??= {
+      id: this.#newId(),
+      sinceMs: nowMs,
+      isAnswered: false,
+    });
+    if (isAnswered) session.probe = undefined;
+    else if (nowMs - sinceMs > stalledMs) this.#fail(session, nowMs);
+    else {
+      outbox.sendNow(peer.endpoint, 'stream', { kind: 'sync-pull', id, by: topology.self.id, items: [] });
+      if (session.announcedMs !== undefined) this.#announce(session, nowMs);
+      this.#postpone(session, nowMs + this.#answerTimeoutMs(peer.id));
+    }
+    return !isAnswered;
+  }
+
+  /** Sets when the session's open requests are due. */
+  #postpone(session: Session, dueMs: number): void {
+    for (const request of [session, ...session.pulls.values()]) request.dueMs = dueMs;
+  }
+
+  #isFar({ peerId }: Session): boolean {
+    return this.#options.topology.farRegionOf(peerId) !== undefined;
+  }
+
+  /** Tells the neighbours which logs this session brings into the region, once it has turned out to be large. */
+  #announce(session: Session, nowMs: number): void {
+    const { topology, outbox, origins } = this.#options;
+    const isLarge = session.stage === 'transferring' || session.pace.bytes > streamBytesMin;
+    if (!isLarge || !this.#isFar(session) || nowMs < (session.announcedMs ?? -Infinity) + announceEveryMs)
+      return;
+    session.announcedMs = nowMs;
+    const { id: by, region } = topology.self;
+    const open = [...session.queue, ...[...session.pulls.values()].flatMap(({ items }) => items)];
+    const fetching = [...new Set(open.map(({ origin }) => origin))];
+    for (const peer of topology.liveIn(region).flatMap((id) => topology.peer(id) ?? []))
+      outbox.sendNow(peer.endpoint, 'packet', {
+        kind: 'sync-hint',
+        by,
+        digest: origins.digest,
+        root: by,
+        fetching,
+      });
+  }
+
+  /** Of two neighbours that announce at once, the one with the lower id goes on. */
+  #leaveToNeighbour(id: string, logs: readonly OriginId[], nowMs: number): void {
+    const { topology } = this.#options;
+    const session = this.#session;
+    const isRival =
+      session !== undefined && this.#isFar(session) && logs.some((origin) => session.origins.has(origin));
+    if (isRival && session.announcedMs !== undefined && topology.self.id < id) return;
+    for (const origin of logs) this.crossing.fetched(origin, id, nowMs);
+    if (!isRival) return;
+    this.plan(session.peerId, nowMs + announceEveryMs, session.root);
+    this.#finish(session, nowMs);
   }
 
   #startDue(nowMs: number): void {

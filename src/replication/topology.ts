@@ -118,6 +118,12 @@ export class Topology {
     if (held.live) this.#removeLive(held);
   }
 
+  /** The region of a peer, if it is not this one. */
+  farRegionOf(id: string): string | undefined {
+    const region = this.#peers.get(id)?.region;
+    return region === this.self.region ? undefined : region;
+  }
+
   /** The member that writes this origin now, as far as membership tells. */
   writerOf(origin: OriginId): Peer | undefined {
     for (const peer of this.#peers.values()) if (peer.origin === origin) return peer;

@@ -4,6 +4,7 @@ import { hashText } from './hash.ts';
 import type { EntryBody, OriginRanges } from './message-parts.ts';
 import { unsigned, type DotsMessage } from './messages.ts';
 import type { Lane } from '../wire/lane.ts';
+import type { Flow, Flows, Pace, Run } from './flows.ts';
 import type { Outbox } from './outbox.ts';
 import type { Links } from './links.ts';
 import { chunked, type Chunk } from './sizes.ts';
@@ -19,7 +20,7 @@ interface Tried {
 /** A receiver that must acknowledge a message: a region, through any of its relays, or one child in the tree. */
 interface Target {
   /** Undefined for a child. */
-  readonly region: string | undefined;
+  readonly far: { readonly region: string; readonly flow: Flow; readonly pace: Pace } | undefined;
   readonly tried: Tried[];
   attempts: number;
   sentAtMs: number;
@@ -50,7 +51,7 @@ interface Deadline {
 const namedUntilSeq = 16;
 
 const attemptsMax = 6;
-/** Limits on unacknowledged bytes per peer and in all, and on sendings. Beyond them nothing new is sent. Guesses. */
+/** Limits on unacknowledged bytes per child and in all, and on sendings. Beyond them nothing new is sent. Guesses. */
 const windowBytesMax = 4 << 20;
 const unackedBytesMax = 32 << 20;
 const sendingsMax = 16_384;
@@ -63,12 +64,15 @@ const deadlineStepMs = 5;
  * its own children. Where the acknowledgement does not come in time, a region's standby gets the entries instead of its
  * relay; a child gets them again, then its children get them directly. After `attemptsMax` tries a target is given up:
  * by then membership knows who is dead, and those who live notice the gap.
+ *
+ * Only a few kilobytes to another region are repeated like that. What follows them is queued in a stream, or left to a sync (flows.ts).
  */
 export class TreeBroadcast {
   readonly #topology: Topology;
   readonly #links: Links;
   readonly #outbox: Outbox;
   readonly #stats: ReplicationStats;
+  readonly #flows: Flows;
   readonly #sendings = new Map<number, Sending>();
   readonly #deadlines = new TimerQueue<Deadline>();
   #nextTag: number;
@@ -80,7 +84,9 @@ export class TreeBroadcast {
     outbox: Outbox,
     stats: ReplicationStats,
     random: () => number,
+    flows: Flows,
   ) {
+    this.#flows = flows;
     this.#topology = topology;
     this.#links = links;
     this.#outbox = outbox;
@@ -113,13 +119,16 @@ export class TreeBroadcast {
     const children = this.#topology
       .childrenOf(origin, writerId, self.id, true)
       .filter((id) => !holders.includes(id));
-    if (regions.length + children.length === 0) return;
-    for (const chunk of chunked(entries)) {
-      const nodeId = (chunk.dots[0]?.seq ?? 0) <= namedUntilSeq ? writerId : null;
-      const message = { kind: 'dots', tag: 0, origin, nodeId, dots: chunk.dots, context } as const;
-      this.#begin({ ...message, lead: true }, writerId, chunk, regions, [], nowMs);
-      this.#begin({ ...message, lead: false }, writerId, chunk, [], children, nowMs);
+    const messageOf = ({ dots }: Chunk, lead: boolean): DotsMessage => {
+      const nodeId = (dots[0]?.seq ?? 0) <= namedUntilSeq ? writerId : null;
+      return { kind: 'dots', tag: 0, origin, nodeId, dots, context, lead };
+    };
+    for (const run of regions.length === 0 ? [] : this.#flows.runsOf(entries)) {
+      for (const chunk of chunked(run.entries))
+        this.#begin(messageOf(chunk, true), writerId, chunk, regions, nowMs, run);
     }
+    for (const chunk of children.length === 0 ? [] : chunked(entries))
+      this.#begin(messageOf(chunk, false), writerId, chunk, children, nowMs);
   }
 
   /** Sends entries of another gateway to this one's children in the tree of their origin. `lead`: see `DotsMessage`. */
@@ -144,7 +153,7 @@ export class TreeBroadcast {
         dots: chunk.dots,
         context,
       } as const;
-      this.#begin(message, writerId, chunk, [], children, nowMs);
+      this.#begin(message, writerId, chunk, children, nowMs);
     }
   }
 
@@ -157,7 +166,8 @@ export class TreeBroadcast {
         const who = target.tried.find((tried) => tried.hash === by);
         if (who === undefined) continue;
         const link = this.#links.open(who.id);
-        if (target.attempts === 1 && sending.lane === 'packet' && !target.isRepaired) {
+        if (target.far?.pace === 'queued') target.far.flow.delivered(target.sentAtMs, nowMs);
+        else if (target.attempts === 1 && sending.lane === 'packet' && !target.isRepaired) {
           this.#links.measured(link, this.#topology.peer(who.id)?.region, nowMs - target.sentAtMs);
         }
         this.#links.acknowledged(link);
@@ -190,36 +200,42 @@ export class TreeBroadcast {
     }
   }
 
-  /** Sends one message to the relays of these regions and to these children. */
+  /** Sends one message to some children or, if its `run` is given, to the relays of some regions. */
   #begin(
     template: DotsMessage,
     writerId: string,
     { bytes, lane }: Chunk,
-    regions: readonly string[],
-    children: readonly string[],
+    receivers: readonly string[],
     nowMs: number,
+    run?: Run,
   ): void {
-    if (regions.length + children.length === 0) return;
     if (this.#sendings.size >= sendingsMax || this.#unackedBytes > unackedBytesMax) {
-      this.#stats.abandoned += regions.length + children.length;
+      this.#stats.abandoned += receivers.length;
       return;
     }
     const message = { ...template, tag: this.#tag() };
     const sending: Sending = { message, writerId, bytes, lane, targets: [], open: 0 };
     this.#sendings.set(message.tag, sending);
-    for (const region of regions) this.#addTarget(sending, region, undefined, nowMs);
-    for (const child of children) {
-      this.#addTarget(sending, undefined, child, nowMs);
+    for (const receiver of receivers) {
+      this.#addTarget(sending, receiver, nowMs, run && this.#flows.to(receiver, run));
       // The child did not answer lately. Its own children get the entries now, not after another timeout.
-      if (this.#isAvoided(child, nowMs)) this.#sendPast(sending, child, nowMs);
+      if (run === undefined && this.#isAvoided(receiver, nowMs)) this.#sendPast(sending, receiver, nowMs);
     }
     if (sending.open === 0) this.#sendings.delete(message.tag);
   }
 
-  /** Adds a target, a region or a child, and sends it the message. */
-  #addTarget(sending: Sending, region: string | undefined, child: string | undefined, nowMs: number): void {
+  /** Adds a target, and sends it the message. With a flow the receiver is a region, and otherwise a child. */
+  #addTarget(sending: Sending, receiver: string, nowMs: number, flow?: Flow): void {
+    const candidates =
+      flow === undefined ? [receiver].filter((id) => this.#hasRoom(id)) : this.#candidates(sending, receiver);
+    const id = candidates.find((each) => !this.#isAvoided(each, nowMs)) ?? candidates[0];
+    const pace = id === undefined || flow === undefined ? 'prompt' : flow.admit(sending.bytes);
+    if (id === undefined || pace === undefined) {
+      this.#stats.abandoned += 1;
+      return;
+    }
     const target: Target = {
-      region,
+      far: flow && { region: receiver, flow, pace },
       tried: [],
       attempts: 0,
       sentAtMs: nowMs,
@@ -227,14 +243,6 @@ export class TreeBroadcast {
       isRepaired: false,
       done: false,
     };
-    const candidates = region === undefined ? [child as string] : this.#candidates(sending, region);
-    const id =
-      candidates.find((each) => this.#hasRoom(each) && !this.#isAvoided(each, nowMs)) ??
-      candidates.find((each) => this.#hasRoom(each));
-    if (id === undefined) {
-      this.#stats.abandoned += 1;
-      return;
-    }
     sending.targets.push(target);
     sending.open += 1;
     this.#send(sending, target, id, nowMs);
@@ -269,13 +277,10 @@ export class TreeBroadcast {
     }
     const message =
       target.attempts === 1 ? sending.message : { ...sending.message, nodeId: sending.writerId };
-    const effect = {
-      kind: 'send',
-      to: peer.endpoint,
-      lane: sending.lane,
-      bulk: sending.lane === 'stream',
-      message,
-    } as const;
+    const { far } = target;
+    const lane = far?.pace === 'queued' ? 'stream' : sending.lane;
+    const bulk = far === undefined ? lane === 'stream' : far.pace === 'queued' && !far.flow.isUrgent;
+    const effect = { kind: 'send', to: peer.endpoint, lane, bulk, message } as const;
     this.#outbox.send('write', effect, sending.bytes, nowMs);
     target.sentAtMs = nowMs;
     this.#arm(sending, target, id, nowMs);
@@ -284,7 +289,8 @@ export class TreeBroadcast {
   #arm(sending: Sending, target: Target, id: string, nowMs: number): void {
     const peer = this.#topology.peer(id);
     const baseMs = peer === undefined ? 100 : this.#links.rtoMs(peer);
-    const extraMs = sending.lane === 'stream' ? streamExtraMs + 2 * baseMs : 0;
+    const extraMs =
+      sending.lane === 'stream' || target.far?.pace === 'queued' ? streamExtraMs + 2 * baseMs : 0;
     const waitMs = (baseMs + extraMs) * 1.5 ** (target.attempts - 1) + this.#outbox.delayMs('write');
     // Rounded up, so that many losses wake the machine only once.
     target.dueMs = Math.ceil((nowMs + waitMs) / deadlineStepMs) * deadlineStepMs;
@@ -293,14 +299,18 @@ export class TreeBroadcast {
 
   #overdue(sending: Sending, target: Target, nowMs: number): void {
     const last = target.tried.at(-1)?.id ?? '';
+    const queuedIn = target.far?.pace === 'queued' ? target.far.flow : undefined;
+    const isLive = this.#topology.peer(last)?.live === true;
+    if (isLive && queuedIn?.mayDeliver(target, nowMs)) return this.#arm(sending, target, last, nowMs);
     this.#links.lost(this.#links.open(last), nowMs);
-    if (target.attempts >= attemptsMax) {
+    // The region notices the gap that bulk entries leave, and fetches them at the link's pace.
+    if (target.attempts >= attemptsMax || queuedIn?.isUrgent === false) {
       this.#stats.abandoned += 1;
       this.#close(sending, target);
       return;
     }
-    if (target.region !== undefined) {
-      const candidates = this.#candidates(sending, target.region);
+    if (target.far !== undefined) {
+      const candidates = this.#candidates(sending, target.far.region);
       const others = candidates.filter((id) => id !== last);
       const next =
         others.find((id) => !target.tried.some((tried) => tried.id === id)) ?? others[0] ?? candidates[0];
@@ -308,9 +318,8 @@ export class TreeBroadcast {
       else this.#send(sending, target, next, nowMs);
       return;
     }
-    const live = this.#topology.peer(last)?.live === true;
-    if (!live || target.attempts === 2) this.#sendPast(sending, last, nowMs);
-    if (live) this.#send(sending, target, last, nowMs);
+    if (!isLive || target.attempts === 2) this.#sendPast(sending, last, nowMs);
+    if (isLive) this.#send(sending, target, last, nowMs);
     else this.#close(sending, target);
   }
 
@@ -319,13 +328,14 @@ export class TreeBroadcast {
     const { origin } = sending.message;
     for (const child of this.#topology.childrenOf(origin, sending.writerId, id, false)) {
       const known = sending.targets.some(({ tried }) => tried.some((each) => each.id === child));
-      if (!known && child !== this.#topology.self.id) this.#addTarget(sending, undefined, child, nowMs);
+      if (!known && child !== this.#topology.self.id) this.#addTarget(sending, child, nowMs);
     }
   }
 
   #close(sending: Sending, target: Target): void {
     if (target.done) return;
     target.done = true;
+    target.far?.flow.release(target.far.pace, sending.bytes);
     for (const { id } of target.tried) {
       const link = this.#links.get(id);
       if (link !== undefined) link.unackedBytes = Math.max(0, link.unackedBytes - sending.bytes);

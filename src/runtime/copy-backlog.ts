@@ -5,7 +5,7 @@ import type { Message } from '../node/message.ts';
 import type { EntryBody } from '../replication/message-parts.ts';
 import type { DotsMessage } from '../replication/messages.ts';
 import { bodyBytes, recordBytes } from '../replication/sizes.ts';
-import { isCatalog, Kind } from '../state/kinds.ts';
+import { classOf } from '../state/entry-class.ts';
 
 type Received = Extract<Input, { kind: 'received' }>;
 
@@ -181,25 +181,6 @@ const pages = 'pages';
 
 /** The class of ordinary keys. A message that is not split counts as that. */
 const keys = '';
-
-function classOf({ records }: EntryBody): string {
-  let name = keys;
-  for (const { kind, ix } of records) {
-    if (kind === Kind.kv && ix === null) continue;
-    if (isCatalog(kind) || kind === Kind.copiedService) name ||= ' catalog';
-    else if (ofSessions.has(kind)) name = ' sessions';
-    else return ' permissions';
-  }
-  return name;
-}
-
-/** A key among these is a held lock. */
-const ofSessions: ReadonlySet<number> = new Set([
-  Kind.session,
-  Kind.kv,
-  Kind.groupLockDelay,
-  Kind.groupLockIntent,
-]);
 
 function costOf(entries: readonly EntryBody[]): number {
   return entries.reduce(

@@ -268,6 +268,14 @@ describe('status', () => {
     ]);
   });
 
+  test.each([
+    ['eu', 'give this gateway more CPU'],
+    ['us', 'give the link from region us to eu more bandwidth'],
+  ])('advises, against the lag of a writer in %s, to %s', async (region, advice) => {
+    fleet.originList = [originView('b', { missing: 5000, ageMs: 25_000, region })];
+    expect((await grapevine('status')).out).toContain(advice);
+  });
+
   test('lists what needs a person, and exits with 3', async () => {
     fleet.change('b', { state: 'failed' });
     fleet.zoneList.push(zoneView('eu/', 'b', { reachable: false, problem: 'b is not reachable' }));

@@ -327,7 +327,7 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
         ({ Node, Region, AgeMs, Missing }) =>
           `this gateway's copy of what ${printable(Node)} (region ${printable(Region)}) writes lags by ${duration(AgeMs ?? 0)}, ` +
           `or ${count(Missing, 'log entry', 'log entries')}: reads of it are stale, and requests that need all of it may fail. ` +
-          'It catches up by itself; if it does not, slow that writer down or give this gateway more CPU',
+          `It catches up by itself; if it does not, slow that writer down or ${againstLag(status, Region)}`,
       ),
     ...(behind === 0
       ? []
@@ -352,4 +352,11 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
             `${count(Divergence.Repaired, 'register')} repaired${Divergence.Last === null ? '' : `, last ${Divergence.Last}`}`,
         ]),
   ];
+}
+
+/** A gateway with CPU to spare waits for the link to a writer in another region. */
+function againstLag({ Gateway, FullCores = [] }: StatusView, region: string): string {
+  return region === Gateway.Region || FullCores.includes(Gateway.Name)
+    ? 'give this gateway more CPU'
+    : `give the link from region ${printable(region)} to ${printable(Gateway.Region)} more bandwidth`;
 }
