@@ -1,5 +1,6 @@
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
-import type { Demand, NotFresh } from '../wire/freshness.ts';
+import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
+import type { Demand, Fresh, NotFresh } from '../wire/freshness.ts';
 import { isOfKeys, type ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { Confirmation, Freshness } from './fleet-port.ts';
@@ -37,8 +38,10 @@ type Verdict = Promise<NotFresh | undefined>;
 export class LockCheck {
   readonly #port: LockCheckPort;
   readonly #holders: LockHolders;
-  /** By zone: the open question to its owner. All readers share it, so once it is late they are refused at once. */
+  /** By key: the open question to its owner. All readers share it, so once it is late they are refused at once. */
   readonly #questions = new Map<string, Verdict>();
+  /** By key, oldest first: when the owner last confirmed a lock in an old copy. */
+  readonly #confirmedMs = new Map<string, number>();
   /** One for each waiting query that may be a lock's monitor. */
   readonly #checks = new Set<() => void>();
   #isTimerSet = false;
@@ -51,24 +54,62 @@ export class LockCheck {
   /** Returns no promise when no lock is in doubt. */
   refusal(scopes: readonly ReadScope[], demand: Demand): Verdict | undefined {
     if (!mayShowLock(scopes, demand)) return undefined;
-    const doubted = scopes
+    const [first, ...others] = scopes
       .filter((scope) => this.#isOld(isOfKeys(scope) ? scope : everyKey))
       .flatMap((scope) => this.#holders.in(scope, demand.reader))
       .filter((lock) => this.#doubtMs(lock) > 0);
-    if (doubted.length === 0) return undefined;
-    return Promise.all(doubted.map((lock) => this.#insist(lock))).then((all) => all.find(Boolean));
+    if (first === undefined) return undefined;
+    // In a cut the first question decides, however many locks a list has.
+    return this.#insist(first).then(
+      async (refusal) =>
+        refusal ?? (await Promise.all(others.map((lock) => this.#insist(lock)))).find(Boolean),
+    );
   }
 
   /** See `FreshnessCheck.whileWaiting`. */
-  watch(scopes: readonly ReadScope[], demand: Demand, endWait: () => void): (() => void) | undefined {
+  watch(
+    scopes: readonly ReadScope[],
+    demand: Demand,
+    endWait: (refusal: NotFresh) => void,
+  ): (() => void) | undefined {
     if (!mayShowLock(scopes, demand)) return undefined;
     const check = (): void =>
       void this.refusal(scopes, demand)?.then(
-        (refusal) => refusal && this.#checks.delete(check) && endWait(),
+        (refusal) => refusal && this.#checks.delete(check) && endWait(refusal),
       );
     this.#checks.add(check);
     this.#setTimer();
     return () => this.#checks.delete(check);
+  }
+
+  /**
+   * For a monitor that comes, or comes again through another gateway, while the owner is silent. It fares as one that was already
+   * waiting: its check is repeated until the lock is in doubt.
+   */
+  async whileSure(
+    scopes: readonly ReadScope[],
+    demand: Demand,
+    first: Promise<Fresh | NotFresh>,
+    again: () => Fresh | Promise<Fresh | NotFresh>,
+  ): Promise<Fresh | NotFresh> {
+    const { clock } = this.#port;
+    const startMs = clock.monoMs();
+    let stop: (() => void) | undefined;
+    const doubted = new Promise<NotFresh>((resolve) => (stop = this.watch(scopes, demand, resolve)));
+    let refusal: NotFresh | undefined;
+    void doubted.then((said) => (refusal = said));
+    const isSure = (lock: OwnLock): boolean =>
+      this.#doubtMs(lock) < confirmMsMax && clock.monoMs() - startMs < Math.max(ageMsMin, lock.delayMs);
+    try {
+      for (let checked = first; ; checked = clock.sleep(checkEveryMs).then(again)) {
+        const verdict = await Promise.race([checked, doubted]);
+        if (verdict.kind === 'fresh' || verdict === refusal || stop === undefined) return verdict;
+        const locks = scopes.flatMap((scope) => this.#holders.in(scope, demand.reader));
+        if (locks.length === 0 || !locks.every(isSure)) return verdict;
+      }
+    } finally {
+      stop?.();
+    }
   }
 
   #setTimer(): void {
@@ -87,13 +128,17 @@ export class LockCheck {
 
   /** For how long the lock has been in doubt. */
   #doubtMs({ key, delayMs }: OwnLock): number {
-    return this.#port.freshness({ kind: 'key', key }).lastContactMs - Math.max(ageMsMin, delayMs);
+    const confirmedAgoMs = this.#port.clock.monoMs() - (this.#confirmedMs.get(key) ?? -Infinity);
+    return (
+      Math.min(this.#port.freshness({ kind: 'key', key }).lastContactMs, confirmedAgoMs) -
+      Math.max(ageMsMin, delayMs)
+    );
   }
 
   /** A question fails at once while the owner counts as failed. That owner gets its full time too, since it may have only stalled. */
   async #insist(lock: OwnLock): Verdict {
     for (;;) {
-      const refusal = await (this.#questions.get(lock.zone) ?? this.#ask(lock));
+      const refusal = await (this.#questions.get(lock.key) ?? this.#ask(lock));
       const doubtMs = this.#doubtMs(lock);
       if (refusal === undefined || doubtMs <= 0) return undefined;
       if (doubtMs >= confirmMsMax) return refusal;
@@ -102,19 +147,29 @@ export class LockCheck {
   }
 
   #ask({ key, zone }: OwnLock): Verdict {
-    const scope = { kind: 'key', key } as const;
-    const asked = this.#port.confirm(scope).finally(() => this.#questions.delete(zone));
+    const scope = { kind: 'key', key, isOfClient: true } as const;
+    const askedMs = this.#port.clock.monoMs();
+    const asked = this.#port.confirm(scope).finally(() => this.#questions.delete(key));
     // A gateway that has just started has not seen the owner silent yet.
     const isNew = this.#port.freshness(scope).lastContactMs >= neverProvedMs;
     const verdict = (isNew ? asked : inTime(this.#port.clock, confirmMsMax, asked)).then((said) => {
-      if (said?.kind === 'confirmed') return undefined;
+      if (said?.kind === 'confirmed') return this.#noteConfirmed(key, askedMs);
       const text = said
         ? notOwnedText({ ...said, kind: 'not-owned' })
         : `No cluster leader: the owner of zone ${JSON.stringify(zone)} does not confirm a lock that this client may hold`;
       return { kind: 'not-fresh', text } as const;
     });
-    this.#questions.set(zone, verdict);
+    this.#questions.set(key, verdict);
     return verdict;
+  }
+
+  #noteConfirmed(key: string, askedMs: number): undefined {
+    this.#confirmedMs.delete(key);
+    this.#confirmedMs.set(key, askedMs);
+    for (const [each, atMs] of this.#confirmedMs) {
+      if (askedMs - atMs < lockDelayMsMax) return;
+      this.#confirmedMs.delete(each);
+    }
   }
 }
 

@@ -127,8 +127,9 @@ export type Input =
     };
 
 export type ConfirmScope =
-  | { readonly kind: 'key'; readonly key: string }
-  | { readonly kind: 'prefix'; readonly prefix: string }
+  /** `isOfClient`: nothing but these keys will be read. If one is locked, the rest of the owner's log may lag: see `lockDigest`. */
+  | { readonly kind: 'key'; readonly key: string; readonly isOfClient?: true }
+  | { readonly kind: 'prefix'; readonly prefix: string; readonly isOfClient?: true }
   /** With a `region`, only the gateways and groups there are asked. */
   | { readonly kind: 'catalog' | 'sessions'; readonly region?: string }
   /** All that a group has written. */

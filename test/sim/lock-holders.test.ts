@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { nodeHeader } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { put } from '../node/machine.ts';
 import { allHolderKinds, LockHolder, overlapTooLong, type HolderPlace } from '../support/lock-holders.ts';
 import type { Fleet } from './lib/fleet.ts';
 import type { SimGateway } from './lib/gateway.ts';
@@ -106,6 +107,63 @@ describe('locks that a group grants', () => {
         expect(pairs.filter(([holder, rival]) => holder.lastAnswer ?? rival.sinceMs < Infinity)).toEqual([]);
       },
     );
+  });
+
+  test.each([
+    [12_000, 200],
+    [40_000, 500],
+  ])(
+    'a monitor that its host sends to another region during a stall of %d ms gets %d',
+    async (stallMs, status) => {
+      world = await ThreeRegions.start();
+      const { quiet } = world;
+      await contend(must(standbys()[0]));
+      const startMs = quiet.fleet.nowMs;
+      for (const server of world.of(eu)) server.pausedUntilMs = startMs + stallMs;
+      await quiet.pass(3000);
+      const answer = await quiet.result(
+        client(quiet.at(us), 'db').ask('GET', '/v1/kv/app/db/go?consistent&index=1'),
+      );
+      expect([answer.status, quiet.fleet.nowMs - startMs < 18_000]).toEqual([status, true]);
+    },
+  );
+
+  /** Writes what takes a link of 4 Mbit/s over a minute. */
+  async function importInEu(): Promise<void> {
+    world.quiet.fleet.network.faults.mbit = 4;
+    for (let n = 0; n < 120; n++) await world.quiet.do(world.actor(eu), put(`job/${n}`, 'x'.repeat(300_000)));
+  }
+
+  const lagMsAt = ({ process }: SimGateway): number =>
+    process.port.freshness({ kind: 'key', key: 'app/' }).lastContactMs;
+
+  test.each([true, false])(
+    'are kept in a region whose copy lags behind an import (eu has a group: %s)',
+    async (hasGroup) => {
+      world = await ThreeRegions.start([hasGroup, true, false]);
+      const gateway = world.quiet.at(us);
+      const pairs = await contend(gateway);
+      await importInEu();
+      await world.quiet.pass(40_000);
+      const reads = ['app/db/go?', 'app/db/?recurse&', 'job/0?'].map(
+        async (path) => (await client(gateway, 'db').ask('GET', `/v1/kv/${path}consistent`)).status,
+      );
+      expect(await world.quiet.result(Promise.all(reads))).toEqual([200, 200, 500]);
+      expect(lagMsAt(gateway)).toBeGreaterThan(40_000);
+      expect(pairs.filter(([holder, rival]) => holder.lastAnswer ?? rival.sinceMs < Infinity)).toEqual([]);
+    },
+  );
+
+  test('are not shown to their old holders while the backlog of a cut arrives', async () => {
+    world = await ThreeRegions.start();
+    const pairs = await contend(world.quiet.at(us));
+    const heal = world.cutOff(us);
+    await world.quiet.pass(70_000);
+    await importInEu();
+    heal();
+    await world.quiet.pass(30_000);
+    expect(lagMsAt(world.quiet.at(us))).toBeGreaterThan(90_000);
+    expect(pairs.filter(([holder, rival]) => holder.untilMs > rival.sinceMs)).toEqual([]);
   });
 
   test.each(['a standby', 'another region'] as const)('are kept at %s through an election', async (name) => {

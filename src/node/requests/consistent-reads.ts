@@ -19,7 +19,7 @@ export interface ConfirmedZone {
 /** Stands for what a gateway writes outside of all zones: its node and its sessions. No zone has this prefix. */
 export const noZone = '\u0000own';
 
-export type Purpose = Pick<Confirm, 'session' | 'prefix'>;
+export type Purpose = Pick<Confirm, 'session' | 'prefix' | 'locked'>;
 
 export interface ConsistentReadsOptions {
   readonly nodeId: string;
@@ -33,6 +33,8 @@ export interface ConsistentReadsOptions {
   readonly isLost: (session: string) => boolean;
   /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
   readonly ownProblem: (prefix: string, ownerId: string) => string | undefined;
+  /** See `lockDigest`. */
+  readonly digest: (purpose: Purpose) => number | undefined;
   /** The term of a zone as far as is known here; 0 when there is no such zone. */
   readonly termOf: (prefix: string) => number;
   /** Whether a zone's grant of that term, or a later one, is here with everything that the owners before had logged. */
@@ -77,6 +79,8 @@ interface Asked {
 const askedMax = 50_000;
 /** A question can be lost with its connection, or dropped by a gateway that is just joining the cluster. */
 const askAgainMs = 1000;
+/** A log that takes longer to arrive lags. Only then does a digest stand in for it. */
+const lagMs = 250;
 /** Delay between two attempts while a zone changes hands: at first, and at most. */
 const backoff = { firstMs: 10, ceilingMs: 200 };
 
@@ -238,13 +242,13 @@ export class ConsistentReads {
     asked.ballot = ballot;
     if (ballot === 0) return;
     const { purpose } = asked.round.read;
-    const { session } = purpose;
+    const isOfLock = purpose.session !== undefined || purpose.locked !== undefined;
     send(endpoint, {
       kind: 'confirm',
       id,
       from: nodeId,
       zones: asked.zones,
-      ...(ballot === undefined ? session && { session } : { ...purpose, groupId: asked.owner }),
+      ...(ballot === undefined ? isOfLock && purpose : { ...purpose, groupId: asked.owner }),
     });
   }
 
@@ -263,11 +267,8 @@ export class ConsistentReads {
     );
   }
 
-  #answer(
-    from: Endpoint,
-    { id, from: sender, session, zones, groupId }: Confirm,
-    position: LogPosition,
-  ): void {
+  #answer(from: Endpoint, question: Confirm, position: LogPosition): void {
+    const { id, from: sender, session, zones, groupId } = question;
     const { send, ownProblem, termOf, nodeId } = this.#options;
     // The locks of a lost gateway's sessions may be released, so it must not renew them any more (`LostSessions`). A question to
     // a group names the session if it is for a renewal.
@@ -282,7 +283,15 @@ export class ConsistentReads {
       if (reason !== undefined) refused = { zone, reason };
     }
     const terms = refused === null ? zones.map(termOf) : [];
-    send(from, { kind: 'confirm-reply', id, refused, terms, position });
+    const digest = refused === null ? this.#options.digest(question) : undefined;
+    send(from, {
+      kind: 'confirm-reply',
+      id,
+      refused,
+      terms,
+      position,
+      ...(digest !== undefined && { digest }),
+    });
   }
 
   /** The check does not depend on the sender, because this gateway may not know yet that the session has another owner. */
@@ -291,7 +300,7 @@ export class ConsistentReads {
     return isLost ? "its owner counts the session's gateway or group as failed" : undefined;
   }
 
-  #receiveReply(from: Endpoint, { id, refused, terms, position }: ConfirmReply, now: Instant): void {
+  #receiveReply(from: Endpoint, { id, refused, terms, position, digest }: ConfirmReply, now: Instant): void {
     const asked = this.#asked.get(id);
     if (asked === undefined) return;
     this.#asked.delete(id);
@@ -303,14 +312,21 @@ export class ConsistentReads {
       return;
     }
     zones.forEach((zone, i) => round.terms.set(zone, terms[i] ?? 0));
-    this.#options.waiters.add(position, from, read.dueMs, now, (reached) => {
-      if (!reached) {
-        this.#fail(read, this.#unconfirmed(zones[0] ?? '', owner, lateText));
-        return;
-      }
-      round.open -= 1;
-      if (round.open === 0) this.#finishRound(round);
-    });
+    const wait = (ms: number, since: Instant): void =>
+      this.#options.waiters.add(
+        position,
+        from,
+        Math.min(read.dueMs, since.monoMs + ms),
+        since,
+        (reached, at) => {
+          if (reached || (digest !== undefined && digest === this.#options.digest(read.purpose))) {
+            round.open -= 1;
+            if (round.open === 0) this.#finishRound(round);
+          } else if (at.monoMs < read.dueMs) wait(2 * ms, at);
+          else this.#fail(read, this.#unconfirmed(zones[0] ?? '', owner, lateText));
+        },
+      );
+    wait(digest === undefined ? Infinity : lagMs, now);
   }
 
   /** Ends a round once the owners' logs are here, if their grants and the logs that these count are here as well. */

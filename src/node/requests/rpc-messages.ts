@@ -79,8 +79,10 @@ export interface Confirm {
   readonly groupId?: string;
   /** In a fleet with groups: the session that the sender wants to renew. */
   readonly session?: string;
-  /** For a group: what the keys that are to be read begin with. */
+  /** What the keys that are to be read begin with. */
   readonly prefix?: string;
+  /** A client reads the key `prefix`, or all keys below it, and the sender's copy shows a lock among them. */
+  readonly locked?: 'key' | 'prefix';
 }
 
 export interface ConfirmReply {
@@ -91,6 +93,8 @@ export interface ConfirmReply {
   /** The terms under which it owns the zones, in the order of the request; empty when it refused. */
   readonly terms: readonly number[];
   readonly position: LogPosition;
+  /** See `lockDigest`. Releases before 0.9 leave it out. */
+  readonly digest?: number;
 }
 
 /** A call to the process around another gateway's machine: a keyring command or a user event, for example. */
@@ -193,17 +197,20 @@ export const rpcVariants = {
     66,
     extended<Omit<Confirm, 'kind'>>(
       { id, from, zones: list(text(64 * 1024), zonesMax) },
-      { groupId: from, session: text(64), prefix: text(keyCharsMax) },
+      { groupId: from, session: text(64), prefix: text(keyCharsMax), locked: oneOf('key', 'prefix') },
     ),
   ],
   'confirm-reply': [
     67,
-    struct<Omit<ConfirmReply, 'kind'>>({
-      id,
-      refused: nullable(struct<{ zone: string; reason: string }>({ zone: text(64 * 1024), reason })),
-      terms: list(uint(), zonesMax),
-      position,
-    }),
+    extended<Omit<ConfirmReply, 'kind'>>(
+      {
+        id,
+        refused: nullable(struct<{ zone: string; reason: string }>({ zone: text(64 * 1024), reason })),
+        terms: list(uint(), zonesMax),
+        position,
+      },
+      { digest: uint() },
+    ),
   ],
   call: [
     68,
