@@ -291,6 +291,6 @@ export function judgeConsulClients({ seen, unseen }: ConsulClients, nowMs: numbe
         `clients still ask Consul's servers: within ten seconds ${requests(mark).join(', ')}. From final on they would get frozen answers. Point the ` +
         `${seen.some(({ kind }) => kind === dnsKind) ? 'name servers that forward to Consul, and ' : ''}proxies and monitors that read there at the gateways. If none asks again, the gate clears at ${clockText(iso(passesAtMs), iso(nowMs))}, ${why}`,
     ),
-    ...(hasStopped && { passesAtMs }),
+    ...(hasStopped && { passesAtMs, isWaiting: true }),
   };
 }

@@ -54,11 +54,9 @@ function explained(gate: Gate): Gate {
     .replaceAll(/\[(.*?)\]\((.*?)\)/g, '$1 (docs/$2)')
     .replaceAll(/`(?=migrate |force-leave)/g, '`grapevine ');
   const lacksEvidence = gate.state === 'unknown' && gate.name.startsWith('report-');
-  const isWaiting = gate.isWaiting === true || gate.passesAtMs !== undefined;
   return {
     question: questions[row.question],
     ...(!lacksEvidence && !gate.isWaiting && { remedy }),
-    ...(isWaiting && { isWaiting }),
     ...gate,
   };
 }

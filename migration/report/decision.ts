@@ -76,7 +76,10 @@ export function isWaiting(report: Report, gate: Gate): boolean {
   if (gate.state === 'green' || gate.state === 'off') return false;
   const isEarly = report.gate?.some(({ name, state }) => name === 'window' && state === 'unknown') === true;
   const lacksReads = gate.state === 'unknown' && followWindow.has(gate.name) && isEarly;
-  return lacksReads || gate.waitMs !== undefined || isLeftToRun(report, gate);
+  // Lag or a bypassing write of the last minute is likely to recur.
+  const lastAt = report.operations?.[gate.name === 'tail-lag' ? 'lastLateAt' : 'lastBypassAt'] ?? '';
+  const isOver = gate.state !== 'red' || Date.parse(report.run.finishedAt) - Date.parse(lastAt) > 60_000;
+  return lacksReads || (gate.waitMs !== undefined && isOver) || isLeftToRun(report, gate);
 }
 
 /** The response to "may we take the next step?" as a sentence. */

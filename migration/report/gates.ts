@@ -8,6 +8,7 @@ import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
 import { lagAdvice } from '../terminal/lag-cause.ts';
 import { rangeText } from './staleness.ts';
+import { sumOf } from './counts.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 
@@ -243,11 +244,14 @@ export function sessionsGate(report: Report, limits: GateLimits): ReportFinding 
       return { state: 'red', observed: acrossText(across), why };
     }
     const observed =
-      own.violations + monotonic.violations === 0
-        ? own.checked + monotonic.checked === 0
-          ? 'no read could be checked against an earlier request of its client'
-          : `${shareText(0, own.checked, 'checked read')} missed a write at the gateway where the client wrote, and ${shareText(0, monotonic.checked, 'checked read')} saw an older value again at the same gateway`
-        : `${shareText(own.violations, own.checked, 'read')} missed the client's own write, and ${shareText(monotonic.violations, monotonic.checked, 'read')} saw an older value again`;
+      [
+        own.checked > 0 &&
+          `${shareText(own.violations, own.checked, 'read')} missed the client's own write at the gateway where it wrote`,
+        monotonic.checked > 0 &&
+          `${shareText(monotonic.violations, monotonic.checked, 'read')} saw an older value again at the same gateway`,
+      ]
+        .filter(Boolean)
+        .join(', and ') || 'no read could be checked against an earlier request of its client';
     if (Math.max(own.violations, monotonic.violations) > (max ?? 0))
       return { state: 'red', observed, why: seeReport };
     const least = Math.min(own.checked, monotonic.checked);
@@ -295,10 +299,11 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
         observed,
         why: `${count(stalenessReadsMin ?? 1)} reads, or a whole window, are needed`,
       };
-    // The catalog's step does not have this gate.
-    const [kv, catalog] = ['kv', 'catalog'].map((of) => report.prefixes.filter(({ kind }) => kind === of));
-    if (catalog?.length && kv?.every((row) => (row.staleness?.p99 ?? 0) <= (max ?? 0)) && high > (max ?? 0))
-      return { state: 'green', observed: `${observed}, and the reads of keys were within the limit` };
+    // Only compared reads of keys count: neither the catalog, nor the time between a cutover and its rollback.
+    const ofKeys = report.prefixes.flatMap((row) => (row.kind === 'kv' ? (row.staleness ?? []) : []));
+    const hasOthers = sumOf(ofKeys, 'n') < (report.histograms?.staleness.high.count ?? 0);
+    if (hasOthers && high > (max ?? 0) && ofKeys.every(({ p99 }) => (p99 ?? 0) <= (max ?? 0)))
+      return { state: 'green', observed: `${observed}, but compared reads of keys were within the limit` };
     if (low > (max ?? 0)) return { state: 'red', observed, why };
     if (high <= (max ?? 0)) return { state: 'green', observed };
     return {

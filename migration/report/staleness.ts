@@ -100,6 +100,7 @@ export function consistencyTexts(report: Report): readonly string[] {
     slowest &&
       `Changes reach the slowest gateway, ${slowest.name}, after ${rangeText(quantileRange(slowest.arrivals, 0.99))} (99th percentile of ${plural(slowest.arrivals.low.count, 'change')}). It has lacked a write that was made elsewhere for as long as ${rangeText(quantileRange(slowest.arrivals, 1))}.`,
     !slowest &&
+      measuresArrivals(report) &&
       gateways.length > 1 &&
       'No change was timed, so it is not known for how long another gateway may lack a write.',
     measuresArrivals(report) &&

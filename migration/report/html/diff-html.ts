@@ -36,7 +36,7 @@ export function diffContent(
     html`<div class="verdict ${comparison.result}" id="verdict">
       <div class="word">${word}</div>
       <p class="headline">${meaning}</p>
-      <p>${rest}</p>
+      <p>${prose(rest)}</p>
     </div>`,
     comparison.forced &&
       html`<p class="stamp">FORCED: these reports are not comparable. What follows may mean nothing.</p>`,

@@ -33,7 +33,7 @@ section>ul{margin:4px 0;padding-left:20px}
 .command{background:var(--soft);border-radius:6px;padding:3px 8px;overflow-wrap:anywhere}
 .verdict ul{margin:6px 0;padding-left:20px}
 .stamp{border:2px solid var(--bad);color:var(--bad);background:var(--bad-bg);border-radius:8px;padding:8px 14px;margin:14px 0;font-weight:600}
-.tiles{display:grid;grid-template-columns:repeat(auto-fit,minmax(150px,1fr));gap:8px;margin:10px 0 0}
+.tiles{display:grid;grid-template-columns:repeat(auto-fit,minmax(260px,1fr));gap:8px;margin:10px 0 0}
 .tile{background:var(--bg);border-radius:8px;padding:8px 12px}
 .tile b{display:block;font-size:22px;line-height:1.25;font-weight:650}
 .tile span{display:block;font-size:13px;color:var(--muted);text-wrap:balance}
