@@ -24,8 +24,8 @@ const sharedPathsMax = 256;
 
 /** Another server of the group. Times are monotonic. */
 interface Peer {
-  /** When that server's latest call of rule 3 has arrived. */
-  calledMs: number;
+  /** When that server's latest call of rule 3, or its latest reply to one, has arrived. */
+  heardMs: number;
   /** Resolves when the announcements for which no write has waited are answered, or have timed out. */
   unawaited?: Promise<unknown>;
 }
@@ -44,7 +44,7 @@ interface Peer {
  * 4. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 5. A server that has made no call of rule 3 for a second no longer trusts its copy, so writes do not wait for it. The reply to
- *    its next call waits in their place.
+ *    its next call waits in their place. One that still replies is waited for: it may not count this server among its own.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -169,7 +169,7 @@ export class GroupPeers {
     for (const name of this.names()) {
       const peer = this.#peer(name);
       const told = ask(gateway, name, calls.written, written).catch(() => undefined);
-      if (gateway.clock.monoMs() - peer.calledMs < writtenMsMax) awaited.push(told);
+      if (gateway.clock.monoMs() - peer.heardMs < writtenMsMax) awaited.push(told);
       else peer.unawaited = Promise.all([peer.unawaited, told]).then(() => undefined);
     }
     await Promise.all(awaited);
@@ -181,14 +181,14 @@ export class GroupPeers {
     const caller = gateway.gateways().find(({ nodeId }) => nodeId === from);
     if (caller === undefined) return null;
     const peer = this.#peer(caller.nodeName);
-    peer.calledMs = gateway.clock.monoMs();
+    peer.heardMs = gateway.clock.monoMs();
     await peer.unawaited;
     return null;
   }
 
   /** A server that is new to this process may just have had a reply from the process before. */
   #peer(name: string): Peer {
-    const peer = this.#peers.get(name) ?? { calledMs: this.#context.gateway.clock.monoMs() };
+    const peer = this.#peers.get(name) ?? { heardMs: this.#context.gateway.clock.monoMs() };
     this.#peers.set(name, peer);
     return peer;
   }
@@ -199,7 +199,11 @@ export class GroupPeers {
     if (!phases.rules.some(({ phase }) => isCompared(phase))) return Infinity;
     if (this.#unsettled.length > 0) await this.#settle();
     const askedMs = gateway.clock.monoMs();
-    Promise.all(this.names().map((name) => ask(gateway, name, calls.contact, null))).then(
+    const call = async (name: string): Promise<void> => {
+      await ask(gateway, name, calls.contact, null);
+      this.#peer(name).heardMs = gateway.clock.monoMs();
+    };
+    Promise.all(this.names().map(call)).then(
       () => {
         this.#contactMs = Math.max(this.#contactMs, askedMs);
         this.#isLateLogged = false;

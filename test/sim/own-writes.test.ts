@@ -91,6 +91,24 @@ test.each([0, 100, 300, 600])(
   },
 );
 
+test("a server that does not count the writer among its group shows the client's own write", async () => {
+  await inGroup(async (scene) => {
+    const { fleet, pass } = scene;
+    const reader = must(fleet.group.leader);
+    const writer = must(fleet.gateways.find((each) => each !== reader));
+    const { groups } = reader.process.machine;
+    const others = groups.fellowServers().filter(({ name }) => name !== writer.name);
+    groups.fellowServers = () => others;
+    await send(scene, writer, 'PUT', url, 'old');
+    await pass(2000);
+    const receive = reader.receive.bind(reader);
+    reader.receive = (...parcel) => fleet.queue.after(50, () => receive(...parcel));
+    fleet.migration.links.proxy = (name) => (name === reader.name ? 200 : undefined);
+    await send(scene, writer, 'PUT', url, 'new');
+    expect(await send(scene, reader, 'GET', url)).toContain(btoa('new'));
+  });
+});
+
 test('a server whose replies take 600 ms makes no read go to Consul', async () => {
   await inGroup(async (scene) => {
     const { fleet, other, pass } = scene;
