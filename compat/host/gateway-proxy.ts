@@ -5,7 +5,7 @@ import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
-import { agentsPath, ownReadHeader, type Readiness } from '../light/protocol.ts';
+import { agentsPath, holdMs, ownReadHeader, type Readiness } from '../light/protocol.ts';
 import { afterWriteHeader, failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
@@ -43,12 +43,6 @@ export const noServers = 'No known Consul servers';
 /** For the agent's own requests, and for asking again after a rate limit: Consul's `rpc_hold_timeout`. */
 const ownMsMax = 7000;
 const rateLimitBackoff = { firstMs: 200, ceilingMs: 2000 };
-/**
- * Clients give up a lock at an error of its monitor or renewal. So these wait for a gateway until so long after the last one was
- * heard. It must not be longer: Vault needs another 10 s to step down, and the successor of a lost host may begin after 25 s.
- * Other requests wait too, unless all gateways refuse connections.
- */
-const holdMs = 15_000;
 const holdLookMs = 100;
 /** After this time a `?cached` read gets the last response. */
 const cachedMs = 1000;

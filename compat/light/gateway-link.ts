@@ -4,6 +4,7 @@ import type { RunnerPorts } from '../checks/runner-ports.ts';
 import {
   answerMsMax,
   heartbeatMs,
+  holdMs,
   type Answer,
   type AttachRequest,
   type Blocked,
@@ -272,7 +273,8 @@ export class GatewayLink {
       this.#sent.push(...this.#waiting.splice(0));
       this.#tell({ kind: 'failed', problem });
       // An attempt that has waited for silent gateways was a pause in itself, and held requests need the first one that is back.
-      const spentMs = gateway === undefined ? ports.monoMs() - beganMs : 0;
+      const isHolding = gateway === undefined && ports.monoMs() - this.#servedMs < holdMs;
+      const spentMs = isHolding ? ports.monoMs() - beganMs : 0;
       await this.#sleep(Math.max(0, backoffMs(failures++, retries, ports.random()) - spentMs));
     }
   }

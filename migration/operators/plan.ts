@@ -289,7 +289,10 @@ function linkOf({ consul, settings }: SourceContext): ConsulLink {
   const { requestsPerSecondMax = 200, connectionsMax = 64 } = settings.source ?? {};
   return {
     requestsPerSecondMax,
-    watchesMax: watchesAtBest(connectionsMax, consul.address.startsWith('https:')),
+    watchesMax: Math.max(
+      consul.watchesMax,
+      watchesAtBest(connectionsMax, consul.address.startsWith('https:')),
+    ),
   };
 }
 
