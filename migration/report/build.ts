@@ -86,6 +86,7 @@ export function buildReport(
     histograms: {
       staleness: scope.staleness,
       latency: counted.latency,
+      forwarded: scope.forwarded,
       open: sum.openMs,
       wakeLater: scope.arrivals.high,
       wakeEarlier: emptyHistogram(),

@@ -9,6 +9,7 @@ import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from
 import { lagAdvice } from '../terminal/lag-cause.ts';
 import { rangeText } from './staleness.ts';
 import { sumOf } from './counts.ts';
+import { countAbove, emptyHistogram } from './evidence/histogram.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 
@@ -299,6 +300,10 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
         observed,
         why: `${count(stalenessReadsMin ?? 1)} reads, or a whole window, are needed`,
       };
+    // A server that is behind forwards reads to Consul, which it cannot do after the cutover.
+    const spared = countAbove(report.histograms?.forwarded ?? emptyHistogram(), max ?? 0);
+    if (spared > (report.histograms?.staleness.low.count ?? 0) / 100)
+      return { state: 'red', observed: `the copy was too far behind in ${plural(spared, 'read')}`, why };
     // Only compared reads of keys count: neither the catalog, nor the time between a cutover and its rollback.
     const ofKeys = report.prefixes.flatMap((row) => (row.kind === 'kv' ? (row.staleness ?? []) : []));
     const hasOthers = sumOf(ofKeys, 'n') < (report.histograms?.staleness.high.count ?? 0);

@@ -248,6 +248,7 @@ export const reportModel = z.object({
     .object({
       staleness,
       latency: z.object({ source: histogram, target: histogram }),
+      forwarded: histogram.optional().describe('How far the copy was behind in reads that went to Consul.'),
       open: histogram,
       wakeLater: histogram,
       wakeEarlier: histogram,

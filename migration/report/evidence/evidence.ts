@@ -269,6 +269,10 @@ export class Evidence {
     bucket.stalenessMsMax = Math.max(bucket.stalenessMsMax, lowMs);
   }
 
+  forwarded(at: ScopeKey, behindMs: number, many: number, readMs: number): void {
+    addValue(this.#periods.at(readMs).scope(at).forwarded, behindMs, many);
+  }
+
   arrived(delay: Delay, atMs: number): void {
     addArrival(this.#periods.at(atMs).scope(delay.at), delay);
   }

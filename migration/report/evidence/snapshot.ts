@@ -191,6 +191,8 @@ export const scopeCounts = z.object({
     bounded: count,
     excess: count.default(0),
   }),
+  /** By how much the copy was at least behind in reads that Consul has served in `local-reads`. */
+  forwarded: histogram.default(emptyHistogram),
   /** How long changes took to reach this gateway, at least and at most. Releases up to 0.8 do not count it. */
   arrivals: z
     .object({ low: histogram, high: histogram })

@@ -141,11 +141,7 @@ function metricsTable(rows: Comparison['metrics']): Markup {
       { head: 'metric', className: 'name-cell', cell: (metric) => metric.title },
       { head: 'before', cell: (metric) => metric.a },
       { head: 'after', cell: (metric) => metric.b },
-      {
-        head: 'change',
-        cell: (metric) =>
-          html`${metric.change}${metric.why !== '' && html` <span class="hint">${metric.why}</span>`}`,
-      },
+      { head: 'note', cell: (metric) => metric.why },
     ],
   );
 }

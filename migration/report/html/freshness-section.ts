@@ -35,14 +35,11 @@ export function visibility({ gateways = [] }: Report): Child {
 
 export function ageOfAnswers({ histograms }: Report): Child {
   if (histograms === undefined) return null;
-  const { low, high, bounded } = histograms.staleness;
-  const series =
-    bounded > 0
-      ? [
-          { name: 'at least', look: 1, histogram: low },
-          { name: 'at most', look: 2, histogram: high },
-        ]
-      : [{ name: 'staleness', look: 1, histogram: high }];
+  const { low, high } = histograms.staleness;
+  const series = [
+    { name: 'at least', look: 1, histogram: low },
+    { name: 'at most', look: 2, histogram: high },
+  ];
   return foldedSection('staleness', 'How stale responses are', [
     html`<p class="hint">
       For how long a response had been outdated. The scale is one of nines, so that tails can be read: p99 is

@@ -45,9 +45,6 @@ export function guarantees(report: Report): Child {
       { head: 'guarantee', cell: ({ name, what }) => html`${name}<br /><span class="hint">${what}</span>` },
       figure('checked', ({ each }) => count(each.checked)),
       figure('broken', ({ each }) => count(each.violations)),
-      figure('per million', ({ each }) =>
-        each.perMillion === null ? 'unknown' : String(Number(each.perMillion.toPrecision(3))),
-      ),
       figure('95 %', ({ each }) =>
         each.checked === 0 ? 'unknown' : `${rateText(lowerOf(each.rate))} – ${rateText(upperOf(each.rate))}`,
       ),

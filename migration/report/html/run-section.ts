@@ -51,14 +51,6 @@ export function runSection(report: Report): Markup {
         ? null
         : `${count(totals.errors.source)} at Consul, ${count(totals.errors.target)} at the gateways`,
     ],
-    [
-      'clocks differ by',
-      run.clockSkewMsMax === undefined
-        ? null
-        : run.clockSkewMsMax === null
-          ? 'unknown'
-          : `${msText(run.clockSkewMsMax)} at most`,
-    ],
     ['rules', html`version ${run.rules.version}, <span class="mono">${run.rules.sha256.slice(0, 16)}</span>`],
     ['redaction', `${run.redaction.mode}, secret ${run.redaction.secret}`],
   ];

@@ -278,6 +278,7 @@ function scopeOf(process: Process, prefix: string, chance: () => number): ScopeE
     phase: 'shadow',
     coverage: { reads: reads * 4, writes: reads / 5, failed: 0, sampled: reads, busy: 0, tooLarge: 0, keys },
     staleness: { low, high: structuredClone(low), exact: low.count, bounded: 0, excess: 0 },
+    forwarded: emptyHistogram(),
     arrivals: { low: arrivals, high: structuredClone(arrivals) },
     versionsBehind: [reads * 0.995, reads * 0.004, reads * 0.001].map(round),
     visibility: {

@@ -16,6 +16,8 @@ interface Read extends Pick<ClientAnswer, 'startMs' | 'endMs' | 'readMs' | 'weig
   /** Whether the response would show every change under that name. */
   readonly showsAll: boolean;
   readonly addedMs: number;
+  /** Consul has served it, so it was fresh whatever the copy had. */
+  readonly isForwarded?: boolean;
   /** The bounds that Consul's responses give. Left out: it was not compared. */
   readonly byConsul?: readonly [lowMs: number, highMs: number] | undefined;
 }
@@ -62,8 +64,6 @@ export class StaleReads {
     const version = here.entries.get(key ?? '')?.version ?? Infinity;
     const first = history.looks.find((each) => each.here === here.index || version < each.source);
     const lowMs = Math.max(0, atMs - (first?.atMs ?? atMs));
-    // In `local-reads` a client whose read was forwarded has got Consul's response.
-    const isFresh = !differs || (answeredBy === 'source' && at.phase !== 'shadow');
     const service = /-(service|checks|connect)\b/.test(endpoint)
       ? subject.slice(subject.indexOf('/') + 1)
       : '';
@@ -77,7 +77,8 @@ export class StaleReads {
       name: of === 'kv' ? subject : service.toLowerCase(),
       isList: of === 'kv' ? key === undefined : service === '',
       showsAll: of === 'kv' || service !== '',
-      byConsul: isFresh ? [0, 0] : [lowMs, history.equalMs < atMs ? atMs - history.equalMs : Infinity],
+      isForwarded: answeredBy === 'source' && at.phase !== 'shadow',
+      byConsul: !differs ? [0, 0] : [lowMs, history.equalMs < atMs ? atMs - history.equalMs : Infinity],
     });
   }
 
@@ -135,9 +136,10 @@ export class StaleReads {
         const owner = at.of === 'kv' && !isList ? names.get(this.#gateway.ownerOf(name)) : undefined;
         highMs = Math.max(highMs, startMs - feed.untoldSinceMs(startMs, owner));
       } else highMs = lacked.length === 0 || highMs < lowMs ? byConsul[1] : Math.min(highMs, byConsul[1]);
-      const versions = Math.max(surely.length, Math.sign(lowMs));
-      highMs = Math.max(lowMs, highMs);
-      this.#evidence.stale({ at, lowMs, highMs, many: read.weight }, versions, read.readMs);
+      if (read.isForwarded && at.of === 'kv') this.#evidence.forwarded(at, lowMs, read.weight, read.readMs);
+      const bounds = read.isForwarded ? { lowMs: 0, highMs: 0 } : { lowMs, highMs: Math.max(lowMs, highMs) };
+      const versions = bounds.lowMs === 0 ? 0 : Math.max(1, surely.length);
+      this.#evidence.stale({ at, ...bounds, many: read.weight }, versions, read.readMs);
     }
   }
 }
