@@ -37,7 +37,8 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
   async ask(question: ConsulQuestion): Promise<Answer> {
     const ofLeader = this.#isLeaderless ? undefined : this.#askLeader(question);
     const early = ofLeader && (await Promise.race([ofLeader, delay(leaderMs, undefined, { ref: false })]));
-    if (isDecided(early)) return early;
+    // A Consul that cannot be reached has no copy to offer either.
+    if (early !== undefined && (early.kind !== 'answer' || isDecided(early))) return early;
     const ofCopy = this.#askCopy(question);
     const first = await Promise.race(ofLeader ? [ofLeader, ofCopy] : [ofCopy]);
     if (isDecided(first)) return first;

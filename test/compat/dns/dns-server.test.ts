@@ -394,16 +394,16 @@ describe('recursors', () => {
     expect(await answerWith(0, 'sequential')).toContain('192.0.2.1');
   });
 
-  test('at most 512 questions wait for recursors, and closing the server ends them', async () => {
+  test('at most 1,024 questions wait for a recursor, and closing the server ends them', async () => {
     const mute = opened(await startFakeRecursor(silent));
     const server = await serve(catalog, { recursors: [`127.0.0.1:${mute.port}`], recursorMsMax: 60_000 });
     const socket = createSocket('udp4');
-    for (let i = 0; i < 600; i++) {
+    for (let i = 0; i < 1100; i++) {
       socket.send(questionPacket({ name: `x${i}.example`, type: 'A' }, i), portOf(server), '127.0.0.1');
     }
     const [answer] = (await once(socket, 'message')) as [Buffer];
     expect(answer.readUInt16BE(2) & 0xf).toBe(2);
-    expect(server.open().forwarded).toBe(512);
+    expect(server.open().forwarded).toBe(1024);
     socket.close();
     await server.close();
     expect(server.open().forwarded).toBe(0);
