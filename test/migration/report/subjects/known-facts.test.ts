@@ -5,6 +5,7 @@ import { comparisonText, reportText } from '../../../../migration/report/report-
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { CountingFleet, type Sent } from './rig.ts';
+import { allowsAll, authorizerOf } from '../../../../compat/acl/authorizer.ts';
 
 const textOf = (a: Report, b: Report): string => comparisonText(compareReports(a, b, defaultThresholds));
 
@@ -191,3 +192,26 @@ test.each([
   expect(/^WORSE.*host 10\.0\.0\.7/.test(text)).toBe(failed > 0);
   expect(text).not.toContain('Likely causes');
 });
+
+test.each([
+  [false, /^NO REGRESSION[^]*Consul gives this new client the same/],
+  [true, /^WORSE.*got 403/],
+])(
+  'a new client that is served and then refused is harmed only if its permissions have changed: %s',
+  async (haveChanged, text) => {
+    const fleet = new CountingFleet();
+    fleet.isAsAtConsul = true;
+    const busy = { host: '10.9.9.9', token: 'busy', path: '/v1/kv/app/a', got: '200' };
+    fleet.send(busy, 3000);
+    const before = fleet.report('cutover');
+    fleet.send(busy, 3000);
+    const shop = { host: '10.0.0.1', token: 'shop', rights: authorizerOf([], 'deny') };
+    fleet.send(
+      { ...shop, ...(haveChanged && { rights: allowsAll }), path: '/v1/kv/config/shop', got: '200' },
+      60,
+    );
+    fleet.send({ ...shop, path: '/v1/kv/config/defaults', got: '403' }, 60);
+    await new Promise(setImmediate);
+    expect(textOf(before, fleet.report('cutover'))).toMatch(text);
+  },
+);
