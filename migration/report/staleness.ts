@@ -98,7 +98,7 @@ export function consistencyTexts(report: Report): readonly string[] {
     share &&
       `With 95 % confidence, ${share} of reads were stale (${plural(totals.firstLook?.of ?? 0, 'sample')}).${worst}`,
     slowest &&
-      `Changes reach the slowest gateway, ${slowest.name}, after ${rangeText(quantileRange(slowest.arrivals, 0.99))} (99th percentile of ${plural(slowest.arrivals.low.count, 'change')}). It has lacked a write that was made elsewhere for as long as ${rangeText(quantileRange(slowest.arrivals, 1))}.`,
+      `Changes reach the slowest gateway, ${slowest.name}, after ${rangeText(quantileRange(slowest.arrivals, 0.99))} (99th percentile of about ${plural(slowest.arrivals.low.count, 'change')}). It has lacked a write that was made elsewhere for as long as ${rangeText(quantileRange(slowest.arrivals, 1))}.`,
     !slowest &&
       measuresArrivals(report) &&
       gateways.length > 1 &&

@@ -31,7 +31,7 @@ export interface ArrivalsParts {
 const changesMax = 20_000;
 /** A change is kept for the reads whose comparison still waits. */
 const keptMs = 12_000;
-const [answerMsMax, overdueMs, awaitedMs] = [500, 1000, 600_000];
+const [answerMsMax, overdueMs, lateMs, awaitedMs] = [500, 1000, 2000, 600_000];
 
 /** Measures how long each change takes from its acknowledgement until this gateway can serve it, in every phase. */
 export class Arrivals {
@@ -45,6 +45,7 @@ export class Arrivals {
   /** Dual writes whose clients still wait for the group's servers. */
   #unanswered: { readonly told: ToldChange; readonly sourceMs: number; readonly isTxn: boolean }[] = [];
   #region = '';
+  #consulIndex = Infinity;
 
   constructor(context: PartContext, parts: ArrivalsParts) {
     const { gateway, phases } = context;
@@ -83,9 +84,13 @@ export class Arrivals {
     const rule = this.#ruleOf(kind, key);
     const atMs = this.#context.gateway.clock.monoMs();
     const sinceMs = isFromConsul ? rule && this.#replicatedMs.get(idOf(rule))?.[0] : atMs;
+    const gap = isFromConsul ? stamp - this.#consulIndex : 0;
+    if (gap > 0 || gap === -Infinity) this.#consulIndex = stamp;
     if (sinceMs === undefined || !this.#isOwn(origin)) return;
     const service = kind === Kind.service || kind === Kind.check ? (ix ?? '') : '';
-    this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: atMs - sinceMs });
+    // Replication that was late has seen only the last version of each entry. Consul's index bounds the others.
+    const unseen = atMs - sinceMs > lateMs ? Math.max(0, gap - 1) : 0;
+    this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: atMs - sinceMs, unseen });
   }
 
   /** Tells a dual write, unless it has changed nothing. It was made between Consul's response and that to its client. */
@@ -118,7 +123,9 @@ export class Arrivals {
       if (endMs > beforeMs || change.isCounted) continue;
       change.isCounted = true;
       const delay = this.#delayOf(change);
-      evidence.arrived(delay, gateway.clock.fleetMs() - (gateway.clock.monoMs() - endMs));
+      const atMs = gateway.clock.fleetMs() - (gateway.clock.monoMs() - endMs);
+      evidence.arrived(delay, atMs);
+      if (change.told.unseen) evidence.arrived({ ...delay, lowMs: 0, many: change.told.unseen }, atMs);
       onArrival(delay.lowMs);
     }
   }
