@@ -1,0 +1,144 @@
+import type { Method } from '../../../compat/wire/http.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import type { SimGateway } from './gateway.ts';
+import type { Rng } from './rng.ts';
+import { prefix, type Scene } from './scene.ts';
+import type { HttpAnswer } from './sim-http.ts';
+
+export interface Traffic {
+  readonly seconds: number;
+  /** By gateway. Equal rates are a balancer. */
+  readonly readsPerSecond: readonly number[];
+  /** The share of reads that ask for the busy name. */
+  readonly busyShare: number;
+  readonly busyEveryMs: number;
+  /** The gateway of the writers. Left out: the first. */
+  readonly writesAt?: number;
+  /** Writers go to Consul directly. */
+  readonly bypasses?: boolean;
+  readonly of?: 'keys' | 'lists' | 'services';
+}
+
+const names = ['busy', 'quiet-a', 'quiet-b', 'quiet-c'];
+
+/** Clients that note what they write and see. Each name has one writer, which counts upward, and a watcher at each gateway. */
+export class ReadLedger {
+  readonly #scene: Scene;
+  readonly #rng: Rng;
+  readonly #traffic: Traffic;
+  readonly #writes: { name: string; value: number; ackMs: number }[] = [];
+  readonly #reads: { name: string; value: number; atMs: number }[] = [];
+  readonly #wakes: { name: string; value: number; atMs: number; gateway: string }[] = [];
+  #isOver = false;
+
+  constructor(scene: Scene, rng: Rng, traffic: Traffic) {
+    this.#scene = scene;
+    this.#rng = rng;
+    this.#traffic = traffic;
+  }
+
+  /** For each read, how long before it the first write was acknowledged that it lacked; else 0. */
+  get staleness(): readonly number[] {
+    return this.#reads.map(({ name, value, atMs }) => {
+      const lacked = this.#writes.find((write) => write.name === name && write.value > value);
+      return Math.max(0, atMs - (lacked?.ackMs ?? atMs));
+    });
+  }
+
+  /** For each write, how long after its acknowledgement the watcher at this gateway had it. */
+  arrivals(gateway: string): readonly number[] {
+    return this.#writes.map(({ name, value, ackMs }) => {
+      const wake = this.#wakes.find(
+        (each) => each.gateway === gateway && each.name === name && each.value >= value,
+      );
+      return Math.max(0, must(wake).atMs - ackMs);
+    });
+  }
+
+  /** `meanwhile` runs beside the clients. */
+  async run(meanwhile?: () => Promise<unknown>): Promise<this> {
+    const { fleet, pass } = this.#scene;
+    const { seconds, readsPerSecond, busyShare, busyEveryMs } = this.#traffic;
+    const endMs = fleet.nowMs + seconds * 1000;
+    // Each client has its own random numbers, so that a change of the gateways' timing leaves the traffic much the same.
+    const repeat = (rng: Rng, everyMs: number, act: (next: () => void) => void): void =>
+      fleet.queue.after(rng.exponential(everyMs), () => {
+        if (fleet.nowMs < endMs) act(() => repeat(rng, everyMs, act));
+      });
+    for (const name of names)
+      repeat(this.#rng.split(name), name === 'busy' ? busyEveryMs : 20_000, (next) =>
+        this.#write(name, next),
+      );
+    for (const [at, gateway] of fleet.gateways.entries()) {
+      for (const name of names) this.#watch(gateway, name, '0');
+      const rng = this.#rng.split(gateway.name);
+      repeat(rng, 1000 / must(readsPerSecond[at]), (next) => {
+        const [name, atMs] = [rng.chance(busyShare) ? 'busy' : rng.pick(names.slice(1)), fleet.nowMs];
+        this.#read(gateway, name, '', (value) => this.#reads.push({ name, value, atMs }));
+        next();
+      });
+    }
+    await meanwhile?.();
+    await pass(endMs - fleet.nowMs + 6000);
+    this.#isOver = true;
+    return this;
+  }
+
+  #write(name: string, done: () => void): void {
+    const { fleet } = this.#scene;
+    const value = Math.round(fleet.nowMs * 1000);
+    const Service = { Service: name, Meta: { Flags: `${value}` } };
+    const [url, body] =
+      this.#traffic.of === 'services'
+        ? ['/v1/catalog/register', JSON.stringify({ Node: `host-${name}`, Address: '192.0.2.1', Service })]
+        : [`/v1/kv/${prefix}${name}/key?flags=${value}`, 'x'];
+    const acknowledged = (): void => {
+      this.#writes.push({ name, value, ackMs: fleet.nowMs });
+      done();
+    };
+    if (this.#traffic.bypasses !== true)
+      return this.#send(must(fleet.gateways[this.#traffic.writesAt ?? 0]), 'PUT', url, body, acknowledged);
+    fleet.migration.source.ask('PUT', url, body);
+    return acknowledged();
+  }
+
+  #watch(gateway: SimGateway, name: string, index: string): void {
+    this.#read(gateway, name, `&index=${index}&wait=20s`, (value, { headers }) => {
+      if (this.#isOver) return;
+      const seen = { name, value, atMs: this.#scene.fleet.nowMs };
+      this.#reads.push(seen);
+      this.#wakes.push({ ...seen, gateway: gateway.name });
+      this.#watch(gateway, name, must(headers['x-consul-index']));
+    });
+  }
+
+  #read(
+    gateway: SimGateway,
+    name: string,
+    more: string,
+    done: (value: number, answer: HttpAnswer) => void,
+  ): void {
+    const url = {
+      keys: `/v1/kv/${prefix}${name}/key?stale`,
+      lists: `/v1/kv/${prefix}${name}/?recurse`,
+      services: `/v1/health/service/${name}?passing`,
+    }[this.#traffic.of ?? 'keys'];
+    this.#send(gateway, 'GET', url + more, undefined, (answer) =>
+      done(Number(/"Flags":"?(\d+)/.exec(answer.text)?.[1] ?? 0), answer),
+    );
+  }
+
+  #send(
+    at: SimGateway,
+    method: Method,
+    url: string,
+    body: string | undefined,
+    done: (answer: HttpAnswer) => void,
+  ): void {
+    must(this.#scene.fleet.migration.process(at)).request(method, url, body, (answer) => {
+      if (answer.status !== 200 && answer.status !== 404)
+        throw new Error(`${url}: ${answer.status} ${answer.text}`);
+      done(answer);
+    });
+  }
+}
