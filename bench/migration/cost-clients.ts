@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import { Rng } from '../../test/sim/lib/rng.ts';
 import type { FleetAnswer, FleetClient } from '../../test/support/fleet-client.ts';
 import { eventually } from '../../test/support/reference/fleet.ts';
@@ -43,6 +44,8 @@ export class CostClients {
   /** By address. */
   readonly #ofWatchers = new Map<string, FleetClient>();
   readonly #ofOthers = new Map<string, FleetClient>();
+  /** All clients have one address, which may have 200 connections. The wait for one counts as latency. */
+  readonly #connections = new Slots(140);
   #failing: number | undefined;
   #isStopped = false;
 
@@ -88,10 +91,12 @@ export class CostClients {
       if (waitMs > 0) await sleep(waitMs);
       const [kind, sentMs] = [must(kinds[(n * 37) % kinds.length]), performance.now()];
       open.push(
-        this.#request(kind, (count) => Math.floor(rng.range(0, count))).then(
-          () => tookMs[kind].push(performance.now() - sentMs),
-          (error: unknown) => this.failures.push(errorText(error)),
-        ),
+        this.#connections
+          .run(() => this.#request(kind, (count) => Math.floor(rng.range(0, count))))
+          .then(
+            () => tookMs[kind].push(performance.now() - sentMs),
+            (error: unknown) => this.failures.push(errorText(error)),
+          ),
       );
     }
     await Promise.all(open);
