@@ -39,10 +39,20 @@ const loads: readonly Omit<Drill, 'isOfOneMachine'>[] = [
   { name: 'herd', setUp: storeLargePrefix, run: (scene) => runLoad('herd', scene.leader, scene) },
   {
     name: 'stall',
-    async run({ fleet }) {
+    mayLoseLocks: {
+      keys: /no renewal for a TTL$/,
+      because:
+        'these holders step down by themselves after 15 s, which the stall, their own pause and an election can use up. They must keep their sessions',
+    },
+    async run({ fleet, leader, clients }) {
+      const before = await leader.api.keys('eu/locks/');
       for (const server of fleet.servers) server.signal('SIGSTOP');
       await sleep(stallMs);
       for (const server of fleet.servers) server.signal('SIGCONT');
+      await sleep(faultMs);
+      const after = await leader.api.keys('eu/locks/');
+      for (const [key, { session }] of before)
+        if (after.get(key)?.session !== session) clients.seen.lostLocks.push(`${key}: its session has ended`);
     },
   },
 ];

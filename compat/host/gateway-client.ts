@@ -36,6 +36,8 @@ import { signOfLife } from '../wire/signs-of-life.ts';
 /** 256 events and the blocked entries of a host are far less. */
 const answerBytesMax = 4 * 1024 * 1024;
 
+const patienceTicks = 10;
+
 /** A connection that is silent for this long is probed by TCP. */
 const keepAliveMs = 15_000;
 
@@ -243,9 +245,13 @@ export class GatewayClient implements GatewayCalls {
     use: 'protocol' | 'once',
   ): Promise<Result<{ readonly status: number; readonly text: string }, string>> {
     const call = this.#send(gateway, request, use);
-    // After a stall of this process, timers run before a response that has arrived is read.
+    // The time is counted in ticks, so that a stall of this process is no silence of the gateway: a TLS handshake needs several
+    // rounds of the event loop. Timers also run before a response that has arrived is read.
     let last: NodeJS.Immediate | undefined;
-    const timer = setTimeout(() => (last = setImmediate(call.cancel)), msMax);
+    let ticksLeft = patienceTicks;
+    const timer = setInterval(() => {
+      if (--ticksLeft === 0) last = setImmediate(call.cancel);
+    }, msMax / patienceTicks);
     try {
       const sent = await call.sent;
       if (sent.kind === 'failed') return err(sent.why);
@@ -253,7 +259,7 @@ export class GatewayClient implements GatewayCalls {
     } catch {
       return err('the response broke off');
     } finally {
-      clearTimeout(timer);
+      clearInterval(timer);
       clearImmediate(last);
     }
   }
