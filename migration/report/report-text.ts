@@ -187,7 +187,8 @@ export function notJudgedText(comparison: Comparison): string {
 /** The metrics that one fault worsens together. In each list the first that is worse explains the others. */
 const faults: readonly (readonly RegExp[])[] = [
   [
-    /^(absent|interrupted)-gateways/,
+    /^absent-gateways/,
+    /^interrupted-gateways/,
     /copy-trouble/,
     /^source-latency/,
     /tail-lag/,
@@ -207,10 +208,12 @@ const faults: readonly (readonly RegExp[])[] = [
 /** One likely cause for each fault, the likeliest first. */
 function causesOf({ newDifferences, metrics }: Comparison): readonly string[] {
   const known = newDifferences.flatMap(({ cause }) => cause?.text ?? []);
+  const explainsDelays = newDifferences.some(({ cause }) => /paused|gateway-down/.test(cause?.name ?? ''));
   const blamed = metrics.filter(({ cause }) => cause !== undefined);
   const causes = blamed.flatMap((metric) => {
     const fault = faults.find((names) => names.some((each) => each.test(metric.name)));
-    if (known.length > 0 && (fault === faults[0] || /persistent|non-transient/.test(metric.name))) return [];
+    if (fault === faults[0] ? explainsDelays : known.length > 0 && /persistent|transient/.test(metric.name))
+      return [];
     const [root = metric] = (fault ?? []).flatMap((each) => blamed.filter(({ name }) => each.test(name)));
     return root.cause ?? [];
   });
