@@ -12,6 +12,8 @@ export function refuseDebugger() {
     if (inspector.url() !== undefined) inspector.close();
   };
   close();
-  // Node may open it a second time, in the first turn of the event loop.
+  // A thread of Node asks for the debugger up to three times. On a busy machine its last request comes long after the first turn.
   setImmediate(close);
+  const timer = setInterval(close, 50).unref();
+  setTimeout(clearInterval, 5000, timer).unref();
 }

@@ -12,6 +12,7 @@ async function debuggerAfterSignal(...flags: readonly string[]): Promise<string>
     refuseDebugger();
     process.kill(process.pid, 'SIGUSR1');
     await new Promise((resolve) => setTimeout(resolve, 100));
+    for (let n = 0; n < 20 && inspector.url() !== undefined; n++) await new Promise((resolve) => setTimeout(resolve, 50));
     console.log(inspector.url() === undefined ? 'closed' : 'open');`;
   const args = [
     ...flags,
