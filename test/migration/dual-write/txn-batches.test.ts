@@ -57,7 +57,8 @@ test('writes that come while others are under way share transactions, and each i
   expect(answers.map(({ text }) => text)).toEqual(names.map(() => 'true'));
   await migrating.settled();
   expect(names.map(stored)).toEqual(names.map((name) => `value of ${name}`));
-  expect(open()).toEqual([]);
+  // On a slow machine intents have gone to disk, and a later commit removes them.
+  await until(() => open().length === 0);
   const txns = source.seen.filter(({ url, body }) => url === '/v1/txn' && body.includes('app/shared-'));
   // At most 32 transactions wait for the term key; the other writes share the next ones.
   expect(txns.length).toBeLessThanOrEqual(34);

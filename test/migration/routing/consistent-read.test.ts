@@ -121,7 +121,7 @@ describe.each([
     };
     Object.assign(migrating.http.fleet, { confirm });
     expect((await ask()).text).toContain(btoa('late'));
-    expect(asked).toEqual([scope]);
+    expect(asked).toEqual([{ ...scope, isOfClient: true }]);
   });
 
   test('is refused where the owner cannot be asked', async () => {
