@@ -72,6 +72,18 @@ describe('two values with one stamp', () => {
   });
 });
 
+test('a fork is still reported after its register was rewritten, and the gateway restarted', () => {
+  const [gateway] = merged([twin('a'), twin('b')], ['a', 'a']);
+  const writer = new Gateway('a');
+  gateway.merge(
+    { origin: writer.replica.origin, seq: 3, records: [{ ...twin('c'), stamp: version.stamp + 2 }] },
+    writer,
+  );
+  expect(gateway.store.get(Kind.session, id)?.ix).toBe('c');
+  gateway.restarted();
+  expect([reasonsAt(gateway), gateway.replica.quarantine.count]).toEqual([['forked'], 1]);
+});
+
 test.each([3, quarantineRowsMax + 5])(
   '%d ties that 0.8 has quarantined do not count, but a later fork does',
   (count) => {

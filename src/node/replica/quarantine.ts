@@ -2,6 +2,7 @@ import { compareVersions } from '../../crdt/version.ts';
 import { hasSeveralWriters } from '../../state/shared-registers.ts';
 import { quarantineRowsMax, type SetAside } from '../../state/store.ts';
 import type { ReplicaCore } from './replica-core.ts';
+import { forkOfOneWriter } from './set-aside-records.ts';
 
 /**
  * The quarantine as operators see it. Releases before 0.9 took each tie between two writers of a register for a fork
@@ -35,6 +36,7 @@ export class Quarantine {
     return this.#store
       .setAside('quarantine', afterId, limit + this.#tieIds.size)
       .filter(({ id }) => !this.#tieIds.has(id))
-      .slice(0, limit);
+      .slice(0, limit)
+      .map((record) => (record.why === forkOfOneWriter ? { ...record, why: 'forked' } : record));
   }
 }
