@@ -5,9 +5,9 @@
 // Cause: a snapshot of Consul from a cutover has the keeper as the holder of every lock, and may be restored after a rollback.
 //
 // Mechanism: the zone's owner frees the lock once its last holder has had the time to notice the loss. It never returns the lock to
-// that holder: the restored value may name an earlier leader, and clients find their leader by that value. The keeper itself stays,
-// because it may hold the locks of another prefix that is cut over. Each transaction checks the term key, so it fails once a cutover
-// has begun.
+// that holder: the restored value may name an earlier leader, and clients find their leader by that value. If the holder's session
+// has the behavior `delete`, the key is deleted: Patroni elects no leader while the key exists. The keeper itself stays, because it
+// may hold the locks of another prefix that is cut over. Each transaction checks the term key, so it fails once a cutover has begun.
 
 import { sessionTtlMs } from '../../compat/routes/session/decode.ts';
 import { Task } from '../../src/kernel/task.ts';
@@ -16,7 +16,8 @@ import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { keyOfTopic } from '../../src/state/topics.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
-import { entryOf, putOp, txnBody } from '../consul/write/consul-txn.ts';
+import { keyTarget } from '../consul/rules/write-target.ts';
+import { deleteOp, entryOf, putOp, txnBody } from '../consul/write/consul-txn.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
 import type { OwnWrites } from '../dual-write/own-writes.ts';
 import type { ConsulContext, MigrationPart } from '../ports/parts.ts';
@@ -37,6 +38,15 @@ interface Holders {
   readonly before?: string | undefined;
 }
 
+/** How a holder's lock is freed. */
+interface Freeing {
+  /** How long the holder may need to notice the loss. */
+  readonly delayMs: number;
+  readonly deletesKey: boolean;
+}
+
+const ofUnknownHolder: Freeing = { delayMs: noticeMsMin, deletesKey: false };
+
 export interface StrandedLocksParts {
   readonly ownWrites: OwnWrites | undefined;
   readonly isStepping: () => boolean;
@@ -52,8 +62,8 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
   readonly #holders = new Map<string, Holders>();
   /** The holders of the last round. A lock that is held for a moment only causes no request. */
   #lastHolders: ReadonlySet<string> = new Set();
-  /** For holders that are known not to be the keeper: see `noticeMsOf`. */
-  #delaysMs: ReadonlyMap<string, number> = new Map();
+  /** For the holders that are known not to be the keeper. */
+  #freeings: ReadonlyMap<string, Freeing> = new Map();
   /** By key: since when it is known to be stranded. */
   #sinceMs = new Map<string, number>();
   #blindDueMs = 0;
@@ -110,9 +120,9 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     const nowMs = this.#context.gateway.clock.monoMs();
     this.#sinceMs = new Map(stranded.map(({ entry: { key } }) => [key, this.#sinceMs.get(key) ?? nowMs]));
     const problems: string[] = [];
-    for (const { entry, delayMs } of stranded) {
+    for (const { entry, delayMs, deletesKey } of stranded) {
       if (nowMs - (this.#sinceMs.get(entry.key) ?? nowMs) < delayMs) continue;
-      const problem = await this.#free(entry);
+      const problem = await this.#free(entry, deletesKey);
       if (problem !== undefined) problems.push(`${JSON.stringify(entry.key)}: ${problem}`);
     }
     if (problems.length > 0) throw new Error(problems[0]);
@@ -120,8 +130,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     return lookMs + 2 * this.#sessions.listed;
   }
 
-  /** `delayMs`: how long the last holder may need to notice the loss. */
-  async #find(): Promise<readonly { entry: KvEntry; delayMs: number }[]> {
+  async #find(): Promise<readonly (Freeing & { readonly entry: KvEntry })[]> {
     const { gateway, consul } = this.#context;
     const isBlind = (key: string): boolean => this.#ruleOf(key)?.phase === 'passthrough';
     const own = [...this.#holders].filter(([key]) => this.#ruleOf(key) !== undefined);
@@ -130,7 +139,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     const suspects = own.filter(([key, { now }]) =>
       isBlind(key)
         ? looksBlindly || this.#sinceMs.has(key)
-        : this.#lastHolders.has(now) && !this.#delaysMs.has(now),
+        : this.#lastHolders.has(now) && !this.#freeings.has(now),
     );
     this.#lastHolders = new Set(own.map(([, { now }]) => now));
     if (suspects.length === 0) return [];
@@ -139,10 +148,10 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
     if (list.kind === 'untrusted') throw new Error(`Consul's sessions cannot be read: ${list.why}`);
     const keepers = new Set(list.sessions.filter(isKeeper).map(({ id }) => id));
     const alive = new Map(
-      list.sessions.filter(({ id }) => !keepers.has(id)).map((session) => [session.id, noticeMsOf(session)]),
+      list.sessions.filter(({ id }) => !keepers.has(id)).map((session) => [session.id, freeingOf(session)]),
     );
     const needed = new Set(own.flatMap(([, { now, before }]) => [now, before]));
-    this.#delaysMs = new Map([...this.#delaysMs, ...alive].filter(([id]) => needed.has(id)));
+    this.#freeings = new Map([...this.#freeings, ...alive].filter(([id]) => needed.has(id)));
     const kept = suspects.filter(([key, { now }]) => keepers.has(now) || (keepers.size > 0 && isBlind(key)));
     if (kept.length === 0) return [];
 
@@ -153,28 +162,33 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
       const { entry } = reading;
       const { now = '', before = '' } = this.#holders.get(entry.key) ?? {};
       const last = now === entry.session ? before : now;
-      return [{ entry, delayMs: this.#delaysMs.get(last) ?? noticeMsMin }];
+      return [{ entry, ...(this.#freeings.get(last) ?? ofUnknownHolder) }];
     });
   }
 
   /** Returns why that has failed. */
-  async #free(entry: KvEntry): Promise<string | undefined> {
+  async #free(entry: KvEntry, deletesKey: boolean): Promise<string | undefined> {
     const { gateway, consul, proxy } = this.#context;
     const { key, flags, value, session, modifyIndex } = entry;
     const rule = this.#ruleOf(key);
     if (rule === undefined || this.#parts.isStepping()) return undefined;
     const term = await this.#termKeys.check(rule);
     if (term.kind !== 'check') return term.kind === 'stale' ? 'a cutover has begun' : term.why;
-    const ops = [putOp({ kind: 'kv-put', key, flags, value, mode: { kind: 'release', session } }, 0n)];
-    const answer = await consul.txn(txnBody([term.check, { key, index: modifyIndex }], ops, []));
-    const written =
-      answer.kind === 'answer' && answer.said.kind === 'done' && entryOf(answer.said.results.at(-1), value);
-    if (!written) {
+    const op = deletesKey
+      ? deleteOp({ kind: 'kv-delete', key }, 0n)
+      : putOp({ kind: 'kv-put', key, flags, value, mode: { kind: 'release', session } }, 0n);
+    // Consul does not return the index of a deletion.
+    if (deletesKey) this.#parts.ownWrites?.noteUnindexed([keyTarget(key)], modifyIndex);
+    const answer = await consul.txn(txnBody([term.check, { key, index: modifyIndex }], [op], []));
+    if (answer.kind !== 'answer' || answer.said.kind !== 'done') {
       this.#termKeys.forget(rule.prefix);
       return answer.kind === 'answer' ? answer.text.slice(0, 200) : answer.why;
     }
-    proxy.sawIndex(written.modifyIndex);
-    this.#parts.ownWrites?.note(key, { index: written.modifyIndex, deleted: false });
+    const written = deletesKey ? undefined : entryOf(answer.said.results.at(-1), value);
+    if (written !== undefined) {
+      proxy.sawIndex(written.modifyIndex);
+      this.#parts.ownWrites?.note(key, { index: written.modifyIndex, deleted: false });
+    }
     this.#sinceMs.delete(key);
     gateway.log.warn({ key }, 'the keeper held a lock that Consul owns, as after a restore: it was freed');
     return undefined;
@@ -182,6 +196,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
 }
 
 /** A holder that watches its lock stops within the lock-delay. One that polls, as Patroni does, reads it at least once in a TTL. */
-function noticeMsOf({ lockDelayNs, ttl }: SourceSession): number {
-  return Math.min(Math.max(lockDelayNs / 1e6, sessionTtlMs(ttl), noticeMsMin), lockDelayMsMax);
+function freeingOf({ lockDelayNs, ttl, behavior }: SourceSession): Freeing {
+  const delayMs = Math.min(Math.max(lockDelayNs / 1e6, sessionTtlMs(ttl), noticeMsMin), lockDelayMsMax);
+  return { delayMs, deletesKey: behavior === 'delete' };
 }

@@ -147,6 +147,7 @@ test.each([
   [{}, 30_000],
   [{ LockDelay: '45s' }, 45_000],
   [{ TTL: '50s' }, 50_000],
+  [{ Behavior: 'delete' }, 30_000],
 ])('a restored lock never goes to its last holder %j, and is freed after %d ms', (fields, waitMs) =>
   play(async (scene) => {
     const { fleet, other, pass } = scene;
@@ -165,7 +166,7 @@ test.each([
     await pass(waitMs);
     expect(lock.isKept()).toBe(true);
     await pass(15_000);
-    expect([source.holder(key), source.get(key)]).toEqual([null, first]);
+    expect([source.holder(key), source.get(key)]).toEqual([null, 'Behavior' in fields ? undefined : first]);
   }),
 );
 
