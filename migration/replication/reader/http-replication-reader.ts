@@ -153,6 +153,13 @@ export class HttpReplicationReader implements ReplicationReader {
       this.#requests.decode(decodeCatalogEntry(query, 'a query'), path),
     ]);
 
+  readonly sessionBehaviors: ReplicationReader['sessionBehaviors'] = (id, options) =>
+    this.#list(
+      `/v1/session/${id === undefined ? 'list' : `info/${encodeURIComponent(id)}`}`,
+      options,
+      (session) => [{ id: stringOf(session, 'ID'), deletesKeys: stringOf(session, 'Behavior') === 'delete' }],
+    );
+
   readonly serviceNames = async (options: ReadOptions): Promise<ServiceNames> => {
     const path = '/v1/catalog/services?consistent';
     const answer = await this.#requests.getWhole(path, defaultBounds.other, options);

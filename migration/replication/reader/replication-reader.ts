@@ -40,6 +40,11 @@ export interface ReplicationReader extends Pick<
   /** One node with its instances and checks. The index says nothing about what is missing. */
   readonly node: (name: string) => Promise<CatalogList>;
   readonly preparedQueries: (options: ReadOptions) => Promise<CatalogList<CatalogEntry>>;
+  /** One session, or without an id all of them. One that has ended is missing. */
+  readonly sessionBehaviors: (
+    id: string | undefined,
+    options: ReadOptions,
+  ) => Promise<CatalogList<SessionBehavior>>;
   /** Whether the token has these permissions, in their order. All false: Consul does not tell. */
   readonly mayRead: (
     resources: readonly CatalogResource[],
@@ -53,6 +58,12 @@ export interface ReplicationReader extends Pick<
 export interface KeyVersion {
   readonly key: string;
   readonly index: number;
+}
+
+/** `deletesKeys`: the session has the behavior `delete`. */
+export interface SessionBehavior {
+  readonly id: string;
+  readonly deletesKeys: boolean;
 }
 
 export type EntryRef = Pick<CatalogItem, 'kind' | 'node' | 'id'>;

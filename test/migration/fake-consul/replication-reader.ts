@@ -39,6 +39,11 @@ export class FakeReplicationReader extends FakeConsul implements ReplicationRead
   checkItems: Item[] = [];
   queryItems: Item[] = [];
   catalogIndex = 10;
+  /** The sessions that are alive, with their behavior. */
+  readonly sessions = new Map<string, 'release' | 'delete'>();
+  /** The index of their last change. */
+  sessionIndex = 10;
+  sessionReads = 0;
 
   /** Blocking queries that wait for a change. */
   get waiting(): number {
@@ -120,6 +125,15 @@ export class FakeReplicationReader extends FakeConsul implements ReplicationRead
   readonly node: ReplicationReader['node'] = (name) => this.#catalog({}, () => this.#onNode(name));
   readonly serviceNames: ReplicationReader['serviceNames'] = (ask) =>
     this.#catalog(ask, () => [...new Set(this.serviceItems.map(({ name }) => name))]);
+
+  readonly sessionBehaviors: ReplicationReader['sessionBehaviors'] = async (asked, ask) => {
+    await this.#wait(ask, () => this.sessionIndex);
+    this.sessionReads += 1;
+    const items = [...this.sessions]
+      .filter(([id]) => asked === undefined || id === asked)
+      .map(([id, behavior]) => ({ id, deletesKeys: behavior === 'delete' }));
+    return { meta: this.metaAt(this.sessionIndex), items, bytes: items.length };
+  };
 
   readonly self = async (): Promise<SourceSelf> => {
     this.#fail();

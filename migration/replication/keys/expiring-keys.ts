@@ -1,0 +1,115 @@
+import { Task } from '../../../src/kernel/task.ts';
+import { Kind } from '../../../src/state/kinds.ts';
+import { sessionValue } from '../../../src/state/sessions/health.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
+import type { Row } from '../../../src/state/store.ts';
+import type { ReplicationDeps } from '../deps.ts';
+import { orAborted } from '../errors.ts';
+import { restAfter } from '../limits.ts';
+import type { CatalogList, ReplicationReader, SessionBehavior } from '../reader/replication-reader.ts';
+
+/** More sessions than this are read by one list. */
+const singleReadsMax = 8;
+const rememberedMin = 1024;
+
+/**
+ * Knows which keys end with their session, as the results of Celery do. Any number of them may expire at once, so the breaker does
+ * not count those deletions. Consul tells a session's behavior only while it is alive, so that is read when a key shows a new holder.
+ *
+ * A restored Consul lacks sessions too. So only keys of the present timeline count, and only a response that is newer than the key
+ * proves the end of its session.
+ */
+export class ExpiringKeys {
+  readonly task: Task;
+  readonly #deps: ReplicationDeps;
+  readonly #timeline: number;
+  /** By session: whether its end deletes its keys. False also if it had ended before it was read. */
+  readonly #deletesKeys = new Map<string, boolean>();
+  readonly #unread = new Set<string>();
+  #rememberedMax = rememberedMin;
+
+  constructor(deps: ReplicationDeps, timeline: number) {
+    this.#deps = deps;
+    this.#timeline = timeline;
+    this.task = new Task(deps.gateway.clock, {
+      round: (stopped) => this.#readHolders(stopped),
+      retryMs: deps.limits.doubtMs,
+    });
+    for (const row of deps.gateway.view.indexed(Kind.kv)) this.#note(row);
+  }
+
+  /** To be called with each key that a commit has changed. */
+  touched(key: string): void {
+    const wasIdle = this.#unread.size === 0;
+    this.#note(this.#deps.gateway.view.get(Kind.kv, key));
+    if (wasIdle && this.#unread.size > 0) this.task.wake();
+  }
+
+  /** Of keys that are gone at Consul, those whose session had the behavior `delete` and has ended. */
+  async expired(
+    gone: readonly string[],
+    reader: ReplicationReader,
+    signal: AbortSignal,
+  ): Promise<ReadonlySet<string>> {
+    const held = gone.flatMap((key) => {
+      const row = this.#deps.gateway.view.get(Kind.kv, key);
+      const session = this.#holderOf(row);
+      return row && session && this.#deletesKeys.get(session) === true ? { row, session } : [];
+    });
+    const lists = await readSessions([...new Set(held.map(({ session }) => session))], reader, signal);
+    if (lists.some(({ meta }) => meta.filtered || !meta.knownLeader)) return new Set();
+    const alive = new Set(lists.flatMap(({ items }) => items.map(({ id }) => id)));
+    const index = Math.max(0, ...lists.map(({ meta }) => meta.index ?? 0));
+    return new Set(
+      held.flatMap(({ row, session }) => (alive.has(session) || index <= row.stamp ? [] : row.key)),
+    );
+  }
+
+  #holderOf(row: Row | undefined): string | undefined {
+    return row?.value && row.timeline === this.#timeline ? (row.ix ?? undefined) : undefined;
+  }
+
+  #note(row: Row | undefined): void {
+    const session = this.#holderOf(row);
+    if (session === undefined || this.#deletesKeys.has(session)) return;
+    const twin = getSession(this.#deps.gateway.view, session);
+    if (twin === undefined) this.#unread.add(session);
+    else this.#remember(session, sessionValue(twin).behavior === 'delete');
+  }
+
+  #remember(session: string, deletesKeys: boolean): void {
+    if (this.#deletesKeys.size >= this.#rememberedMax) {
+      const holders = new Set(Array.from(this.#deps.gateway.view.indexed(Kind.kv), ({ ix }) => ix));
+      for (const id of this.#deletesKeys.keys()) if (!holders.has(id)) this.#deletesKeys.delete(id);
+      this.#rememberedMax = Math.max(rememberedMin, 2 * this.#deletesKeys.size);
+    }
+    this.#deletesKeys.set(session, deletesKeys);
+  }
+
+  async #readHolders(signal: AbortSignal): Promise<number> {
+    const { reader, limits, paused } = this.#deps;
+    await orAborted(paused(), signal);
+    const sessions = [...this.#unread];
+    if (sessions.length === 0) return Infinity;
+    const lists = await readSessions(sessions, reader, signal);
+    const deleting = new Set(
+      lists.flatMap(({ items }) => items.flatMap((each) => (each.deletesKeys ? each.id : []))),
+    );
+    for (const session of sessions) {
+      this.#unread.delete(session);
+      this.#remember(session, deleting.has(session));
+    }
+    const bytes = lists.reduce((sum, list) => sum + list.bytes, 0);
+    await this.#deps.gateway.clock.sleep(restAfter(bytes, limits), signal);
+    return 0;
+  }
+}
+
+function readSessions(
+  ids: readonly string[],
+  reader: ReplicationReader,
+  signal: AbortSignal,
+): Promise<readonly CatalogList<SessionBehavior>[]> {
+  const asked = ids.length > singleReadsMax ? [undefined] : ids;
+  return Promise.all(asked.map((id) => reader.sessionBehaviors(id, { signal })));
+}
