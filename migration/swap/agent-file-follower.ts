@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
-import type { LocalAgent } from '../../compat/agent/local-agent.ts';
+import { syncIntervalMs, type LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { LocalCheck, LocalService } from '../../compat/agent/local-entries.ts';
 import { encodeCheckDefinition } from '../../compat/checks/definition.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { readConsulFiles, type ConsulFiles } from './consul-files.ts';
+import { consulFileReader, type ConsulFiles, type Registrations } from './consul-files.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
 
 const textOf = ({ definition, token }: LocalCheck): string =>
@@ -18,15 +18,20 @@ export class AgentFileFollower {
   /** The last update of each TTL check that was taken over. */
   readonly #ttls = new Map<string, string>();
   readonly #changes = { begun: 0, ended: 0 };
+  readonly #read: () => ConsulFiles;
+  /** What the last whole pass has compared, and when. */
+  #compared: (Registrations & { readonly changes: number; readonly atMs: number }) | undefined;
+  #adopted: ConsulFiles['ttls'] | undefined;
 
   constructor(config: () => AgentConfig, local: LocalAgent) {
     this.#config = config;
     this.#local = local;
+    this.#read = consulFileReader(config());
   }
 
   /** The first pass. It also removes what an earlier attempt has left in the light agent's database. */
   async begin(results: Results): Promise<void> {
-    const files = readConsulFiles(this.#config());
+    const files = this.#read();
     await this.#register(files, results);
     for (const [id, result] of results) this.#local.adoptResult(id, result);
     this.#adoptTtls(files);
@@ -34,10 +39,19 @@ export class AgentFileFollower {
 
   /** Returns what cannot be copied. */
   async follow(): Promise<ConsulFiles['unmovable']> {
-    const files = readConsulFiles(this.#config());
-    const hasWaited = await this.#register(files, new Map());
-    this.#adoptTtls(hasWaited ? readConsulFiles(this.#config()) : files);
+    const files = this.#read();
+    const isDue = this.#isDue(files);
+    const hasWaited = isDue && (await this.#register(files, new Map()));
+    if (isDue || files.ttls !== this.#adopted) this.#adoptTtls(hasWaited ? this.#read() : files);
     return files.unmovable;
+  }
+
+  /** Both sides are compared when either may have changed, and now and then in any case. */
+  #isDue({ services, checks }: Registrations): boolean {
+    const last = this.#compared;
+    if (last?.services !== services || last.checks !== checks || last.changes !== this.#changes.begun)
+      return true;
+    return performance.now() - last.atMs > syncIntervalMs;
   }
 
   /** Runs a change that reaches both agents by itself. Files that were read before its end are not copied. */
@@ -59,11 +73,14 @@ export class AgentFileFollower {
       const before = publishedChecks.get(check.definition.checkId);
       return check.source === 'api' && (before === undefined || textOf(before) !== textOf(check));
     });
-    const services = wanted.services.filter(
-      (service) =>
+    const publishedServices = new Map(published.services.map((service) => [service.value.id, service]));
+    const services = wanted.services.filter((service) => {
+      const before = publishedServices.get(service.value.id);
+      return (
         service.source === 'api' &&
-        !published.services.some((each) => isDeepStrictEqual(each, this.#withTagsOf(each, service))),
-    );
+        (before === undefined || !isDeepStrictEqual(before, this.#withTagsOf(before, service)))
+      );
+    });
     const results = await probeOnce(
       this.#config(),
       checks.filter(({ definition }) => !known.has(definition.checkId)),
@@ -72,13 +89,14 @@ export class AgentFileFollower {
     if (this.#changes.begun > ended) return true;
     // All in one turn, so that no state in between is published, such as a service without its checks.
     const wantedChecks = new Set(wanted.checks.map(({ definition }) => definition.checkId));
+    const wantedServices = new Set(wanted.services.map(({ value }) => value.id));
     const outcomes: Promise<AgentOutcome>[] = [
       ...[...publishedChecks.keys()]
         .filter((id) => !wantedChecks.has(id))
         .map((id) => local.deregisterCheck(id)),
-      ...published.services
-        .filter(({ value }) => !wanted.services.some((each) => each.value.id === value.id))
-        .map(({ value }) => local.deregisterService(value.id)),
+      ...[...publishedServices.keys()]
+        .filter((id) => !wantedServices.has(id))
+        .map((id) => local.deregisterService(id)),
       ...services.map(({ value, token }) =>
         local.registerService({ service: value, checks: [], replaceChecks: false }, token),
       ),
@@ -93,6 +111,7 @@ export class AgentFileFollower {
     for (const outcome of await Promise.all(outcomes))
       if (outcome.kind === 'refused')
         throw new StartupError(`a registration cannot be taken over: ${outcome.message}`);
+    this.#compared = { ...files, changes: ended, atMs: performance.now() };
     return outcomes.length > 0;
   }
 
@@ -104,6 +123,8 @@ export class AgentFileFollower {
   }
 
   #adoptTtls({ ttls }: ConsulFiles): void {
+    this.#adopted = ttls;
+    for (const id of this.#ttls.keys()) if (!ttls.has(id)) this.#ttls.delete(id);
     for (const [id, { expiresMs, ...result }] of ttls) {
       const text = JSON.stringify([expiresMs, result]);
       if (this.#ttls.get(id) === text) continue;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   checkValueOf,
@@ -22,8 +22,8 @@ import { GoFields, isJsonObject, parseJson, renderJson, type JsonObject } from '
 import { withoutEmptyNewFields } from '../reverse/rules/older-source.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { ServiceValue } from '../../src/state/values.ts';
+import { JsonDirectory } from './json-directory.ts';
 
 // What a Consul agent keeps of registrations by API, one JSON file each. Versions 1.8 to 1.21 differ only in the files' names.
 //
@@ -36,9 +36,12 @@ export interface Registrations {
   readonly checks: readonly LocalCheck[];
 }
 
+/** `expiresMs`: Unix time. */
+type TtlState = CheckResult & { readonly expiresMs: number };
+
 export interface ConsulFiles extends Registrations {
-  /** By check id. `expiresMs`: Unix time. */
-  readonly ttls: ReadonlyMap<string, CheckResult & { readonly expiresMs: number }>;
+  /** By check id. */
+  readonly ttls: ReadonlyMap<string, TtlState>;
   /** What a light agent cannot run. `id` is '' for a file that is no registration. */
   readonly unmovable: readonly Unmovable[];
 }
@@ -56,31 +59,72 @@ const [servicesDir, checksDir, statesDir] = ['services', 'checks', join('checks'
 
 /** May be called while Consul's agent runs. @throws StartupError if a file cannot be read */
 export function readConsulFiles(config: Config): ConsulFiles {
-  const unmovable: Unmovable[] = [];
-  const movable = <T>(
+  return consulFileReader(config)();
+}
+
+/** For reading again and again. The lists `services` and `checks`, and `ttls`, stay the same objects while their files do not change. */
+export function consulFileReader(config: Config): () => ConsulFiles {
+  const entries = <T>(
     what: Unmovable['what'],
     directory: string,
     decode: (fields: GoFields, config: Config) => readonly [id: string, Result<T, string>],
-  ): readonly T[] =>
-    filesIn(config, directory).flatMap(({ file, content }) => {
-      const [id, decoded] = content
-        ? decode(new GoFields(content, ''), config)
-        : ['', err('it is no JSON object')];
-      if (!decoded.ok) unmovable.push({ what, id, file, why: decoded.error });
-      return decoded.ok ? [decoded.value] : [];
-    });
-  // Services are read before checks. Consul writes a service after its checks, so no service is seen without them.
-  const services = movable('service', servicesDir, decodeService);
-  const checks = movable('check', checksDir, decodeCheck);
-  const ttls = filesIn(config, statesDir).flatMap(({ content = null }) => {
-    const state = new GoFields(content, '');
-    const status = state.string('Status');
-    // Consul rounds the time down to a second.
-    const expiresMs = (state.int('Expires') + 1) * 1000;
-    const result = isCheckStatus(status) && { status, output: state.string('Output'), expiresMs };
-    return result ? [[state.string('CheckID'), result] as const] : [];
-  });
-  return { services, checks, ttls: new Map(ttls), unmovable };
+  ) =>
+    follow(
+      config,
+      directory,
+      (file, content): Result<T, Unmovable> => {
+        const [id, decoded] = content
+          ? decode(new GoFields(content, ''), config)
+          : ['', err('it is no JSON object')];
+        return decoded.ok ? decoded : err({ what, id, file, why: decoded.error });
+      },
+      (all) => ({
+        movable: all.flatMap((each) => (each.ok ? [each.value] : [])),
+        unmovable: all.flatMap((each) => (each.ok ? [] : each.error)),
+      }),
+    );
+  const [readServices, readChecks] = [
+    entries('service', servicesDir, decodeService),
+    entries('check', checksDir, decodeCheck),
+  ];
+  const readTtls = follow(
+    config,
+    statesDir,
+    (_, content) => decodeTtl(content),
+    (all) => new Map(all.flat()),
+  );
+  return () => {
+    // Services are read before checks. Consul writes a service after its checks, so no service is seen without them.
+    const [services, checks] = [readServices(), readChecks()];
+    const unmovable = [...services.unmovable, ...checks.unmovable];
+    return { services: services.movable, checks: checks.movable, ttls: readTtls(), unmovable };
+  };
+}
+
+/** `gather` runs again only when a file has changed. */
+function follow<T, All>(
+  { dataDir = '' }: Config,
+  name: string,
+  decode: (file: string, content: JsonObject | undefined) => T,
+  gather: (all: readonly T[]) => All,
+): () => All {
+  const directory = new JsonDirectory(join(dataDir, name), decode);
+  let last: { readonly all: readonly T[]; readonly gathered: All } | undefined;
+  return () => {
+    const all = directory.read();
+    if (last?.all !== all) last = { all, gathered: gather(all) };
+    return last.gathered;
+  };
+}
+
+function decodeTtl(content: JsonObject | undefined): readonly (readonly [string, TtlState])[] {
+  const state = new GoFields(content ?? null, '');
+  const status = state.string('Status');
+  // Consul rounds the time down to a second.
+  const expiresMs = (state.int('Expires') + 1) * 1000;
+  return isCheckStatus(status)
+    ? [[state.string('CheckID'), { status, output: state.string('Output'), expiresMs }]]
+    : [];
 }
 
 /** Why a service needs Consul's mesh; undefined if it does not. */
@@ -145,7 +189,9 @@ function decodeCheck(file: GoFields, { checks }: Config): readonly [string, Resu
  */
 export function writeConsulFiles(config: Config, { services, checks }: Registrations, nowMs: number): void {
   const stale = new Set(
-    [servicesDir, checksDir, statesDir].flatMap((each) => filesIn(config, each).map(({ file }) => file)),
+    [servicesDir, checksDir, statesDir].flatMap((each) =>
+      new JsonDirectory(join(config.dataDir ?? '', each), (file) => file).read(),
+    ),
   );
   for (const { file } of readConsulFiles(config).unmovable) stale.delete(file);
   const write = (directory: string, id: string, content: JsonObject): void => {
@@ -197,32 +243,4 @@ export function writeConsulFiles(config: Config, { services, checks }: Registrat
     });
   }
   for (const file of stale) rmSync(file);
-}
-
-/** Without temporary files, and without those that Consul removes meanwhile. */
-function filesIn(
-  { dataDir = '' }: Config,
-  directory: string,
-): readonly { file: string; content: JsonObject | undefined }[] {
-  const path = join(dataDir, directory);
-  const names = ifThere(path, () => readdirSync(path))?.filter((name) => /^[\da-f]+$/.test(name)) ?? [];
-  return names.toSorted().flatMap((name) => {
-    const file = join(path, name);
-    const text = ifThere(file, () => readFileSync(file, 'utf8'));
-    if (text === undefined) return [];
-    const parsed = parseJson(text);
-    return [{ file, content: parsed.ok && isJsonObject(parsed.value) ? parsed.value : undefined }];
-  });
-}
-
-function ifThere<T>(path: string, read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return undefined;
-    throw new StartupError(
-      `cannot read ${path} (${code}): run the swap as the user that runs Consul's agent`,
-    );
-  }
 }
