@@ -9,6 +9,9 @@ import type { AgentRouteContext } from '../context.ts';
 import { needsAgent, needsOperator } from '../../acl/rights.ts';
 import type { AgentRoute } from '../route.ts';
 
+/** Typed clients decode it as a time. This is what a Consul shows that was built without a date. */
+const buildDate = '1970-01-01T00:00:01Z';
+
 /** GET /v1/agent/self — without `xDS`, as there is no service mesh. */
 function self({ query }: ApiRequest, { agent, gateway, view }: AgentRouteContext): RouteResult {
   return json(
@@ -21,7 +24,7 @@ function self({ query }: ApiRequest, { agent, gateway, view }: AgentRouteContext
         Revision: `grapevine-${gateway.version}`,
         Server: agent.self.isClient !== true,
         Version: consulVersion,
-        BuildDate: '',
+        BuildDate: buildDate,
       },
       DebugConfig: agent.self.debugConfig(),
       Coord: coordinate(view, gateway.nodeName),
@@ -46,7 +49,7 @@ function coordinate(view: ReadView, node: string) {
 /** GET /v1/agent/version (Consul since 1.13) */
 function version({ query }: ApiRequest, { gateway }: AgentRouteContext): RouteResult {
   return json(
-    { SHA: `grapevine-${gateway.version}`, BuildDate: '', HumanVersion: consulVersion, FIPS: '' },
+    { SHA: `grapevine-${gateway.version}`, BuildDate: buildDate, HumanVersion: consulVersion, FIPS: '' },
     query.has('pretty'),
   );
 }
@@ -75,6 +78,6 @@ export const agentSelfRoutes: readonly AgentRoute[] = [
     methods: { GET: host },
     common: 'none',
     state: 'differs',
-    note: 'What Node does not tell of the machine (CPU flags, page tables, host id) is left out.',
+    note: 'The host id, the virtualization and the type of the file system are empty.',
   },
 ];
