@@ -262,8 +262,8 @@ export async function untilServed(
     if (zone?.Ready === true) return zone;
     if (performance.now() >= deadlineMs) {
       throw new CommandFailure(
-        `delegated to ${owner}, which does not serve it yet: ${zone?.Problem ?? 'its zone is not known at this gateway'}. ` +
-          `Keep the earlier owner running until "grapevine status" at ${owner} names no handoff`,
+        `${owner} owns the zone now, but does not serve it yet: ${zone?.Problem ?? 'its zone is not known at this gateway'}. ` +
+          `Stop no gateway until "grapevine status" at ${owner} names no handoff`,
       );
     }
     await new Promise((resolve) => setTimeout(resolve, pollMs));

@@ -37,6 +37,8 @@ export interface PeerServicesOptions {
   readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Whether this server gets the data of a zone that another one has taken over, or the logs of one that leaves. */
   readonly receivesZone?: (grant: GrantName) => Promise<boolean>;
+  /** As `OnlyCopy.hasLogs`. */
+  readonly hasLogs?: (logs: SeenLogs) => Promise<boolean>;
   /** Answers a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Answers a server that asks for a key to the secrets of access control lists. */
@@ -71,6 +73,9 @@ const grantForm = z.object({
   ),
 });
 export type GrantName = Readonly<z.infer<typeof grantForm>>;
+export type SeenLogs = NonNullable<GrantName['logs']>;
+
+const hasLogsForm = z.object({ hasLogs: z.optional(z.boolean()) });
 
 /** The calls of a migration that other datacenters may make. */
 const wanCallForm = z.object({ topic: z.string().check(z.startsWith('wan-')) });
@@ -146,10 +151,13 @@ export class PeerServices {
           (pool === 'lan' ? this.#options.incident?.(body) : undefined) ??
           Promise.reject(new Error('it is starting'))
         );
-      case 'zone':
-        if (pool === 'lan' && (await this.#options.receivesZone?.(grantForm.parse(unpack(body)))))
-          return pack({});
+      case 'zone': {
+        const grant = pool === 'lan' ? grantForm.parse(unpack(body)) : undefined;
+        if (grant?.logs !== undefined)
+          return pack({ hasLogs: (await this.#options.hasLogs?.(grant.logs)) === true });
+        if (grant !== undefined && (await this.#options.receivesZone?.(grant))) return pack({});
         throw new Error('it lacks data of the zone');
+      }
       case 'wan-relay': {
         const reply = pool === 'lan' ? this.#options.wanRelay?.(body) : undefined;
         return reply ?? Promise.reject(new Error('it is not in the WAN pool'));
@@ -194,6 +202,11 @@ export function unpackKeyring(body: Uint8Array): KeyringAnswer {
 /** @throws when the answer is malformed */
 export function unpackRenewal(body: Uint8Array): boolean {
   return renewedForm.parse(unpack(body)).renewed;
+}
+
+/** Undefined: the gateway has release 0.8 or earlier. @throws when the answer is malformed */
+export function unpackHasLogs(body: Uint8Array): boolean | undefined {
+  return hasLogsForm.parse(unpack(body)).hasLogs;
 }
 
 function pack(value: object): Uint8Array {

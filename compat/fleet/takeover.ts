@@ -6,7 +6,6 @@ import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import type { ZoneCommand } from '../../src/state/zones/commands.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { FleetOutcome } from './fleet-port.ts';
-import { receivesLogs } from './only-copy.ts';
 import { packGrant, type GrantName } from './peer-services.ts';
 
 export interface TakeoverParts {
@@ -42,7 +41,6 @@ export async function takeOver(parts: TakeoverParts, prefix: string, reason: str
 
 /** The other server's side: whether it gets the grant in time, and everything within the grant's fences. */
 export function receivesZone(replica: Replica, clock: Clock, grant: GrantName): Promise<boolean> {
-  if (grant.logs !== undefined) return receivesLogs(replica, clock, grant.logs);
   const hasAll = (): boolean =>
     replica.zones.some(({ prefix, term }) => prefix === grant.prefix && term === grant.term) &&
     replica.zoneAwaits(grant).length === 0;

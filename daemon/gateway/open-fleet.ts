@@ -26,6 +26,7 @@ import { lanProfile, wanProfile, type SwimProfile } from '../../src/swim/profile
 import { endpointText, type Endpoint } from '../../src/wire/endpoint.ts';
 import { MalformedError } from '../../src/wire/schema.ts';
 import { wanRelay } from '../../compat/fleet/wan-neighbour.ts';
+import { OnlyCopy } from '../../compat/fleet/only-copy.ts';
 import { receivesZone } from '../../compat/fleet/takeover.ts';
 import { coreTag } from '../../compat/fleet/full-cores.ts';
 import { CoreLoad } from '../../src/runtime/core-load.ts';
@@ -54,6 +55,8 @@ export interface Fleet extends RunningFleet {
   /** Undefined where a pool is off. */
   readonly transports: Readonly<Record<Pool, GossipTransport | undefined>>;
   serve(services: Services): void;
+  /** As `OnlyCopy.problem`. */
+  readonly leaveProblem: () => Promise<string | undefined>;
   close(): Promise<void>;
 }
 
@@ -68,6 +71,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
   let onServed: (all: Services) => void = () => undefined;
   const served = new Promise<Services>((resolve) => (onServed = resolve));
   let relay: ReturnType<typeof wanRelay> | undefined;
+  const onlyCopy = new OnlyCopy(replica, systemClock);
   const services = new PeerServices({
     nodeName: gateway.nodeName,
     keyring,
@@ -79,6 +83,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     incident: (body) => late?.incident?.(body),
     restore: (body) => late?.restore?.(body),
     receivesZone: (grant) => receivesZone(replica, systemClock, grant),
+    hasLogs: (logs) => onlyCopy.hasLogs(logs),
     wanRelay: (body) => relay?.(body),
     http: (body) => {
       const http = late?.http;
@@ -238,6 +243,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
       late = given;
       onServed(given);
     },
+    leaveProblem: () => onlyCopy.problem(running, (to, body, waitMs) => port.call(to, 'zone', body, waitMs)),
     close: async () => {
       stopSampling();
       await Promise.all([lan?.close(), wan?.close()]);

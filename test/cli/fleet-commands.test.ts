@@ -120,7 +120,7 @@ describe('zone delegate', () => {
     expect(ran).toMatchObject({
       code: 1,
       err: expect.stringContaining(
-        'delegated to b, which does not serve it yet: its handoff is in progress. Keep',
+        'b owns the zone now, but does not serve it yet: its handoff is in progress. Stop no',
       ),
     });
   });

@@ -15,7 +15,7 @@ describe('a new owner that stands still, and has not failed yet', () => {
   test.each([[['app/']], [['-external-nodes', '']], [['']]])('fails `zone delegate` of %j', async (words) => {
     expect(await fleet.gateway('g1').cli('zone', 'delegate', '-wait=1ms', ...words, 'g2')).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('delegated to g2, which does not serve it yet'),
+      stderr: expect.stringContaining('g2 owns the zone now, but does not serve it yet'),
     });
   });
 

@@ -1,8 +1,20 @@
 import { expect, test } from '@jest/globals';
-import { onlyCopyProblem } from '../../compat/fleet/only-copy.ts';
 import { put } from '../node/machine.ts';
+import type { SimGateway } from './lib/gateway.ts';
 import { QuietFleet } from './lib/quiet-fleet.ts';
 import { withhold } from './lib/three-regions.ts';
+
+/** `older`: a gateway that replies as release 0.8 does. */
+function leaveProblem(
+  { process: { machine, port, onlyCopy } }: SimGateway,
+  older?: SimGateway,
+): Promise<string | undefined> {
+  return onlyCopy.problem(machine, (to, body, waitMs) =>
+    to === older?.process.machine.nodeId
+      ? Promise.resolve({ ok: true, body: Buffer.from('{}') })
+      : port.call(to, 'zone', body, waitMs),
+  );
+}
 
 test.each([
   ['its own write', 0],
@@ -10,20 +22,37 @@ test.each([
 ])('a gateway may not leave while responding peers lack %s', async (_, leaverAt) => {
   const quiet = await QuietFleet.start(3, 1);
   const [owner, leaver] = [quiet.at(0), quiet.at(leaverAt)];
-  const { machine, port } = leaver.process;
-  const problem = (): Promise<string | undefined> =>
-    quiet.result(onlyCopyProblem(machine, (to, body, waitMs) => port.call(to, 'zone', body, waitMs)));
   const deliver = withhold(
     quiet.fleet.up.filter((each) => each !== leaver && each !== owner),
     'precious',
   );
-  expect(await problem()).toBeUndefined();
   await quiet.do(owner, put('precious', 'v'));
   await quiet.pass(2000);
   if (leaver !== owner) owner.crash('a test');
   await quiet.pass(30_000);
-  expect(await problem()).toContain('may have the only copy');
+  expect(await quiet.result(leaveProblem(leaver))).toContain('may have the only copy');
   deliver();
   await quiet.pass(60_000);
-  expect(await problem()).toBeUndefined();
+  expect(await quiet.result(leaveProblem(leaver))).toBeUndefined();
+});
+
+test('two gateways that leave together do not rely on each other', async () => {
+  const quiet = await QuietFleet.start(3, 1);
+  const [owner, second] = [quiet.at(0), quiet.at(1)];
+  withhold([quiet.at(2)], 'precious');
+  await quiet.do(owner, put('precious', 'v'));
+  await quiet.pass(2000);
+  const [ofOwner] = await quiet.result(Promise.all([leaveProblem(owner), leaveProblem(second)]));
+  expect(ofOwner).toContain('may have the only copy');
+});
+
+test('a gateway of release 0.8 does not outvote one that lacks a write, and is believed where it is the only other one', async () => {
+  const quiet = await QuietFleet.start(3, 1);
+  const [owner, older, lagging] = [quiet.at(0), quiet.at(1), quiet.at(2)];
+  withhold([older, lagging], 'precious');
+  await quiet.do(owner, put('precious', 'v'));
+  expect(await quiet.result(leaveProblem(owner, older))).toContain('may have the only copy');
+  lagging.crash('a test');
+  await quiet.pass(30_000);
+  expect(await quiet.result(leaveProblem(owner, older))).toBeUndefined();
 });

@@ -16,6 +16,7 @@ import type { EventQueue } from './event-queue.ts';
 import { bodyBytesMax, messageBytes } from './message-size.ts';
 import type { Host, Network } from './network.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
+import { OnlyCopy } from '../../../compat/fleet/only-copy.ts';
 import { receivesZone } from '../../../compat/fleet/takeover.ts';
 import { makeClock, type Clock } from '../../../src/kernel/clock.ts';
 
@@ -51,6 +52,7 @@ export interface Process extends RunningFleet {
   readonly clock: Clock;
   /** What the process answers to calls of other gateways. Its parts add themselves. */
   readonly services: { -readonly [Name in keyof PeerServicesOptions]: PeerServicesOptions[Name] };
+  readonly onlyCopy: OnlyCopy;
 }
 
 /** How many datagrams the socket of a paused process keeps. Guess, for a buffer of about 200 KiB. */
@@ -128,12 +130,14 @@ export class SimGateway implements Host {
       fleetMs: () => now().wallUs / 1000,
       after: (ms, work) => timers.after(ms, work),
     });
+    const onlyCopy = new OnlyCopy(machine.replica, clock);
     const services: Process['services'] = {
       nodeName: this.name,
       keyring: undefined,
       onEvent: () => {},
       renewSession: () => false,
       receivesZone: (grant) => receivesZone(machine.replica, clock, grant),
+      hasLogs: (logs) => onlyCopy.hasLogs(logs),
     };
     const peers = new PeerServices(services);
     this.#chargeCpu(machine);
@@ -158,7 +162,7 @@ export class SimGateway implements Host {
       ownClock: systemClock,
       now,
     });
-    this.#process = { machine, loop, port, services, clock };
+    this.#process = { machine, loop, port, services, clock, onlyCopy };
     store.device = {
       flushLater: (end) =>
         this.#at(Math.max(this.#ports.queue.nowMs, this.#busyUntilMs) + this.#ports.flushMs(this), run, end),
