@@ -70,6 +70,7 @@ async function perform(drill: Drill, system: System): Promise<string | undefined
 const queue = chosenDrills(command.args).flatMap((drill) => {
   const lacking = missing(...(drill.programs ?? []));
   if (lacking.length > 0) notes.push(`skipped ${drill.name}: not on the PATH: ${lacking.join(', ')}`);
+  if (lacking.length > 0 && command.args.includes(drill.name)) process.exitCode = 1;
   return systems
     .filter((system) => lacking.length === 0 && (only ?? system) === system)
     .filter((system) => system === 'grapevine' || drill.hasNoConsulRow !== true)
