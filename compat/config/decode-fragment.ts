@@ -2,6 +2,7 @@ import { isHclBlocks } from './hcl.ts';
 import { aliasesFor, isIgnored, shapeOf, descriptionOf } from './schema-kinds.ts';
 import { closest } from './closest.ts';
 import { fragmentSchema, type Fragment } from './config-schema.ts';
+import { mergeFragments } from './merge-fragments.ts';
 import { showValue, type ConfigProblem } from './problems.ts';
 
 export interface DecodedFragment {
@@ -37,6 +38,9 @@ export function decodeFragment(raw: unknown, source: string): DecodedFragment {
   };
 }
 
+/** Consul refuses a block that a file has twice. These are merged, so that a setting can be appended to the file of `migrate init`. */
+const ownBlocks: ReadonlySet<string> = new Set(['grapevine', 'migration', 'sharing']);
+
 class FragmentDecoder {
   readonly problems: ConfigProblem[] = [];
   readonly ignoredKeys: string[] = [];
@@ -61,6 +65,11 @@ class FragmentDecoder {
     const shape = shapeOf(schema);
     switch (shape.kind) {
       case 'object': {
+        if (ownBlocks.has(path) && Array.isArray(raw) && isHclBlocks(raw))
+          return raw.reduce<Fragment>(
+            (all, block) => mergeFragments(all, this.value(schema, block, path, inIgnored) ?? {}),
+            {},
+          );
         const fields = this.#single(raw);
         if (!isRecord(fields)) return this.#notAMap(path, raw, schema);
         return this.#object(schema, shape.fields, fields, path, inIgnored);

@@ -338,3 +338,10 @@ describe('resolved values', () => {
     });
   });
 });
+
+test("a block of Grapevine's own may stand twice in a file, and both count", async () => {
+  const text =
+    'data_dir = "/x"\ngrapevine { regional = true }\ngrapevine { small_index_prefixes = ["config/"] }\n';
+  const config = await load({ paths: [await file(text, 'hcl')] });
+  expect(config).toMatchObject({ smallIndexPrefixes: ['config/'], given: { grapevine: { regional: true } } });
+});
