@@ -7,6 +7,8 @@ import type { Peers } from '../fleet/peers.ts';
 import { missingEventRights, missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
+import { readApiSettings } from '../consul/read/read-settings.ts';
+import type { ApiSettings } from '../consul/rules/agent-settings.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import { nameAtConsul } from '../consul/rules/gateway-nodes.ts';
@@ -39,6 +41,8 @@ export interface HostFacts {
     readonly checks: Readonly<Record<string, string>>;
     /** Whether the gateways can deliver Consul's events. Those of release 0.6 cannot, and do not tell. */
     readonly readsEvents?: boolean;
+    /** Of the server to which this gateway forwards. Left out: Consul hides them, or the gateway has release 0.8 or earlier. */
+    readonly settings?: ApiSettings | undefined;
     /** What `-keep-node` needs to know. Gateways of release 0.5 do not tell. */
     readonly keeping?: {
       /** Of Consul's node of this name. Empty: there is none. */
@@ -57,7 +61,7 @@ export async function readHostFacts(
   peers: Pick<Peers, 'list'>,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
-  const [agent, shown, sessions, lightSessions, missingRights, missingToKeep, missingForEvents] =
+  const [agent, shown, sessions, lightSessions, missingRights, missingToKeep, missingForEvents, settings] =
     await Promise.all([
       readSourceNode(consul, node),
       readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
@@ -66,6 +70,7 @@ export async function readHostFacts(
       missingHostRights(consul, gatewayNodePrefix + node, services),
       missingHostRights(consul, node, services),
       missingEventRights(consul),
+      readApiSettings(consul),
     ]);
   const phase = phases.catalog?.phase ?? null;
   if (agent === undefined || shown === undefined || !sessions.ok) return { node, phase, consul: null };
@@ -98,6 +103,7 @@ export async function readHostFacts(
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
       readsEvents: missingForEvents?.length === 0,
+      settings,
       keeping: { nodeId: own.id, problems },
     },
   };

@@ -161,7 +161,10 @@ export class KeyRouter {
     const { request } = asked;
     const own = serveLocally(asked);
     if (own.kind !== 'write' || own.command.kind !== 'txn') {
-      if (this.#isRefusedHere(asked)) return own;
+      // Behind a swapped server's gateway, Consul has the highest limit that a host may have.
+      const isOverLimit =
+        own.kind === 'reply' && own.status === 413 && this.#context.settings.server !== undefined;
+      if (isOverLimit || this.#isRefusedHere(asked)) return own;
       return writes.admit(asked, {
         pause: pauses.pauseOf('kv', '') ?? pauses.pauseOf('catalog', ''),
         rules: [],

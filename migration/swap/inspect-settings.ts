@@ -49,6 +49,10 @@ export function differenceFindings(
     noticed.length > 0 && loses(toAdd('Clients would notice', noticed)),
     others.length > 0 && note(toAdd('They change no response', others)),
     ...collectorFindings(config),
+    config.given.disable_http_unprintable_char_filter === true &&
+      loses(
+        'disable_http_unprintable_char_filter has no effect in Grapevine, so paths with unprintable characters get 400: rename such keys',
+      ),
     watches > 0 &&
       loses(
         `Consul's agent runs ${plural(watches, 'watch', 'watches')} more than these files have: add them to the files`,

@@ -25,6 +25,7 @@ import {
   servingFindings,
   unmovableFindings,
 } from './findings.ts';
+import { forwardedSettingsFindings } from './forwarded-settings.ts';
 import type { Gateways, Write } from './gateways.ts';
 import { hostRegistrations, probeOnce, type Results } from './host.ts';
 import { inspectKeeping } from './inspect-keeping.ts';
@@ -135,6 +136,7 @@ export async function inspect(
     ...(await unitFindings(config, isDryRun)),
     ...eventFindings(config, facts),
     ...ofSettings,
+    ...forwardedSettingsFindings(config, isNeeded ? facts.consul?.settings : undefined),
     ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...(await lastingDifferences(config, runningFindings(self, running, host, files), async () => [

@@ -1,7 +1,14 @@
 import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import type { ConsulSettings } from '../../calls/table.ts';
 import type { Consul } from '../consul.ts';
-import { agentSelfOf, apiPortsOf, settingOf } from '../rules/agent-settings.ts';
+import {
+  agentSelfOf,
+  apiPortsOf,
+  apiSettingsOf,
+  settingOf,
+  type ApiSettings,
+} from '../rules/agent-settings.ts';
+import { read, readDatacenters } from './inventory.ts';
 
 /** The settings of the server that responds. Never rejects. */
 export async function readConsulSettings(consul: Consul): Promise<ConsulSettings> {
@@ -20,6 +27,13 @@ export async function readConsulSettings(consul: Consul): Promise<ConsulSettings
     apiPorts: apiPortsOf(self.fields),
     hasDefaultToken: await hasDefaultToken(consul),
   };
+}
+
+/** Undefined: Consul does not tell. */
+export async function readApiSettings(consul: Consul): Promise<ApiSettings | undefined> {
+  const [body, datacenters] = await Promise.all([read(consul, '/v1/agent/self'), readDatacenters(consul)]);
+  const self = body.ok ? agentSelfOf(body.value.toString()) : undefined;
+  return self && apiSettingsOf(self.fields, !datacenters.ok || datacenters.value.length > 1);
 }
 
 /** Consul's settings never show whether there is a default token. But a request without a token gets it. */

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { parseGoDuration } from '../../../compat/wire/go-duration.ts';
+import { nsPerMs, parseGoDuration } from '../../../compat/wire/go-duration.ts';
 import { settings, type Fields, type Setting } from './settings-table.ts';
 
 // Reads the settings of settings-table.ts from `/v1/agent/self`. They are compared and never adopted, so that an upgrade of the
@@ -83,6 +83,33 @@ export function apiPortsOf(shown: Fields): readonly string[] {
         return reached.has(host) ? `${scheme}:${port}` : [];
       }),
   );
+}
+
+/** What a server applies to the requests that reach its HTTP API. */
+export interface ApiSettings {
+  readonly kvValueBytesMax: number;
+  readonly txnBytesMax: number;
+  readonly headerBytesMax: number;
+  readonly blockEndpoints: readonly string[];
+  /** Left out: there is no other datacenter. */
+  readonly translatesWanAddrs?: boolean;
+  /** Consul does so since 1.22. */
+  readonly validatesKeys: boolean;
+  readonly discoveryStaleMsMax: number;
+}
+
+export function apiSettingsOf(shown: Fields, isFederated: boolean): ApiSettings {
+  const valueOf = (key: string): unknown => settingOf(key)?.read(shown) ?? settingOf(key)?.byDefault;
+  const stale = parseGoDuration(String(valueOf('discovery_max_stale')));
+  return {
+    kvValueBytesMax: Number(valueOf('limits.kv_max_value_size')),
+    txnBytesMax: Number(valueOf('limits.txn_max_req_len')),
+    headerBytesMax: Number(valueOf('http_config.max_header_bytes')),
+    blockEndpoints: z.array(z.string()).catch([]).parse(valueOf('http_config.block_endpoints')),
+    ...(isFederated && { translatesWanAddrs: valueOf('translate_wan_addrs') === true }),
+    validatesKeys: shown('DisableKVKeyValidation') === false,
+    discoveryStaleMsMax: stale.ok ? Number(stale.value) / nsPerMs : 0,
+  };
 }
 
 /** How many connections the agent allows one address. */

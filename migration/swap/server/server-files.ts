@@ -8,6 +8,7 @@ import { loadAgentConfig } from '../../../compat/config/load-config.ts';
 import type { LoadOptions } from '../../../compat/config/load-options.ts';
 import { mergeFragments } from '../../../compat/config/merge-fragments.ts';
 import { renderProblems } from '../../../compat/config/problems.ts';
+import { hostBytesMax } from '../../../compat/light/host-settings.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { nodeIdOf } from '../inspect.ts';
 import { textOf } from '../processes.ts';
@@ -81,11 +82,14 @@ export function connectionsBehind({ limits }: AgentConfig, filesMax: number): nu
 
 /** The value of the flag `-hcl` that moves Consul behind the gateway. It wins over files and other flags. */
 export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFiles, filesMax: number): string {
+  const { kvValueBytesMax, txnBytesMax } = consul.limits;
   return [
     `ports { ${scheme} = ${port}, ${scheme === 'http' ? 'https' : 'http'} = -1, dns = -1 }`,
     `addresses { ${scheme} = "${host}" }`,
+    // Hosts may have higher limits on size than this server. The gateway applies the limits of each client's own machine.
+    `limits { kv_max_value_size = ${Math.max(kvValueBytesMax, hostBytesMax)}, txn_max_req_len = ${Math.max(txnBytesMax, hostBytesMax)},`,
     // All clients now come from one address.
-    `limits { http_max_conns_per_client = ${connectionsBehind(consul, filesMax)} }`,
+    `http_max_conns_per_client = ${connectionsBehind(consul, filesMax)} }`,
     'leave_on_terminate = false',
     // The gateway writes that file, so that a reload by signal reaches both.
     ...(consul.pidFile === undefined ? [] : ['pid_file = ""']),
