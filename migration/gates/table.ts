@@ -276,7 +276,8 @@ export const gateTable: readonly Row[] = [
     steps: ['cutover', 'final'],
     only: 'catalog',
     ...alsoInPlan(({ leftBehind }) => judgeMesh(leftBehind)),
-    requires: 'Consul has no sidecars, mesh gateways, intentions, config entries or peerings.',
+    requires:
+      'Consul has no sidecars, mesh gateways, intentions or peerings. Config entries without those only warn.',
     remedy: 'Remove them, or keep the catalog at Consul. The gateways have no service mesh.',
   },
   {

@@ -22,6 +22,7 @@ export interface MeshParts {
 
 const aliveStatus = 1;
 const sidecars = 'sidecars and mesh gateways';
+const configEntries = 'config entries';
 
 /** Kinds of config entries in Consul 1.21. `service-intentions` are listed as intentions. */
 const configKinds = [
@@ -112,9 +113,16 @@ export async function readMemberNames(consul: Consul): Promise<Reading<ReadonlyS
   return ok(new Set(members.value.map((member) => stringOf(member, 'Name').toLowerCase())));
 }
 
+/** `names`: some of `unusedEntries`, as a text. */
+export function unusedEntriesText(names: string): string {
+  return `Consul's config entries are left behind (${names}). No proxy, gateway or peering uses them. To keep them, save the output of "consul config read"`;
+}
+
 /** `unread`: why some sorts are missing. `unanswered`: one of these reasons that may pass. */
 export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
   readonly found: readonly MeshParts[];
+  /** The config entries of a site that has no other part of the mesh. They affect no client, and are not among `found`. */
+  readonly unusedEntries?: readonly string[] | undefined;
   readonly unread: readonly string[];
   /** The line of `unread` about sidecars, if there is one. */
   readonly unreadSidecars?: string | undefined;
@@ -134,8 +142,7 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
     ],
     ['peerings', '/v1/peerings', name],
     ...configKinds.map(
-      (kind) =>
-        ['config entries', `/v1/config/${kind}`, (each: JsonObject) => `${kind}/${name(each)}`] as const,
+      (kind) => [configEntries, `/v1/config/${kind}`, (each: JsonObject) => `${kind}/${name(each)}`] as const,
     ),
   ];
   const answers = await Promise.all(lists.map(([, path]) => readList(consul, path)));
@@ -154,7 +161,10 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
   }
+  const unusedEntries = found.size === 1 && !unread.has(sidecars) ? found.get(configEntries) : undefined;
+  if (unusedEntries !== undefined) found.clear();
   return {
+    unusedEntries,
     found: [...found].map(([sort, names]) => ({ sort, names })),
     unreadSidecars: unread.get(sidecars),
     unread: [...unread.values()],

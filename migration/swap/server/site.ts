@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { z } from 'zod';
-import { readMesh } from '../../consul/read/inventory.ts';
+import { readMesh, unusedEntriesText } from '../../consul/read/inventory.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
 import type { Consul } from '../../consul/consul.ts';
@@ -136,11 +136,17 @@ async function siteOf(
       blocks(`Consul has ${raft.length} servers, and a migration in place needs 1, 3 or 5`),
     mesh.found.length > 0 &&
       blocks(
-        `Consul has ${mesh.found.map(({ sort }) => sort).join(' and ')}, and the gateways have no service mesh`,
+        `Consul has ${mesh.found.map(({ sort, names }) => `${sort} (${someOf(names)})`).join(' and ')}, and the gateways have no service mesh`,
       ),
+    mesh.unusedEntries !== undefined && note(unusedEntriesText(someOf(mesh.unusedEntries))),
     mesh.unread.length > 0 && note(`the service mesh could not be checked: ${mesh.unread.join('; ')}`),
   ].filter((each) => each !== false);
   return { servers, hosts: members.filter(isHost), findings };
+}
+
+function someOf(names: readonly string[]): string {
+  const shown = names.slice(0, 5).map((name) => JSON.stringify(name));
+  return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '');
 }
 
 /** `shown`: reads a field of a server's `DebugConfig`. */
