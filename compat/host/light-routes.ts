@@ -2,7 +2,7 @@ import { agentCheckRoutes } from '../routes/agent/checks.ts';
 import { agentClusterRoutes } from '../routes/agent/cluster.ts';
 import { eventRoutes } from '../routes/agent/event.ts';
 import { agentHealthRoutes } from '../routes/agent/health.ts';
-import { agentRefusedRoutes } from '../routes/agent/refused.ts';
+import { meshPath } from '../routes/agent/refused.ts';
 import { agentSelfRoutes } from '../routes/agent/self.ts';
 import { agentServiceRoutes } from '../routes/agent/services.ts';
 import { agentObserveRoutes } from '../routes/agent/telemetry.ts';
@@ -16,11 +16,12 @@ import type { GatewayProxy } from './gateway-proxy.ts';
 
 const eventList = '/v1/event/list';
 
-/** These concern all members, which only gateways know. */
+/** Only gateways know all members. They also count the calls of the mesh, which they refuse, for the gate `unsupported-calls`. */
 const forwarded: ReadonlySet<string> = new Set([
   '/v1/agent/members',
   '/v1/agent/force-leave/',
   '/v1/event/fire/',
+  meshPath,
 ]);
 
 /** The endpoints that a light agent serves itself. It forwards all others. */
@@ -40,7 +41,6 @@ export function lightRoutes(link: GatewayLink): readonly AgentRoute[] {
     ...agentClusterRoutes,
     ...agentHealthRoutes,
     ...agentObserveRoutes,
-    ...agentRefusedRoutes,
     ...agentSelfRoutes,
     ...agentServiceRoutes,
     ...agentTokenRoutes,

@@ -5,6 +5,7 @@ import type {
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
 import { deniedText, readsCatalog, readsEverything } from '../../compat/acl/rights.ts';
+import { isNodeName } from '../../compat/incident/client-host.ts';
 import type { Overview } from '../gates/gate-overview.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
 import type { Verification } from '../operators/report/verification.ts';
@@ -161,6 +162,16 @@ function planShown({ redacted, ...plan }: Plan, caller: Caller): Plan {
       !readsAgents(caller) && {
         settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),
       }),
+    ...(plan.refusedEndpointHosts && {
+      refusedEndpointHosts: Object.fromEntries(
+        Object.entries(plan.refusedEndpointHosts).map(([path, hosts]) => [
+          path,
+          hosts.filter((host) =>
+            isNodeName(host) ? rights.allows('node', host, 'read') : rights.allowsEvery('node', 'read'),
+          ),
+        ]),
+      ),
+    }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
     ...(plan.locks && {
       locks: {

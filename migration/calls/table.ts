@@ -416,6 +416,13 @@ export const calls = {
     reply: z.record(z.string(), z.number()),
     limitMs: () => 5000,
   }),
+  /** Some hosts that have called each of those endpoints. */
+  endpointHosts: call({
+    topic: 'endpoint-hosts',
+    request: nothing,
+    reply: z.record(z.string(), z.array(z.string())),
+    limitMs: () => 5000,
+  }),
   /** Consul's client agents that are alive. Null: Consul does not tell. */
   hostsLeft: call({
     topic: 'hosts-left',

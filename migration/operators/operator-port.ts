@@ -52,7 +52,7 @@ import {
   verifyOrder,
 } from './orders.ts';
 import { panic, panicHere } from './panic.ts';
-import { planMigration, type PlanProgress, withMissingSettings } from './plan.ts';
+import { planMigration, type Plan, type PlanProgress, withMissingSettings } from './plan.ts';
 import { showRules } from './report/rule-metrics.ts';
 import { rehearse } from './rehearse.ts';
 import { verify, type SweepRule } from './report/verify.ts';
@@ -245,6 +245,14 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     return sums;
   };
 
+  const endpointHosts = async (): Promise<Plan['refusedEndpointHosts']> => {
+    const all: Record<string, readonly string[]> = {};
+    const answers = await askAll(gateway, liveGateways(gateway), calls.endpointHosts, {});
+    for (const [path, hosts] of [...repliesOf(answers).values()].flatMap((each) => Object.entries(each)))
+      all[path] = [...new Set([...(all[path] ?? []), ...hosts])].toSorted();
+    return all;
+  };
+
   let planned: PlanProgress | undefined;
   const questions: Readonly<
     Record<MigrationQuestion, (query: Query, handedOn: boolean, caller: Caller) => Promise<MigrationAnswer>>
@@ -256,11 +264,17 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
         if (query['progress'] !== undefined) return done(planned ?? null);
         if (!hasConsul(context)) return noSource;
-        const endpoints = await unsupportedEndpoints();
+        const [endpoints, refusedEndpointHosts] = await Promise.all([
+          unsupportedEndpoints(),
+          endpointHosts(),
+        ]);
         const plan = planMigration(context, endpoints, (progress) => (planned = progress));
         const whole = await plan.finally(() => (planned = undefined));
         return done(
-          withMissingSettings(whole, await compareSettings(context, { ageMsMax: 0, waitMs: 5000 })),
+          withMissingSettings(
+            { ...whole, refusedEndpointHosts },
+            await compareSettings(context, { ageMsMax: 0, waitMs: 5000 }),
+          ),
         );
       });
       if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
@@ -295,6 +309,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     return {};
   });
   serve(gateway, calls.usedEndpoints, () => requests.interceptor.unsupportedEndpoints);
+  serve(gateway, calls.endpointHosts, () => requests.interceptor.unsupported.hosts);
   serve(gateway, calls.head, async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
   serve(gateway, calls.gateFacts, ({ of, prefix }) => ownGateFacts(context, parts, of, prefix));
 

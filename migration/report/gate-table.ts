@@ -165,7 +165,7 @@ export const reportRows: readonly ReportRow[] = [
     question: 'dependents',
     judge: judges.unsupportedCallsGate,
     requires: 'No client used an endpoint that only Consul has.',
-    remedy: thenRestart('`migrate plan` names the endpoints. Change or stop those clients.'),
+    remedy: thenRestart('`migrate plan` names the endpoints and their hosts. Change or stop those clients.'),
     limits: ['unsupportedCallsMax'],
     diff: {
       cause: 'clients use endpoints that the gateways do not have (`grapevine migrate plan` names them)',

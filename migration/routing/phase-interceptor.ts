@@ -44,6 +44,7 @@ import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
 import { SourcePass } from './source-pass.ts';
+import { UnsupportedCalls } from './unsupported-calls.ts';
 import { RequestsUnderWay } from './under-way.ts';
 import { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
@@ -77,6 +78,7 @@ const aclsInDoubt =
 export class PhaseInterceptor implements Interceptor {
   readonly keys: KeyRouter;
   readonly aclPause: AclPause;
+  readonly unsupported = new UnsupportedCalls();
   readonly #renewals: ForwardedRenewals;
   readonly #context: PartContext;
   readonly #parts: PhaseInterceptorParts;
@@ -148,7 +150,7 @@ export class PhaseInterceptor implements Interceptor {
 
   /** How often clients used endpoints that Consul has and that are refused here. */
   get unsupportedEndpoints(): Readonly<Record<string, number>> {
-    return this.#source.unsupported.counts;
+    return this.unsupported.counts;
   }
 
   /** Requests, reads among them, that are under way and were routed before a rule was at this step. */
@@ -183,7 +185,9 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {
-    const routed = this.#route({ request, route, context, options });
+    const asked = { request, route, context, options };
+    const routed = this.#route(asked);
+    this.unsupported.note(asked, routed, this.#context.gateway.nodeName);
     if (
       routed?.kind !== 'proxied' ||
       (route.family !== 'kv' && route.family !== 'txn') ||

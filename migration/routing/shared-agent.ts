@@ -1,5 +1,6 @@
 import { forwardedFailure, unreachable } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
+import { meshPath } from '../../compat/routes/agent/refused.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { failure, nodeHeader, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, readerOf, type Phase } from '../../src/state/migration/phases.ts';
@@ -31,7 +32,7 @@ export class SharedAgent {
   /** Undefined: the request is routed as at any gateway. */
   route(asked: RoutedRequest): Routed {
     const { request, route } = asked;
-    if (this.#isForConsulsGossip(asked)) return this.#source.pass(asked);
+    if (this.#isForConsulsGossip(asked) || this.#isForConsulsMesh(asked)) return this.#source.pass(asked);
     if (request.method !== 'PUT' || !(registration.test(route.path) || setting.test(route.path)))
       return undefined;
     if (!followsConsul(this.#server.state)) {
@@ -55,6 +56,17 @@ export class SharedAgent {
       isAboutGossip &&
       followsConsul(this.#server.state) &&
       request.header('user-agent') !== 'Grapevine' &&
+      request.header(nodeHeader) === undefined
+    );
+  }
+
+  /** A leaf certificate comes with its private key, so only this machine's clients get it from this machine's Consul. */
+  #isForConsulsMesh({ request, route, context }: RoutedRequest): boolean {
+    return (
+      route.path.startsWith(meshPath) &&
+      authorityOf(this.#phase) === 'source' &&
+      followsConsul(this.#server.state) &&
+      context.isHostListener !== true &&
       request.header(nodeHeader) === undefined
     );
   }

@@ -1,5 +1,5 @@
 import type { ProxiedRequest, ProxiedReply } from '../../compat/http/interceptor.ts';
-import type { ApiRequest, Reply } from '../../compat/wire/http.ts';
+import type { Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
@@ -10,12 +10,9 @@ import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
-import { flat } from '../../src/kernel/flat-text.ts';
-import type { Route } from '../../compat/routes/route.ts';
 
 /** Forwards requests of clients to Consul. */
 export class SourcePass {
-  readonly unsupported = new UnsupportedEndpoints();
   readonly #context: PartContext;
   readonly #underWay: RequestsUnderWay;
   readonly #observer: SourceReplyObserver;
@@ -79,7 +76,7 @@ export class SourcePass {
     isHere?: () => boolean,
   ): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;
-    const { request, route } = asked;
+    const { request } = asked;
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
@@ -90,7 +87,6 @@ export class SourcePass {
       near === undefined
         ? proxy.pass(upstream, gone.signal)
         : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
-    this.unsupported.note(request, route, passed);
     if (isObserved && request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }
@@ -126,40 +122,4 @@ export class SourcePass {
       passed.then(resolve, reject).finally(() => this.#waits.delete(look));
     });
   }
-}
-
-/** How many unknown paths are counted at most. The bound is needed because clients choose the paths. */
-const unknownMax = 64;
-
-/** Counts, by endpoint, requests that Consul answers and that this fleet would refuse. */
-class UnsupportedEndpoints {
-  readonly #counts = new Map<string, number>();
-  #unknown = 0;
-
-  note(request: ApiRequest, route: Route, passed: Promise<ProxiedReply>): void {
-    if (route.state !== 'refused' && route.state !== 'later') return;
-    const count = (): void => this.#count(request, route);
-    if (route.path !== '') return count();
-    // The gateways respond to an unknown path with 404. If Consul does too, nothing changes for that client.
-    return void passed.then(({ status }) => status === 404 || count(), count);
-  }
-
-  #count(request: ApiRequest, route: Route): void {
-    const name = `${request.method} ${route.path === '' ? shortened(request.path) : route.path}`;
-    const stored = this.#counts.get(name);
-    if (stored === undefined && route.path === '') {
-      if (this.#unknown >= unknownMax) return;
-      this.#unknown += 1;
-    }
-    this.#counts.set(name, (stored ?? 0) + 1);
-  }
-
-  get counts(): Readonly<Record<string, number>> {
-    return Object.fromEntries(this.#counts);
-  }
-}
-
-/** The first three parts of a path: what follows may be anything. */
-function shortened(path: string): string {
-  return flat(path.split('/', 4).join('/').slice(0, 100));
 }

@@ -7,6 +7,7 @@ import { parseProof, proofHeader } from '../../light/host-proof.ts';
 import { isSecretOf } from '../../light/host-secret.ts';
 import { settingsHeader } from '../../light/host-settings.ts';
 import { agentsPath } from '../../light/protocol.ts';
+import { agentRefusedRoutes } from '../../routes/agent/refused.ts';
 import type { Route } from '../../routes/route.ts';
 import { failure, type Reply } from '../../wire/http.ts';
 import type { HttpRequest } from '../exchange.ts';
@@ -27,6 +28,8 @@ const ownOffered: ReadonlySet<string> = new Set([
   // A swap asks these two.
   `${ownApiPrefix}migration/host`,
   `${ownApiPrefix}locks`,
+  // They are refused, and counted.
+  ...agentRefusedRoutes.map(({ path }) => path),
 ]);
 
 /** At Consul these need the gossip key. */

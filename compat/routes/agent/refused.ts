@@ -1,6 +1,8 @@
 import { failure, json, type RouteResult } from '../../wire/http.ts';
 import type { AgentHandler, AgentRoute } from '../route.ts';
 
+export const meshPath = '/v1/agent/connect/';
+
 const connectDisabled: AgentHandler = (): RouteResult =>
   failure(500, 'Connect must be enabled in order to use this endpoint');
 

@@ -25,6 +25,7 @@ function Plan({ plan }: { readonly plan: Fields }) {
   const keys = number(plan['keys']);
   const remarks = list(plan['remarks']).map(fields);
   const refused = Object.entries(fields(plan['refusedEndpoints']));
+  const callers = fields(plan['refusedEndpointHosts']);
   const blind = texts(plan['blind']);
   const datacenters = texts(plan['datacenters']);
   const prefixes = list(plan['prefixes'])
@@ -71,6 +72,7 @@ function Plan({ plan }: { readonly plan: Fields }) {
           {refused.map(([path, many]) => (
             <li key={path}>
               <code>{visible(path)}</code>: {count(number(many))}
+              {texts(callers[path]).length > 0 && `, from ${visible(texts(callers[path]).join(', '))}`}
             </li>
           ))}
         </Section>
