@@ -37,6 +37,13 @@ export const clients: readonly (readonly [
   ['Corrosion', '', 'by its requests', '`corrosion consul sync`: services and checks of the agent', ''],
   ['Fabio', '', 'by its requests', 'the watch of all checks, the catalog', ''],
   [
+    'Micronaut',
+    '4.10.8',
+    'run',
+    'settings and their changes, in every phase',
+    'set `grapevine.small_index_prefixes`',
+  ],
+  [
     'Nomad',
     '1.11.3',
     'run',

@@ -76,7 +76,7 @@ const text = [
   '',
   'They talk to a gateway as they are. *By its requests*: the tests make the requests that the sources of the program show, in',
   'their order, at a gateway and at a real Consul. Of those that were *run*, the tests run the command line and the',
-  "libraries each time. Each release also runs consul-template, Spring, OpenTofu's provider, Patroni, Vault and Nomad. The others were run once.",
+  "libraries each time. Each release also runs consul-template, Spring, Micronaut, OpenTofu's provider, Patroni, Vault and Nomad. The others were run once.",
   '',
   '| client | version | how | what was tried | what to set |',
   '| --- | --- | --- | --- | --- |',

@@ -19,6 +19,7 @@ import { refusalLines, type Gate } from '../../migration/gates/gates.ts';
 import type { KvRemark } from '../../migration/replication/rules/screening.ts';
 import { usageLines } from '../../migration/report/usage/usage-text.ts';
 import { bytes, duration, plural, shellWord } from '../../compat/text/format.ts';
+import { smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
 import { phases } from '../../src/state/migration/phases.ts';
 import { columns, count, printable } from '../../compat/text/table.ts';
 import type { RuleStatus, StatusBody } from '../../migration/status.ts';
@@ -44,6 +45,9 @@ export function renderStep(report: StepReport): string {
     ...(report.dryRun ? ['would:', ...report.actions.map((each) => `  - ${each}`)] : []),
     ...(report.result === 'done' && report.actions.includes(indexFallsText)
       ? [`  note: ${stepBackText}`]
+      : []),
+    ...(!report.dryRun && report.actions.includes(smallIndexesAdvice)
+      ? [`  note: ${smallIndexesAdvice}`]
       : []),
     ...(isCutover && report.kind === 'kv' && report.dryRun ? [`  note: ${closeConnectionsText}`] : []),
     ...report.waitingFor.map(({ gateway, why }) => `  waiting for ${gateway}: ${why}`),
@@ -308,7 +312,10 @@ export function renderPlan(plan: Plan): string {
       ? []
       : [
           'Endpoints that clients use and the gateways refuse:',
-          ...Object.entries(plan.refusedEndpoints).map(([path, n]) => `  ${path}: ${n}`),
+          ...Object.entries(plan.refusedEndpoints).map(([path, n]) => {
+            const hosts = plan.refusedEndpointHosts?.[path] ?? [];
+            return printable(`  ${path}: ${n}${hosts.length === 0 ? '' : `, from ${hosts.join(', ')}`}`);
+          }),
         ]),
     ...(plan.blind.length === 0
       ? []

@@ -96,7 +96,7 @@ export interface RouteContext {
   readonly migration?: MigrationPort;
   readonly sharing?: SharingPort;
   readonly incidents?: IncidentPort;
-  readonly clientCounts?: ClientCounts;
+  readonly clientCounts?: ClientCounts | undefined;
   /** Set for a request of a light agent: its `translate_wan_addrs`, which counts in place of the gateway's. */
   readonly translateWanAddrs?: boolean;
   /** Set for a request of a light agent: its `discovery_max_stale`. Above 0 it counts in place of the gateway's. */

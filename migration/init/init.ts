@@ -6,6 +6,7 @@ import { isIP } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
+import { settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { plural, shellWord } from '../../compat/text/format.ts';
 import { must } from '../../src/kernel/assert.ts';
@@ -85,6 +86,9 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   if (farPlaces === undefined) say(unknownDistances);
   for (const place of farPlaces ?? [])
     say(`Far from the servers: ${placeText(place)}. They need gateways of their own to work during a cut.`);
+  for (const each of [{ name: datacenter, site }, ...others])
+    for (const { level, text } of each.site?.findings ?? [])
+      if (level === 'note') say(`Warning: ${others.length > 0 ? `in ${each.name}, ` : ''}${text}.`);
   for (const text of against) say(`It cannot be migrated in place: ${text}.`);
   if (against.length > 0 && regions.length === 0)
     throw new StartupError(
@@ -147,6 +151,12 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     reached ? autopilotDefaults : (Object.fromEntries(ofFiles) as Autopilot),
   ))
     say(`Warning: ${line}.`);
+  const hasSettings = (await consul.statusOf(`/v1/kv/${settingsPrefix}?keys&separator=/`)) === 200;
+  if (
+    hasSettings &&
+    !result.files.some((path) => readFileSync(path, 'utf8').includes('small_index_prefixes'))
+  )
+    say(`Warning: ${smallIndexesAdvice}.`);
   // That timeout is one second times `raft_multiplier`.
   const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
   if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))

@@ -1,4 +1,5 @@
 import { autopilotDefaults } from '../../compat/wire/autopilot.ts';
+import { settingsPrefix, smallIndexesAdvice, smallIndexesKey } from '../../compat/http/small-indexes.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -86,6 +87,8 @@ export interface Plan {
   }[];
   /** Endpoints that clients used through the gateways and that are refused here, with how often. */
   readonly refusedEndpoints: Readonly<Record<string, number>>;
+  /** Some hosts that have called each of them. Left out by releases up to 0.8. */
+  readonly refusedEndpointHosts?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly backfillMsEstimated: number;
   /** What replication will read from Consul, in sentences. Left out by earlier releases. */
   readonly reads?: readonly string[];
@@ -234,6 +237,9 @@ export async function planMigration(
   const needs = [
     ...settingsNeeds(settings),
     ...unfit.map((gate): Need => ({ phase: 'mirror', ...lineOf(gate) })),
+    ...(byPrefix.has(settingsPrefix) && context.settings.isSet?.(smallIndexesKey) !== true
+      ? [{ phase: 'local-reads', ...nameless(smallIndexesAdvice) } as const]
+      : []),
     ...(await needsOf(context, {
       locks: locks.length,
       prefixes: [...byPrefix.keys()].slice(0, prefixesShown),

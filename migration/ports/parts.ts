@@ -131,6 +131,7 @@ export interface SourceContext {
       | undefined;
     readonly acl: Pick<AclSettings, 'dnsToken'>;
     readonly autopilot?: Autopilot;
+    readonly isSet?: MigrationSettings['isSet'];
   };
   readonly consul: Consul;
 }

@@ -25,7 +25,7 @@ import {
 } from './authority-move.ts';
 import { type GateFactParts, gatherGateFacts, readHolders, type RuleBefore } from '../gates/gate-facts.ts';
 import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '../gates/gates.ts';
-import { actionsOf, orderProblem } from './phase-order.ts';
+import { actionsOf, orderProblem, settingsAdvice } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
 import { primaryImportRefusal } from './primary-import.ts';
 import { holdMsOf, type StepOrder } from './step-order.ts';
@@ -233,7 +233,7 @@ export class StepCoordinator {
       to,
       dryRun: order.dryRun,
       gates,
-      actions: actionsOf(of, before.phase, to),
+      actions: [...actionsOf(of, before.phase, to), ...settingsAdvice(this.#context, of, before.phase, to)],
       overridden: open.filter((gate) => isSkipped(gate, order)).map(({ name }) => name),
       rule: before.rule ?? null,
       waitingFor: [],
