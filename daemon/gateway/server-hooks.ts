@@ -37,6 +37,7 @@ export interface ServerHooks extends SwappedServer {
 
 const limitsOfSwap = [
   'limits.http_max_conns_per_client',
+  'limits.https_handshake_timeout',
   'limits.kv_max_value_size',
   'limits.txn_max_req_len',
 ];

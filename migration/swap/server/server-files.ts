@@ -88,6 +88,8 @@ export function behindHcl({ consul, behind: { scheme, host, port } }: ServerFile
     `addresses { ${scheme} = "${host}" }`,
     // Hosts may have higher limits on size than this server. The gateway applies the limits of each client's own machine.
     `limits { kv_max_value_size = ${Math.max(kvValueBytesMax, hostBytesMax)}, txn_max_req_len = ${Math.max(txnBytesMax, hostBytesMax)},`,
+    // A burst of writes opens many connections at once. On a busy machine Consul would close some after 5 s, just as their request comes.
+    'https_handshake_timeout = "1m",',
     // All clients now come from one address.
     `http_max_conns_per_client = ${connectionsBehind(consul, filesMax)} }`,
     'leave_on_terminate = false',
