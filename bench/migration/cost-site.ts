@@ -1,5 +1,5 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { must } from '../../src/kernel/assert.ts';
@@ -24,6 +24,14 @@ export type Variant = (typeof variants)[number];
 const [apiPort, proxyPort, movedPort] = [8500, 8400, 18_500];
 const evidenceGates = ['staleness', 'non-transient', 'sessions', 'tail-lag', 'bypass-writes'];
 
+export interface SiteOptions {
+  /** Default: 3. */
+  readonly servers?: number;
+  /** Further settings of Consul, and of the gateways. */
+  readonly config?: object;
+  readonly gatewayHcl?: string;
+}
+
 /** Three servers of Consul with ACLs, which are migrated in place as the runbook says. The gateways have default settings. */
 export class CostSite {
   readonly rootToken = randomUUID();
@@ -31,6 +39,7 @@ export class CostSite {
   /** Gateways, light agents or bare proxies. */
   readonly fronts: AgentProcess[] = [];
   readonly #variant: Variant;
+  readonly #options: SiteOptions;
   readonly #directory = mkdtempSync(join(tmpdir(), 'grapevine-cost-'));
   readonly #authority = new TestAuthority();
   readonly #certificates = new Map<Machine, CertificatePair>();
@@ -40,7 +49,8 @@ export class CostSite {
   #network: Site | undefined;
   #port = apiPort;
 
-  constructor(variant: Variant) {
+  constructor(variant: Variant, options: SiteOptions = {}) {
+    this.#options = options;
     this.#variant = variant;
   }
 
@@ -62,7 +72,8 @@ export class CostSite {
 
   async start(): Promise<void> {
     const network = (this.#network = await loopbackSite());
-    for (const name of ['server-1', 'server-2', 'server-3', ...(this.#variant === 'agent' ? ['host'] : [])]) {
+    const servers = Array.from({ length: this.#options.servers ?? 3 }, (_, at) => `server-${at + 1}`);
+    for (const name of [...servers, ...(this.#variant === 'agent' ? ['host'] : [])]) {
       const isServer = name !== 'host';
       const facts = {
         name,
@@ -114,7 +125,9 @@ export class CostSite {
 
   async #swapServers(): Promise<void> {
     await this.#run(['migrate', 'init', `-out=${this.#directory}/files`]);
-    const swap = ['swap', '-config-dir=.', `-config-file=${this.#directory}/files/grapevine-agent.hcl`];
+    const ownFile = `${this.#directory}/files/grapevine-agent.hcl`;
+    appendFileSync(ownFile, this.#options.gatewayHcl ?? '');
+    const swap = ['swap', '-config-dir=.', `-config-file=${ownFile}`];
     for (const server of this.#servers) {
       await server.start([...gatewayCommand(), ...swap], () => Promise.resolve(true));
       this.fronts.push(server.process);
@@ -181,7 +194,11 @@ export class CostSite {
       disable_update_check: true,
       acl: { enabled: true, default_policy: 'deny', tokens },
       ports: { ...withoutGrpc(), ...(pair && { http: -1, https: apiPort }) },
-      ...(isServer && { server: true, bootstrap_expect: 3, autopilot: { server_stabilization_time: '1s' } }),
+      ...(isServer && {
+        server: true,
+        bootstrap_expect: this.#servers.length,
+        autopilot: { server_stabilization_time: '1s' },
+      }),
       ...(pair && {
         encrypt: gossipKey,
         verify_outgoing: true,
@@ -189,6 +206,7 @@ export class CostSite {
         cert_file: pair.certFile,
         key_file: pair.keyFile,
       }),
+      ...this.#options.config,
     };
   }
 
