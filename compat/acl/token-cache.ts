@@ -50,7 +50,7 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
 interface Resolved {
   readonly resolution: Resolution;
   /** When the time to live of the first part of it is over: of the token, of a role or of a policy. */
-  untilMs: number;
+  readonly untilMs: number;
   readonly expiresMs: number | undefined;
   /** The IDs of the token, its roles and its policies. */
   readonly madeOf?: readonly string[];
@@ -77,6 +77,8 @@ export class TokenCache {
   readonly #options: TokenCacheOptions;
   readonly #tokens = new Map<string, Resolved>();
   readonly #asked = new Map<string, Promise<Resolution>>();
+  /** For each look-up under way, the IDs that have changed since it began. */
+  readonly #changesMeanwhile = new Set<Set<string>>();
   readonly #policies: Lasting<PolicyRecord | null>;
   /** By the id of the policy, as it was read last. */
   readonly #warnings = new Map<string, PolicyWarning>();
@@ -98,17 +100,17 @@ export class TokenCache {
     // Expiry counts at once, whether the store answers or not.
     if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
     if (monoMs() < held.untilMs) return held.resolution;
-    const asked = this.#ask(secret, downPolicy === 'extend-cache' ? held.resolution : undefined);
+    const asked = this.#ask(secret, downPolicy === 'extend-cache');
     const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);
     return waits ? asked : held.resolution;
   }
 
-  /** To be called when a token, role or policy has changed. What was known of it still counts while the store is down. */
+  /** To be called when a token, role or policy has changed. What was known of it no longer counts, even while the store is down. */
   expire(id: string): void {
     this.#policies.expire(id);
     this.#roles.expire(id);
-    for (const held of this.#tokens.values())
-      if (held.madeOf?.includes(id) === true) held.untilMs = -Infinity;
+    for (const changes of this.#changesMeanwhile) changes.add(id);
+    for (const [key, held] of this.#tokens) if (held.madeOf?.includes(id) === true) this.#tokens.delete(key);
   }
 
   policyWarnings(): readonly PolicyWarning[] {
@@ -124,8 +126,8 @@ export class TokenCache {
     return policy;
   }
 
-  /** `known`: answered if the store takes too long. Its answer then counts when it comes. */
-  #ask(secret: string, known?: Resolution): Promise<Resolution> {
+  /** `isImpatient`: the last result is returned if the store takes too long. Its answer then counts when it comes. */
+  #ask(secret: string, isImpatient = false): Promise<Resolution> {
     const under = this.#asked.get(secret);
     if (under !== undefined) return under;
     const done = new AbortController();
@@ -133,18 +135,19 @@ export class TokenCache {
       this.#asked.delete(secret);
       done.abort();
     });
-    const inTime = known === undefined ? asked : Promise.race([asked, this.#patience(done.signal, known)]);
+    const inTime = isImpatient ? Promise.race([asked, this.#patience(done.signal, secret)]) : asked;
     this.#asked.set(secret, inTime);
     return inTime;
   }
 
   /** Never resolves once the store has answered: its answer counts then. */
-  #patience(done: AbortSignal, known: Resolution): Promise<Resolution> {
+  #patience(done: AbortSignal, secret: string): Promise<Resolution> {
     return new Promise((resolve) => {
       void this.#options.sleep(patienceMs, done).then(() => {
         if (done.aborted) return;
         this.#isSilent = true;
-        resolve(known);
+        const held = this.#tokens.get(keyOf(secret));
+        if (held !== undefined) resolve(held.resolution);
       });
     });
   }
@@ -152,6 +155,8 @@ export class TokenCache {
   async #resolved(secret: string): Promise<Resolution> {
     const { store, monoMs, tokenTtlMs } = this.#options;
     const atMs = monoMs();
+    const changes = new Set<string>();
+    this.#changesMeanwhile.add(changes);
     try {
       const token = await store.token(secret);
       this.#isSilent = false;
@@ -161,10 +166,12 @@ export class TokenCache {
       }
       if ('kind' in token) {
         const expiresMs = token.kind === 'caller' ? token.caller.expiresMs : undefined;
-        this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs });
+        const ttlMs = token.kind === 'unavailable' ? unknownMs : tokenTtlMs;
+        this.#keep(secret, { resolution: token, untilMs: atMs + ttlMs, expiresMs });
         return token;
       }
       const { resolution, untilMs, madeOf = [] } = await this.#callerOf(secret, token);
+      if (madeOf.some((id) => changes.has(id))) return await this.#resolved(secret);
       if (resolution.kind !== 'unavailable') {
         const first = Math.min(untilMs, atMs + tokenTtlMs);
         this.#keep(secret, { resolution, untilMs: first, expiresMs: token.expiresMs, madeOf });
@@ -173,6 +180,8 @@ export class TokenCache {
     } catch (error) {
       this.#isSilent = true;
       return this.#whileDown(secret, error);
+    } finally {
+      this.#changesMeanwhile.delete(changes);
     }
   }
 

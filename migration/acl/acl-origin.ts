@@ -10,6 +10,8 @@ import { StaleFallback } from './stale-fallback.ts';
 /** Where a gateway learns Consul's ACLs from: Consul itself, or another gateway that has it configured. */
 export interface AclOrigin {
   readonly tokens: TokenStore;
+  /** Set if `tokens` may return the stale copy of one of Consul's servers. */
+  readonly copies?: Pick<StaleFallback, 'changed' | 'onOutdated'>;
   /** Rejects without a response. */
   acl(): Promise<SourceAcl>;
   /** What Consul itself allows a token: see `askVerdicts`. */
@@ -18,10 +20,11 @@ export interface AclOrigin {
 
 /** `addresses`: of Consul, for messages. `staleMsMax`: `acl.max_stale`. */
 export function aclOfSource(consul: Consul, addresses: readonly string[] = [], staleMsMax = 0): AclOrigin {
-  const tokens = new SourceTokens(new StaleFallback(consul.forClient, staleMsMax));
+  const copies = new StaleFallback(consul.forClient, staleMsMax);
   const forVerdicts = { consul, agent: keptAgentSettings(consul), tokens: new SourceTokens(consul) };
   return {
-    tokens,
+    tokens: new SourceTokens(copies),
+    copies,
     // This is a gateway's first request to Consul, so a wrong address shows up in this error.
     acl: () =>
       readSourceAcl(consul.forClient).catch((cause: Error) => {

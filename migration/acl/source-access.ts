@@ -9,8 +9,9 @@
 // Rules:
 // A1. While a migration has rules, a gateway enforces Consul's ACLs for everything that it serves itself.
 // A2. If the stored default policy and Consul's differ, the stricter one applies.
-// A3. While Consul does not respond, a token keeps the permissions that were read last, and an unknown token gets an error. A
-//     gateway stands in for Consul's servers, which never apply the down policies `allow` and `deny` to their own tokens.
+// A3. While Consul does not respond, a token keeps the permissions that were read last, and an unknown token gets an error. So
+//     does a token that is known to have changed since. A gateway stands in for Consul's servers, which never apply the down
+//     policies `allow` and `deny` to their own tokens.
 
 import {
   callerWith,
@@ -81,6 +82,8 @@ export class SourceAccess implements AccessControl {
 
   constructor(options: SourceAccessOptions) {
     this.#options = options;
+    const { copies } = options.origin;
+    if (copies !== undefined) copies.onOutdated = (id) => this.#cache?.tokens.expire(id);
   }
 
   get defaultPolicy(): DefaultPolicy {
@@ -103,6 +106,7 @@ export class SourceAccess implements AccessControl {
 
   /** See `TokenCache.expire`. */
   expire(id: string): void {
+    this.#options.origin.copies?.changed(id);
     this.#cache?.tokens.expire(id);
   }
 

@@ -226,7 +226,7 @@ test('a stored policy that Consul would refuse is read strictly, and named until
   expect(cache.policyWarnings()).toEqual([]);
 });
 
-test('a changed policy is read again at once by its tokens, and counts as it was while the store is down', async () => {
+test('a changed policy is read again at once by its tokens, and what has changed no longer counts while the store is down', async () => {
   store.tokens.set('s', plain);
   const cache = cacheWith('extend-cache');
   const first = await cache.resolve('s');
@@ -234,9 +234,28 @@ test('a changed policy is read again at once by its tokens, and counts as it was
   expect(cache.resolve('s')).toBe(first);
   cache.expire('p1');
   store.questions = [];
-  const second = await cache.resolve('s');
+  await cache.resolve('s');
   expect(store.questions).toEqual(['token s', 'policy p1']);
   cache.expire('a1');
   store.isDown = true;
-  expect(await cache.resolve('s')).toBe(second);
+  expect(await cache.resolve('s')).toMatchObject({ kind: 'unavailable' });
+});
+
+test('a token that is deleted during its look-up is not kept', async () => {
+  const cache = cacheWith('extend-cache');
+  const before = cache.resolve('s1');
+  store.tokens.delete('s1');
+  cache.expire('a1');
+  await before;
+  expect(await cache.resolve('s1')).toMatchObject({ kind: 'refused' });
+});
+
+test('a token that is deleted while its look-up hangs does not get its last result', async () => {
+  const cache = cacheWith('extend-cache');
+  await cache.resolve('s1');
+  [nowMs, store.hangs] = [60_000, true];
+  const asked = cache.resolve('s1');
+  cache.expire('a1');
+  endPatience();
+  expect(await Promise.race([asked, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe('waits');
 });
