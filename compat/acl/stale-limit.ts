@@ -14,6 +14,11 @@ export interface StaleLimitOptions {
 /** A gateway serves again at most so long after its link is back. */
 const renewMsMax = 5000;
 
+/** Whether a gateway's error says that no token counts there. A light agent must not serve what it has cached instead. */
+export function isBeyondStaleLimit(errorText: string): boolean {
+  return errorText.includes('(acl.max_stale)');
+}
+
 /** Bounds how long a revoked token works at a gateway that has not heard of it: its lists count only while they are confirmed. */
 export class StaleLimit {
   readonly #options: StaleLimitOptions;

@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { isBeyondStaleLimit } from '../acl/stale-limit.ts';
 import type { ProxiedReply } from '../http/interceptor.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { bodyOf, type GatewayReply } from '../http/multiplex/client.ts';
@@ -13,6 +14,10 @@ export interface CacheEntry {
   readonly isKept: boolean;
   /** The client would rather have the last response than wait long for a new one. */
   readonly isImpatient: boolean;
+  /** Whether a late request for this entry goes on without its client. */
+  isRefreshing(): boolean;
+  /** To be called for such a request. There is one at a time. */
+  refreshUntil(ended: Promise<unknown>): void;
   /** Keeps a response, and returns it. For a failure of the servers it returns the last response, if the client accepts that. */
   keep(reply: GatewayReply): Promise<ProxiedReply>;
   /** The last response, for a request that no gateway answers. */
@@ -23,12 +28,15 @@ interface Kept extends ProxiedReply {
   readonly body: Uint8Array;
   readonly index: string | undefined;
   readonly atMs: number;
+  /** When its request began, in ticks of the cache. */
+  readonly askedAt: number;
 }
 
 /** For all answers, and for one. Guess. */
 const [bytesMax, answerBytesMax] = [8 * 1024 * 1024, 2 * 1024 * 1024];
 /** Estimated memory for an answer besides its body. */
 const overheadBytes = 2048;
+const droppedBytesMax = 1024 * 1024;
 /** A blocking query that has the last answer already waits this long for a gateway, so that its client does not spin. */
 const waitMs = 2000;
 
@@ -37,7 +45,11 @@ const ofOneResponse: ReadonlySet<string> = new Set(['x-cache', 'age', 'date']);
 /** The last answers to requests with `?cached`, in memory. They are used only while a new one fails or is late. */
 export class CachedAnswers {
   readonly #kept = new RecentValues<Kept>(bytesMax);
+  /** When an entry was dropped. The response to an earlier request must not bring it back. */
+  readonly #droppedAt = new RecentValues<number>(droppedBytesMax);
+  readonly #refreshing = new Set<string>();
   readonly #monoMs: () => number;
+  #ticks = 0;
 
   constructor(monoMs: () => number) {
     this.#monoMs = monoMs;
@@ -50,12 +62,19 @@ export class CachedAnswers {
     const asked = without(without(query.raw, 'index'), 'wait');
     const key = JSON.stringify([token, path, asked, request.header('accept-encoding')]);
     const known = this.#kept.get(key) !== undefined;
+    const askedAt = ++this.#ticks;
     const entry: CacheEntry = {
       isKept: known,
       isImpatient: known && !Number(query.get('index')) && request.header('cache-control') === undefined,
+      isRefreshing: () => this.#refreshing.has(key),
+      refreshUntil: (ended) => {
+        this.#refreshing.add(key);
+        void ended.finally(() => this.#refreshing.delete(key));
+      },
       keep: async (reply) => {
         if (reply.status >= 500 || reply.status === 429) {
           const failure = { ...reply, body: await bodyOf(reply, answerBytesMax) };
+          if (isBeyondStaleLimit(failure.body.toString())) this.#drop(key);
           return (await entry.last()) ?? failure;
         }
         const header = (name: string): string | undefined => headerOf(reply.headers, name);
@@ -64,18 +83,20 @@ export class CachedAnswers {
           reply.status === 200 &&
           header('x-cache') !== undefined &&
           Number(header('content-length')) <= answerBytesMax;
-        this.#kept.delete(key);
-        if (!isKept) return reply;
+        if (!isKept) {
+          this.#drop(key);
+          return reply;
+        }
         const body = unpooled(await bodyOf(reply, answerBytesMax));
         const headers = withoutHeaders(reply.headers, ofOneResponse);
-        const kept = { status: 200, headers, body, index: header('x-consul-index'), atMs: this.#monoMs() };
-        this.#kept.set(key, kept, body.length + 2 * key.length + overheadBytes);
+        const index = header('x-consul-index');
+        this.#keep(key, { status: 200, headers, body, index, atMs: this.#monoMs(), askedAt });
         return { ...reply, body };
       },
       last: async () => {
+        if (query.get('index') === this.#kept.get(key)?.index) await delay(waitMs, undefined, { ref: false });
         const kept = this.#kept.get(key);
         if (kept === undefined) return undefined;
-        if (query.get('index') === kept.index) await delay(waitMs, undefined, { ref: false });
         const age = Math.floor((this.#monoMs() - kept.atMs) / 1000);
         if (age >= ageMax(request.header('cache-control') ?? '')) return undefined;
         return {
@@ -87,6 +108,20 @@ export class CachedAnswers {
       },
     };
     return entry;
+  }
+
+  #keep(key: string, next: Kept): void {
+    if (next.askedAt < (this.#droppedAt.get(key) ?? 0)) return;
+    const kept = this.#kept.get(key);
+    // A blocking query begins before other requests, and can still bring the later result.
+    const isLater =
+      kept === undefined || next.askedAt > kept.askedAt || Number(next.index) > Number(kept.index);
+    if (isLater) this.#kept.set(key, next, next.body.length + 2 * key.length + overheadBytes);
+  }
+
+  #drop(key: string): void {
+    this.#kept.delete(key);
+    this.#droppedAt.set(key, ++this.#ticks, 2 * key.length + 128);
   }
 }
 

@@ -8,6 +8,7 @@ import {
 } from '../acl/access-control.ts';
 import { authorizerOf } from '../acl/authorizer.ts';
 import { recoveryRules } from '../acl/identities.ts';
+import { isBeyondStaleLimit } from '../acl/stale-limit.ts';
 import { TokenCache, TokenUndecided } from '../acl/token-cache.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { GatewayLink } from '../light/gateway-link.ts';
@@ -31,6 +32,8 @@ export function gatewayAccess(
     const answer = await proxy.get(`${agentsPath}rights`, secret);
     if (answer === undefined && link.gateway === undefined) throw new Error(noServers);
     if (answer?.status === 403) return null;
+    if (answer?.status === 500 && isBeyondStaleLimit(answer.body))
+      return { kind: 'unavailable', message: answer.body };
     // A gateway may look for an unknown token for longer than this agent waits.
     if (answer?.status !== 200)
       throw new TokenUndecided(answer?.body ?? 'the gateway has not resolved the token in time');

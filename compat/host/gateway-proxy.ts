@@ -134,21 +134,27 @@ export class GatewayProxy {
   pass(request: ApiRequest): ProxiedRequest {
     const journey = new Journey();
     const cached = this.#options.usesCache ? this.#cache.entryOf(request) : undefined;
-    const fresh = this.#pass(request, journey, cached);
-    const reply = cached?.isImpatient === true ? this.#freshOrLast(fresh, journey, cached) : fresh;
+    const reply =
+      cached?.isImpatient === true
+        ? this.#freshOrLast(request, journey, cached)
+        : this.#pass(request, journey, cached);
     return { kind: 'proxied', reply, cancel: journey.cancel };
   }
 
-  async #freshOrLast(
-    fresh: Promise<ProxiedReply>,
-    journey: Journey,
-    cached: CacheEntry,
-  ): Promise<ProxiedReply> {
+  /** Of the requests that are late for one entry of the cache, one goes on. Until it ends, no further one is sent. */
+  async #freshOrLast(request: ApiRequest, journey: Journey, cached: CacheEntry): Promise<ProxiedReply> {
+    const meanwhile = cached.isRefreshing() ? await cached.last() : undefined;
+    if (meanwhile !== undefined) return this.#withHeaders(meanwhile);
+    const fresh = this.#pass(request, journey, cached);
     const inTime = await Promise.race([fresh, delay(cachedMs, undefined, { ref: false })]);
     const last = inTime === undefined ? await cached.last() : undefined;
     if (last === undefined) return fresh;
-    journey.isForCache = true;
-    void fresh.then(({ body }) => body instanceof Readable && body.destroy());
+    const ended = fresh.then(({ body }) => body instanceof Readable && body.destroy());
+    if (cached.isRefreshing()) journey.cancel();
+    else {
+      journey.isForCache = true;
+      cached.refreshUntil(ended);
+    }
     return this.#withHeaders(last);
   }
 

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { unrestricted } from '../../compat/acl/access-control.ts';
+import { isBeyondStaleLimit } from '../../compat/acl/stale-limit.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import type { Log } from '../../src/io/host/logging.ts';
@@ -37,7 +38,8 @@ export async function openLightDns(
     const key = `${dnsToken} ${clientIp} ${path}`;
     const held = last.get(key);
     const fresh = asking.then((answer) => {
-      if (answer === undefined || answer.status >= 500) return held ?? answer;
+      if (answer === undefined || (answer.status >= 500 && !isBeyondStaleLimit(answer.body)))
+        return held ?? answer;
       const { status, body } = answer;
       last.set(key, { status, body, header: () => undefined }, 2 * (key.length + body.length) + 256);
       return answer;

@@ -1,6 +1,9 @@
 import { createSign, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { ask } from '../compat/dns/dns-client.ts';
+import { FleetClient } from '../support/fleet-client.ts';
 import { FleetProcess, memberStatus, newKey } from '../support/fleet-process.ts';
+import { startLightAgent } from '../support/light-agent-process.ts';
 import { hasCommit, releasedProgram } from '../support/released.ts';
 
 const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
@@ -143,19 +146,37 @@ test('a login gets the role that another region bound a moment ago', async () =>
   }
 }, 180_000);
 
-test('with acl.max_stale a gateway takes no token while the owner of the lists is away, and goes on after it', async () => {
+test('with acl.max_stale a gateway and its host take no token while the owner of the lists is away, and go on after it', async () => {
   const fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], config: { acl } });
+  const ends: (() => unknown)[] = [];
   try {
     const g2 = await fleet.add({ name: 'g2', region: 'us', config: { acl: { ...acl, max_stale: '2s' } } });
+    const config = { node_name: 'host', acl: { ...acl, token_ttl: '1ms' }, dns_config: { use_cache: true } };
+    const agent = await startLightAgent([g2.agent.url], { config });
+    const host = new FleetClient(agent.url);
+    const ofHost = async (): Promise<string> => {
+      const paths = ['/v1/health/service/consul?cached', '/v1/agent/self'];
+      const statuses = await Promise.all(paths.map(async (path) => (await host.get(path)).status));
+      const { packet } = await ask({ name: 'g2.node.consul', type: 'A', port: agent.ports.dns });
+      return [...statuses, packet.rcode].join();
+    };
+    ends.push(
+      () => host.close(),
+      () => agent.stop(),
+    );
+    await fleet.until('the host serves', async () => (await ofHost()) === '200,200,NOERROR');
     await fleet.gateway('g1').kill();
     await fleet.until('g2 stops', async () => {
       const { status, text } = await g2.get('/v1/kv/none');
       return status === 500 && /^No cluster leader.*within 2s \(acl.max_stale\)/.test(text);
     });
     expect((await g2.get('/v1/kv/none?token=anonymous')).status).toBe(403);
+    expect(await ofHost()).toBe('500,500,SERVFAIL');
     await fleet.gateway('g1').restart();
     await fleet.until('g2 goes on', async () => (await g2.get('/v1/kv/none')).status === 404);
+    await fleet.until('the host goes on', async () => (await ofHost()) === '200,200,NOERROR');
   } finally {
+    for (const end of ends) await end();
     await fleet.close();
   }
 }, 180_000);
