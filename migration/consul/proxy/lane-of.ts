@@ -26,8 +26,8 @@ export type Lane = (typeof lanes)[number];
 export interface Turn {
   readonly lane: Lane;
   readonly client: string;
-  /** Set for a list: who builds it. */
-  readonly builtBy?: 'leader' | 'server';
+  /** Set for a list: who builds it, or that it may be the monitor of a semaphore. Each kind has its own cap. */
+  readonly list?: 'leader' | 'server' | 'monitor';
 }
 
 const lists =
@@ -42,19 +42,30 @@ export function turnOf(request: UpstreamRequest, datacenter: string): Turn {
   const sign = signOfLife(method, path);
   if (other !== undefined) return { lane: 'abroad', client: sign === undefined ? other : `${other} ${sign}` };
   // The stale look-up of a token stands in for one that waits for a leader.
-  const isStale = method === 'GET' && /[?&]stale\b/.test(path);
+  const isRead = method === 'GET' || isReadingTxn(request);
+  const isStale = isRead && /[?&]stale\b/.test(path);
+  // Any consistent watch of a prefix looks like the monitor of a semaphore, however large the prefix is.
+  if (sign === 'monitor' && !isStale && lists.test(path))
+    return { lane: sign, client: `list ${client}`, list: 'monitor' };
   if (sign !== undefined && !isStale) return { lane: sign, client };
   // These queries wait for minutes, so all of them together count as one client.
   if (request.blocksMs !== undefined) return { lane: 'long', client: 'blocking' };
   const isUpload = request.body !== undefined && !(request.body instanceof Uint8Array);
   if (isUpload || lengthy.test(path)) return { lane: 'long', client };
   if (lists.test(path)) {
-    const builtBy = isStale ? 'server' : 'leader';
-    return { lane: 'long', client: `${builtBy} ${client}`, builtBy };
+    const list = isStale ? 'server' : 'leader';
+    return { lane: 'long', client: `${list} ${client}`, list };
   }
   // The agent serves its own endpoints without a leader.
-  if (method === 'GET') return { lane: isStale || path.startsWith('/v1/agent/') ? 'stale' : 'read', client };
+  if (isRead) return { lane: isStale || path.startsWith('/v1/agent/') ? 'stale' : 'read', client };
   return { lane: 'write', client };
+}
+
+/** Consul serves such a transaction without its log. The body is not parsed, because a wrong guess only changes the lane. */
+function isReadingTxn({ path, body }: UpstreamRequest): boolean {
+  if (!path.startsWith('/v1/txn') || !(body instanceof Uint8Array)) return false;
+  const text = Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1');
+  return !/"verb"\s*:\s*"(?!get|check-)/i.test(text);
 }
 
 function otherDatacenterOf(path: string, own: string): string | undefined {

@@ -19,8 +19,8 @@ class LaneState {
  * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all lanes, so a lane is never
  * stopped by the others. The rest are common, and each goes to the waiting lane that has the fewest.
  *
- * In the lanes `long` and `abroad` a request may keep its place for a long time. A client or datacenter there gets no further place
- * once it has as many as are free, so it leaves about half for the next one.
+ * A list, or a request in the lanes `long` and `abroad`, may keep its place for a long time. A client or datacenter gets no further
+ * such place once it has as many as are free, so it leaves about half for the next one.
  */
 export class RequestPlaces {
   readonly #size: (wanted: number) => number;
@@ -29,11 +29,11 @@ export class RequestPlaces {
     LaneState
   >;
   readonly #listsMax: number;
-  readonly #lists = { leader: 0, server: 0 };
+  readonly #lists = { leader: 0, server: 0, monitor: 0 };
   #taken = 0;
   #waiting = 0;
 
-  /** `size`: the number of places while so many requests want one. It may change at any time. Lists have at most `listsMax` of them. */
+  /** `size`: the number of places while so many requests want one. It may change at any time. Each kind of list has at most `listsMax`. */
   constructor(size: (wanted: number) => number, listsMax: number) {
     this.#listsMax = listsMax;
     this.#size = size;
@@ -85,9 +85,9 @@ export class RequestPlaces {
     return Math.max(0, common) + Math.max(0, own);
   }
 
-  #mayTake({ lane, client, builtBy }: Turn, free: number): boolean {
-    const isSlow = lane === 'long' || lane === 'abroad';
-    const room = builtBy === undefined ? free : Math.min(free, this.#listsMax - this.#lists[builtBy]);
+  #mayTake({ lane, client, list }: Turn, free: number): boolean {
+    const isSlow = lane === 'long' || lane === 'abroad' || list !== undefined;
+    const room = list === undefined ? free : Math.min(free, this.#listsMax - this.#lists[list]);
     return room > (isSlow ? (this.#lanes[lane].takenBy.get(client) ?? 0) : 0);
   }
 
@@ -118,8 +118,8 @@ export class RequestPlaces {
     };
   }
 
-  #count({ lane, client, builtBy }: Turn, by: number): void {
-    if (builtBy !== undefined) this.#lists[builtBy] += by;
+  #count({ lane, client, list }: Turn, by: number): void {
+    if (list !== undefined) this.#lists[list] += by;
     const state = this.#lanes[lane];
     const ofClient = (state.takenBy.get(client) ?? 0) + by;
     if (ofClient === 0) state.takenBy.delete(client);
