@@ -7,7 +7,7 @@ test('comparing stops before replication slows down, and neither for a far Consu
   let nowMs = 0;
   const clients = new ClientDelays(() => nowMs);
   const after = (seconds: number, tookMs: number): readonly boolean[] => {
-    for (let n = 0; n < 10 * seconds; n++, nowMs += 100) clients.add(tookMs);
+    for (let n = 0; n < 10 * seconds; n++, nowMs += 100) clients.add(tookMs, 'write', 'consul');
     return [clients.areSlow, clients.staySlow];
   };
   expect(after(20, 300)).toEqual([false, false]);
@@ -15,6 +15,21 @@ test('comparing stops before replication slows down, and neither for a far Consu
   expect(after(2, 1000)).toEqual([true, false]);
   expect(after(2, 1000)).toEqual([true, true]);
   expect(after(15, 300)).toEqual([false, false]);
+});
+
+test.each([
+  ['a quick request of another kind', 'stale', 'near', 0],
+  ['a failover from a near address', 'write', 'other', 0],
+  ['six minutes with a leader that has moved away', 'write', 'near', 360],
+])('writes to a far leader are not slow after %s, but later delays are', (_, kind, address, seconds) => {
+  let nowMs = 0;
+  const clients = new ClientDelays(() => nowMs);
+  const areSlowAfter = (writes: number, tookMs: number): boolean => {
+    for (let n = 0; n < writes; n++, nowMs += 1000) clients.add(tookMs, 'write', 'near');
+    return clients.areSlow;
+  };
+  clients.add(1, kind, address);
+  expect([areSlowAfter(seconds + 20, 300), areSlowAfter(170, 1000)]).toEqual([false, true]);
 });
 
 test.each([

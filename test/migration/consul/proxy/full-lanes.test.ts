@@ -1,11 +1,12 @@
 import { setMaxListeners } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { buffer } from 'node:stream/consumers';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { ProxiedReply } from '../../../../compat/http/interceptor.ts';
 import type { Method } from '../../../../compat/wire/http.ts';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
-import { LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
+import { txnBody } from '../../../../migration/consul/write/consul-txn.ts';
+import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { until } from '../../../support/until.ts';
 import { FakeServer } from '../../fake-consul/server.ts';
 
@@ -102,6 +103,51 @@ test.each(['kv/lock?consistent', 'kv/semaphore/?recurse&consistent', 'session/in
     expect(consul.seen[before]?.url).toMatch(/(consistent|info).*wait=25000ms/);
   },
 );
+
+test("a transaction that only checks keys does not wait behind its token's writes", async () => {
+  await fill('PUT kv/a', 1);
+  const ask = (body: string) => proxy.ask({ method: 'PUT', path: '/v1/txn', token: 'job', body });
+  void ask('[{"KV":{"Verb":"check-index","Key":"a"}},{"KV":{"Verb":"set","Key":"a"}}]');
+  expect(await ask(txnBody([{ key: 'a', index: 1 }], [], []))).toMatchObject({ status: 200 });
+  expect(consul.seen.filter(({ url }) => url === '/v1/txn')).toHaveLength(1);
+});
+
+test('the term key is read for a monitor while all reads and writes are stuck', async () => {
+  for (const line of ['GET kv/a', 'PUT kv/a']) await fill(line);
+  await consulOver(proxy).forClient.readKey('_gw/term/app');
+  expect(consul.seen.at(-1)?.url).toContain('_gw/term/app');
+});
+
+test('consistent watchers of a prefix fetch few lists at once, and the monitor of a lock passes them', async () => {
+  proxy.close();
+  proxy = new SourceProxy(new LiveGateway(), sourceSettings(consul.address, { connectionsMax: 600 }));
+  for (let n = 0; n < 40; n++) {
+    // The wait is over at once, so each watcher fetches the list for itself.
+    const path = `/v1/kv/large/?recurse&consistent&stuck=${n}&index=1`;
+    const request = { method: 'GET', path, headers: {}, body: undefined, blocksMs: 1 } as const;
+    void proxy.pass({ ...request, client: `job${n}` }, gone.signal);
+  }
+  await until(() => proxy.status.watchers === 0);
+  expect(proxy.status).toMatchObject({ underWay: 32, waiting: 8 });
+  expect((await send('GET kv/lock?consistent', 'job39')).status).toBe(200);
+});
+
+test("a renewal is served while the gateway's own connections are stuck, and their queue is full", async () => {
+  const ask = () =>
+    proxy.ask({ method: 'GET', path: '/v1/kv/stuck', token: '', isOwn: true, signal: gone.signal });
+  for (let n = 0; n < 16 + 4096; n++) void ask();
+  expect(await ask()).toMatchObject({ kind: 'unsent' });
+  await until(() => stuck.length >= 16);
+  expect([(await send('PUT session/renew/id')).status, stuck.length]).toEqual([200, 16]);
+});
+
+test('delays are measured by lane, and without refusals, lists and reads that any server may serve', async () => {
+  const add = jest.spyOn(proxy.clients, 'add');
+  consul.bend = ({ url }) => ({ status: url.includes('denied') ? 403 : 200, body: '' });
+  const left = ['PUT kv/denied', 'GET kv/a?max_stale=5s', 'GET kv/a?recurse', 'GET kv/a?dc=far'];
+  for (const line of [...left, 'GET kv/a?stale', 'GET kv/a', 'PUT kv/a']) await send(line);
+  expect(add.mock.calls.map(([, lane]) => lane)).toEqual(['stale', 'read', 'write']);
+});
 
 test('requests for a silent datacenter keep their places after their clients have left, as they do at Consul', async () => {
   const impatient = new AbortController();
