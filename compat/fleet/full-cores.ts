@@ -1,8 +1,6 @@
+import { coreTag } from '../../src/node/core-tag.ts';
 import type { FleetPort, MemberView } from './fleet-port.ts';
 import { isLive } from './member-status.ts';
-
-/** A member has this tag while its core is full. Gateways of release 0.8 never set it. */
-export const coreTag = 'core';
 
 /** A member has this tag while its clients' requests to Consul stay slow. */
 export const clientsTag = 'clients';

@@ -28,7 +28,7 @@ import { MalformedError } from '../../src/wire/schema.ts';
 import { wanRelay } from '../../compat/fleet/wan-neighbour.ts';
 import { OnlyCopy } from '../../compat/fleet/only-copy.ts';
 import { receivesZone } from '../../compat/fleet/takeover.ts';
-import { coreTag } from '../../compat/fleet/full-cores.ts';
+import { coreTag } from '../../src/node/core-tag.ts';
 import { CoreLoad } from '../../src/runtime/core-load.ts';
 
 export interface FleetParts {

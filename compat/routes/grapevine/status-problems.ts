@@ -138,6 +138,8 @@ export function tombstoneNotes({
   Groups = [],
   Zones,
   Origins,
+  Gateway,
+  FullCores = [],
 }: StatusView): readonly string[] {
   if (Tombstones === undefined || Tombstones.Count === 0) return [];
   const silent = new Set(
@@ -160,8 +162,10 @@ export function tombstoneNotes({
         ? `${Name}, which may still run beyond a cut: repair the link, or start it. If it is lost, see docs/failures.md`
         : `${Name}: start it or, if it is lost, run \`grapevine force-leave ${Name}\``,
     ),
-    ...Members.filter(({ State, ID }) => State === 'alive' && silent.has(ID)).map(
-      ({ Name }) => `${Name}, whose log does not arrive: check its links, or run \`grapevine leave\` there`,
+    ...Members.filter(({ State, ID }) => State === 'alive' && silent.has(ID)).map(({ Name }) =>
+      FullCores.includes(Name) || FullCores.includes(Gateway.Name)
+        ? `${Name}, whose log does not arrive, probably because of a full core`
+        : `${Name}, whose log does not arrive: check its links, or run \`grapevine leave\` there`,
     ),
   ];
   const shown =
@@ -187,7 +191,7 @@ export function zoneName({ Prefix, ExternalNodes }: Pick<ZoneRow, 'Prefix' | 'Ex
 
 function groupProblems(
   { ID, Name, Leader, Size, Servers, FailureTolerance }: GroupRow,
-  { Members, Zones, FullCores = [] }: StatusView,
+  { Members, Zones, Gateway, FullCores = [] }: StatusView,
 ): readonly string[] {
   const group = `the group ${printable(Name)}`;
   const isRemoved = (id: string): boolean => !Members.some((each) => each.ID === id && each.State !== 'left');
@@ -203,7 +207,7 @@ function groupProblems(
     const heir = left.find(({ Alive }) => Alive);
     return heir ? [`${lost}: run \`grapevine group dissolve ${printable(Name)} ${heir.Name}\``] : [];
   }
-  if (Leader === '' && Servers.some((server) => FullCores.includes(server.Name)))
+  if (Leader === '' && [...Servers, Gateway].some((server) => FullCores.includes(server.Name)))
     return [`${group} has no leader, probably because of a full core`];
   if (Leader === '') return [`${group} has no leader: if that lasts, check the links between its servers`];
   if (failed !== '')
@@ -324,10 +328,10 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
     ...lagging
       .slice(0, namesMax)
       .map(
-        ({ Node, Region, AgeMs, Missing }) =>
+        ({ Node, NodeID, Region, AgeMs, Missing }) =>
           `this gateway's copy of what ${printable(Node)} (region ${printable(Region)}) writes lags by ${duration(AgeMs ?? 0)}, ` +
           `or ${count(Missing, 'log entry', 'log entries')}: reads of it are stale, and requests that need all of it may fail. ` +
-          `It catches up by itself; if it does not, slow that writer down or ${againstLag(status, Region)}`,
+          `It catches up by itself; if it does not, slow that writer down or ${againstLag(status, NodeID, Region)}`,
       ),
     ...(behind === 0
       ? []
@@ -355,7 +359,15 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
 }
 
 /** A gateway with CPU to spare waits for the link to a writer in another region. */
-function againstLag({ Gateway, FullCores = [] }: StatusView, region: string): string {
+function againstLag(
+  { Gateway, Members, Groups = [], FullCores = [] }: StatusView,
+  writerId: string,
+  region: string,
+): string {
+  const servers =
+    Groups.find(({ ID }) => ID === writerId)?.Servers ?? Members.filter(({ ID }) => ID === writerId);
+  const full = servers.find(({ Name }) => FullCores.includes(Name));
+  if (full !== undefined) return `give ${full.Name} more CPU`;
   return region === Gateway.Region || FullCores.includes(Gateway.Name)
     ? 'give this gateway more CPU'
     : `give the link from region ${printable(region)} to ${printable(Gateway.Region)} more bandwidth`;

@@ -21,6 +21,7 @@ import type { Leadership } from './group-leader.ts';
 import { GroupSeat, openMsMax, type SeatContext } from './group-seat.ts';
 import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
 import { ownerOf, type Owner } from '../replica/owner.ts';
+import { coreTag } from '../core-tag.ts';
 import { groupsProtocol } from '../protocol.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
 
@@ -328,10 +329,20 @@ export class Groups {
       return `has no ${this.#tolerates(group) < 0 ? 'majority' : 'leader'}`;
     const own = this.#seats.get(group.id)?.group;
     if (own !== undefined && own.openMs >= openMsMax)
-      return `has not stored a write on a majority for ${seconds(own.openMs)}: check the disks of its servers`;
+      return `has not stored a write on a majority for ${seconds(own.openMs)}: ${this.#fullCoreOf(group) ?? 'check the disks of its servers'}`;
     const ageMs = replication.freshness(group.id, now())?.ageMs ?? now().monoMs - this.#startMs;
     if (ageMs <= unvouchedMsMax || ageMs <= perMemberMs * swim.members().length) return '';
-    return `has confirmed no write for ${seconds(ageMs)}: check the disks of its servers, and the links between them`;
+    const advice = this.#fullCoreOf(group) ?? 'check the disks of its servers, and the links between them';
+    return `has confirmed no write for ${seconds(ageMs)}: ${advice}`;
+  }
+
+  /** A full core looks like a slow disk or link, whether it is that of a group's server or that of this gateway. */
+  #fullCoreOf({ seats }: GroupValue): string | undefined {
+    const { swim } = this.#options;
+    const full = [...seats.map(({ nodeId }) => swim.memberById(nodeId)), swim.self].find(
+      (member) => member !== undefined && isLive(member) && member.facts.tags[coreTag] !== undefined,
+    );
+    return full && `the core of ${full.facts.name} is full`;
   }
 
   /** Asks the leader how far it has merged the log of a group in which this server has a seat. Undefined: no leader has answered. */

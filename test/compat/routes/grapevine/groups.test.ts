@@ -1,7 +1,12 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import type { StatusView } from '../../../../compat/routes/grapevine/status-problems.ts';
+import {
+  statusProblems,
+  tombstoneNotes,
+  type StatusView,
+} from '../../../../compat/routes/grapevine/status-problems.ts';
 import { renderStatus } from '../../../../cli/fleet/render-status.ts';
 import type { GroupView } from '../../../../compat/fleet/fleet-port.ts';
+import { must } from '../../../../src/kernel/assert.ts';
 import { ask } from '../../../support/ask.ts';
 import { FakeFleet, groupView, nodeIdOf, zoneView } from '../../../support/fleet.ts';
 import { fleetAgent, StateFixture } from '../../../support/state.ts';
@@ -61,6 +66,19 @@ test('the status names reverse replication while it needs an old tombstone', asy
   neededFrom = fixture.store.highestIndex();
   expect((await status()).text).not.toContain('tombstone');
 });
+
+test.each([[[]], [['a']], [['b']]])(
+  'the status blames links for a lagging or silent writer only without a full core: %j',
+  async (FullCores: string[]) => {
+    const real = (await get('grapevine/status')) as StatusView;
+    const { ID } = must(real.Members.find(({ Name }) => Name === 'b'));
+    const origin = { NodeID: ID, Node: 'b', Region: 'far', Active: true, Missing: 5, AgeMs: 3_600_000 };
+    const Origins = [origin] as unknown as StatusView['Origins'];
+    const view = { ...real, FullCores, Origins, Tombstones: { Count: 1, KeptForConsul: 0 } };
+    const texts = [...statusProblems(view, 0), ...tombstoneNotes(view)];
+    expect(texts.filter((text) => /\blinks?\b/.test(text))).toHaveLength(FullCores.length > 0 ? 0 : 2);
+  },
+);
 
 test('a certificate that expires soon needs attention', async () => {
   Object.assign(fixture.context, { certificateWarnings: () => ['it expires'] });
