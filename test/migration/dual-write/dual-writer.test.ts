@@ -87,6 +87,24 @@ test('an acknowledged write that is not stored here yet is read at the source af
   expect(source.seen.length).toBe(before);
 });
 
+test('writers of one key beyond 256 waiting ones are refused, and a renewal and another key are still served', async () => {
+  const held: (() => void)[] = [];
+  source.bend = ({ url, body }, res) => {
+    if (url.includes('/renew/')) return { status: 200, body: '[]' };
+    if (!body.includes('"app/hot"')) return undefined;
+    held.push(() => res.writeHead(403).end('Permission denied'));
+    return 'handled';
+  };
+  const writes = Array.from({ length: 260 }, () => put('app/hot', 'one'));
+  await until(() => count('dual.crowded') === 3 && held.length === 1);
+  const renewal = '/v1/session/renew/5eed0000-0000-4000-8000-000000000001';
+  expect((await migrating.http.request(renewal, { method: 'PUT' })).status).toBe(200);
+  expect((await put('app/other', 'one')).status).toBe(200);
+  source.bend = () => undefined;
+  for (const go of held) go();
+  expect((await Promise.all(writes)).filter(({ status }) => status === 429)).toHaveLength(3);
+});
+
 test('in dual an intent goes to disk if the source takes long', async () => {
   let go: (() => void) | undefined;
   source.bend = ({ body }, res) => {
