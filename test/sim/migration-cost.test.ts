@@ -22,9 +22,14 @@ const registration = (n: number): string =>
 
 type Request = readonly [Method, string, string?];
 const put = (n: number): Request => ['PUT', `/v1/kv/${keyAt(n)}`, newValue()];
+let session = '';
 const requests = {
   get: (n) => ['GET', `/v1/kv/${keyAt(n)}`],
   health: () => ['GET', '/v1/health/service/web'],
+  list: () => ['GET', `/v1/kv/${prefix}app/?recurse`],
+  renew: () => ['PUT', `/v1/session/renew/${session}`],
+  // Acquires and releases in turn.
+  lock: (n) => ['PUT', `/v1/kv/${prefix}lock?${n % 2 === 0 ? 'acquire' : 'release'}=${session}`],
   put,
   // As `put`, but 20 at once.
   burst: put,
@@ -41,21 +46,35 @@ type RequestKind = keyof typeof requests;
 
 type Limits = readonly [requests: number, kilobytes: number, messages: number, flushes: number];
 type OfKinds = Readonly<Record<RequestKind, Limits>>;
+type OfWrites = Omit<OfKinds, 'get' | 'health' | 'list' | 'renew'>;
 
 // The limits leave room for background work, such as the slow comparison of all parts, which falls into some measurements only.
-const forwardedReads = { get: [1.5, 2, 0.7, 0.2], health: [1.5, 6, 0.7, 0.2] } as const;
+/** Consul keeps the sessions until `final`. */
+const renew = [1.5, 1, 0.7, 0.2] as const;
+const forwardedReads = {
+  get: [1.5, 2, 0.7, 0.2],
+  health: [1.5, 6, 0.7, 0.2],
+  list: [1.5, 40, 0.7, 0.2],
+  renew,
+} as const;
 /** A standby asks its leader before a default read. */
-const localReads = { get: [0.6, 2, 2, 0.2], health: [0.6, 2, 2, 0.2] } as const;
-const writes = (each: Limits): Omit<OfKinds, 'get' | 'health'> => ({
+const localReads = {
+  get: [0.6, 2, 2, 0.2],
+  health: [0.6, 2, 2, 0.2],
+  list: [0.6, 2, 2, 0.2],
+  renew,
+} as const;
+const writes = (each: Limits): OfWrites => ({
   put: each,
   burst: each,
   txn: each,
   delete: each,
   cas: each,
+  lock: each,
   register: each,
 });
 /** A deletion is read back for its index, and a registration for the fields that Consul fills in. */
-const dualWrites = (messages: number): Omit<OfKinds, 'get' | 'health'> => ({
+const dualWrites = (messages: number): OfWrites => ({
   ...writes([2.1, 5, messages, 3.6]),
   burst: [0.7, 3, 2.5, 1.2],
   delete: [3, 5, messages, 3.6],
@@ -72,7 +91,18 @@ const limits: [Phase, OfKinds][] = [
     'cutover',
     { ...localReads, ...writes([1.4, 2, 9.2, 3.8]), burst: [0.4, 2, 2.8, 0.6], register: [2, 2, 7, 3.5] },
   ],
-  ['final', { ...localReads, ...writes([0, 0, 9.2, 3.3]), burst: [0, 0, 2.8, 0.6] }],
+  [
+    'final',
+    {
+      ...localReads,
+      ...writes([0, 0, 9.2, 3.3]),
+      // A standby forwards a renewal, and the leader confirms that it still leads.
+      renew: [0, 0, 4.5, 0.2],
+      // For a minute after the cutover, Consul is asked for a lock-delay.
+      lock: [0.5, 0.1, 9.2, 3.3],
+      burst: [0, 0, 2.8, 0.6],
+    },
+  ],
 ];
 
 function atSite(phase: Phase, script: (scene: Scene) => Promise<void>): Promise<unknown> {
@@ -100,6 +130,12 @@ function atSite(phase: Phase, script: (scene: Scene) => Promise<void>): Promise<
       await step('kv', prefix, next);
       await step('catalog', '', next);
     }
+    for (const gateway of fleet.up) must(migration.process(gateway)).serveRenewals();
+    const fields = JSON.stringify({ TTL: '60s', NodeChecks: [] });
+    must(migration.process(scene.other)).request('PUT', '/v1/session/create', fields, ({ text }) => {
+      session = (JSON.parse(text) as { ID: string }).ID;
+    });
+    await pass(500);
     await script(scene);
   };
   return play(prepared, 3, { gateways: 3, migratesCatalog: true, tombstoneMs: undefined });

@@ -5,6 +5,7 @@ import { Metrics } from '../../../compat/agent/metrics.ts';
 import { outcomeOfPacket } from '../../../compat/dns/count-answer.ts';
 import { newCounters } from '../../../compat/dns/counters.ts';
 import { QueryHandler } from '../../../compat/dns/query-handler.ts';
+import { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
 import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Method } from '../../../compat/wire/http.ts';
@@ -117,6 +118,13 @@ export class MigrationProcess {
   /** A client's request; calls `done` unless the process ends before. */
   request(method: Method, url: string, body: string | undefined, done: (answer: HttpAnswer) => void): void {
     this.#enter(async () => done(await this.#http(method, url, body)));
+  }
+
+  /** From now on the routes renew the gateways' own sessions, as those of a real process do. */
+  serveRenewals(): void {
+    const sessions = new SessionRenewals(this.#process, this.#context.view);
+    Object.assign(this.#context, { sessions });
+    this.#process.services.renewSession = (id) => sessions.renewForPeer(id);
   }
 
   /** A read by a page of the UI. */

@@ -247,6 +247,8 @@ export class SimSource {
 
 function emptyCluster(serverId: string): StateFixture {
   const state = new StateFixture({}, firstIndex);
+  // Its sessions never expire.
+  Object.assign(state.context, { sessions: { renew: () => true } });
   const node = { Node: 'gateway', Address: '192.0.2.1', ID: serverId };
   const Service = { ID: 'consul', Service: 'consul', Port: 8300 };
   state.request(routeTable, 'PUT', '/v1/catalog/register', { ...node, Service });
