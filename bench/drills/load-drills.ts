@@ -42,7 +42,7 @@ const loads: readonly Omit<Drill, 'isOfOneMachine'>[] = [
     mayLoseLocks: {
       keys: /no renewal for a TTL$/,
       because:
-        'these holders step down by themselves after 15 s, which the stall, their own pause and an election can use up. They must keep their sessions',
+        'these holders step down by themselves after 15 s, which the stall, their own pause and the servers catching up can use up. They must keep their sessions',
     },
     async run({ fleet, leader, clients }) {
       const before = await leader.api.keys('eu/locks/');
