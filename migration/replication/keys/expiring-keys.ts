@@ -25,10 +25,14 @@ export class ExpiringKeys {
   readonly #timeline: number;
   /** By session: whether its end deletes its keys. False also if it had ended before it was read. */
   readonly #deletesKeys = new Map<string, boolean>();
-  readonly #unread = new Set<string>();
+  /** The sessions to read, each with the number of new keys that `lasting` has not counted yet. */
+  readonly #unread = new Map<string, number>();
+  readonly #onLasting: (keys: number) => void;
   #rememberedMax = rememberedMin;
 
-  constructor(deps: ReplicationDeps, timeline: number) {
+  /** `onLasting`: see `lasting`. */
+  constructor(deps: ReplicationDeps, timeline: number, onLasting: (keys: number) => void) {
+    this.#onLasting = onLasting;
     this.#deps = deps;
     this.#timeline = timeline;
     this.task = new Task(deps.gateway.clock, {
@@ -43,6 +47,19 @@ export class ExpiringKeys {
     const wasIdle = this.#unread.size === 0;
     this.#note(this.#deps.gateway.view.get(Kind.kv, key));
     if (wasIdle && this.#unread.size > 0) this.task.wake();
+  }
+
+  /**
+   * How many of these new keys do not end with a session. Only those make up for deletions at the breaker. The keys of a session that
+   * is yet to be read go to `onLasting` later.
+   */
+  lasting(created: readonly { readonly session: string }[]): number {
+    const wasIdle = this.#unread.size === 0;
+    for (const { session } of created)
+      if (session !== '' && !this.#deletesKeys.has(session))
+        this.#unread.set(session, (this.#unread.get(session) ?? 0) + 1);
+    if (wasIdle && this.#unread.size > 0) this.task.wake();
+    return created.filter(({ session }) => session === '' || this.#deletesKeys.get(session) === false).length;
   }
 
   /** Of keys that are gone at Consul, those whose session had the behavior `delete` and has ended. */
@@ -73,7 +90,7 @@ export class ExpiringKeys {
     const session = this.#holderOf(row);
     if (session === undefined || this.#deletesKeys.has(session)) return;
     const twin = getSession(this.#deps.gateway.view, session);
-    if (twin === undefined) this.#unread.add(session);
+    if (twin === undefined) this.#unread.set(session, this.#unread.get(session) ?? 0);
     else this.#remember(session, sessionValue(twin).behavior === 'delete');
   }
 
@@ -89,13 +106,14 @@ export class ExpiringKeys {
   async #readHolders(signal: AbortSignal): Promise<number> {
     const { reader, limits, paused } = this.#deps;
     await orAborted(paused(), signal);
-    const sessions = [...this.#unread];
+    const sessions = [...this.#unread.keys()];
     if (sessions.length === 0) return Infinity;
     const lists = await readSessions(sessions, reader, signal);
     const deleting = new Set(
       lists.flatMap(({ items }) => items.flatMap((each) => (each.deletesKeys ? each.id : []))),
     );
     for (const session of sessions) {
+      if (!deleting.has(session)) this.#onLasting(this.#unread.get(session) ?? 0);
       this.#unread.delete(session);
       this.#remember(session, deleting.has(session));
     }

@@ -90,3 +90,31 @@ test('expired keys do not hide the loss of other keys', async () => {
   all.source.deleteTree('app/');
   await expectQuestion(fixture);
 });
+
+test.each([
+  ['delete', true],
+  ['release', false],
+] as const)(
+  'whether the breaker asks about scattered deletions between new keys with the behavior %s: %s',
+  async (behavior, asks) => {
+    const others = Array.from({ length: 300 }, (_, nth) => `app/${nth}`);
+    const fixture = await all.mirrored(Object.fromEntries(others.map((key) => [key, 'x'])));
+    all.source.delete(...others.slice(0, 40));
+    await all.caughtUp(fixture);
+    store(behavior);
+    await copied(fixture);
+    all.source.delete(...others.slice(40, 80));
+    await (asks ? expectQuestion(fixture) : all.caughtUp(fixture));
+    expect(fixture.marks.some((mark) => mark.startsWith('mass-delete'))).toBe(asks);
+  },
+);
+
+test('the breaker asks if Consul was emptied, although it has had new sessions since', async () => {
+  const empty = all.source.snapshot();
+  store('delete');
+  const fixture = await copied(await all.mirrored({ other: 'x' }));
+  all.source.sessions.clear();
+  all.source.restore(empty);
+  all.source.sessionIndex = ++all.source.index;
+  await expectQuestion(fixture);
+});
