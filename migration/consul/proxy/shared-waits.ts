@@ -43,7 +43,7 @@ interface Waiter {
   readonly dueMs: number;
   /** The same request, to be answered at once. */
   readonly unblocked: UpstreamRequest;
-  readonly end: (reply: ProxiedReply | 'alone') => void;
+  readonly end: (reply: ProxiedReply | 'alone' | 'large') => void;
 }
 
 /** A blocking query that is under way. Times are monotonic milliseconds. */
@@ -157,15 +157,18 @@ export class SharedWaits {
     const dueMs = joinedMs + waitMs;
     return new Promise((resolve) => {
       let timer: NodeJS.Timeout | undefined;
-      const end = (reply: ProxiedReply | 'alone' | 'gone'): void => {
+      const end = (reply: ProxiedReply | 'alone' | 'large' | 'gone'): void => {
         clearTimeout(timer);
         signal.removeEventListener('abort', gone);
         joined.waiters.delete(waiter);
         this.#watchers -= 1;
         if (joined.waiters.size === 0) this.#drop(joined);
         if (reply === 'gone') return resolve(ownReply(unreachable('nobody waits for it')));
-        this.#count[reply === 'alone' ? 'alone' : 'shared']();
-        resolve(reply === 'alone' ? alone(unblocked, signal, turn) : reply);
+        this.#count[typeof reply === 'string' ? 'alone' : 'shared']();
+        // The monitor of a semaphore must not wait behind the watchers of large prefixes, which look alike.
+        const own =
+          reply === 'alone' && turn.list === 'monitor' ? { lane: turn.lane, client: turn.client } : turn;
+        resolve(typeof reply === 'string' ? alone(unblocked, signal, own) : reply);
       };
       const gone = (): void => end('gone');
       const waiter: Waiter = { index, joinedMs, dueMs, unblocked, end };
@@ -324,7 +327,7 @@ export class SharedWaits {
       if (outcome.kind === 'again') break;
       if (outcome.kind === 'failed') waiter.end(outcome.reply);
       else if (isAnswer(watch.question, poll, outcome, waiter, nowMs)) {
-        waiter.end(outcome.kind === 'large' ? 'alone' : outcome.reply);
+        waiter.end(outcome.kind === 'large' ? 'large' : outcome.reply);
       }
     }
     this.#pump();
