@@ -190,7 +190,10 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
       this.#parts.ownWrites?.note(key, { index: written.modifyIndex, deleted: false });
     }
     this.#sinceMs.delete(key);
-    gateway.log.warn({ key }, 'the keeper held a lock that Consul owns, as after a restore: it was freed');
+    const outcome = deletesKey
+      ? 'its key was deleted'
+      : 'it was freed. If its clients elect no leader, delete the key';
+    gateway.log.warn({ key }, `the keeper held a lock that Consul owns, as after a restore: ${outcome}`);
     return undefined;
   }
 }
