@@ -2,7 +2,7 @@ import { agentCheckRoutes } from '../routes/agent/checks.ts';
 import { agentClusterRoutes } from '../routes/agent/cluster.ts';
 import { eventRoutes } from '../routes/agent/event.ts';
 import { agentHealthRoutes } from '../routes/agent/health.ts';
-import { meshPath } from '../routes/agent/refused.ts';
+import { agentRefusedRoutes } from '../routes/agent/refused.ts';
 import { agentSelfRoutes } from '../routes/agent/self.ts';
 import { agentServiceRoutes } from '../routes/agent/services.ts';
 import { agentObserveRoutes } from '../routes/agent/telemetry.ts';
@@ -10,18 +10,18 @@ import { agentTokenRoutes } from '../routes/agent/tokens.ts';
 import type { Interceptor, ProxiedRequest } from '../http/interceptor.ts';
 import type { GatewayLink } from '../light/gateway-link.ts';
 import { agentsPath } from '../light/protocol.ts';
-import type { AgentRoute } from '../routes/route.ts';
+import { isUnserved, type AgentRoute } from '../routes/route.ts';
 import { failure, json, type ApiRequest } from '../wire/http.ts';
 import type { GatewayProxy } from './gateway-proxy.ts';
 
 const eventList = '/v1/event/list';
 
-/** Only gateways know all members. They also count the calls of the mesh, which they refuse, for the gate `unsupported-calls`. */
+/** Only gateways know all members. They also count the calls that they refuse, for the gate `unsupported-calls`. */
 const forwarded: ReadonlySet<string> = new Set([
   '/v1/agent/members',
   '/v1/agent/force-leave/',
   '/v1/event/fire/',
-  meshPath,
+  ...[...agentObserveRoutes, ...agentRefusedRoutes].filter(isUnserved).map(({ path }) => path),
 ]);
 
 /** The endpoints that a light agent serves itself. It forwards all others. */

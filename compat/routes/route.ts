@@ -100,5 +100,10 @@ export interface Route<Context = RouteContext> {
   readonly note?: string;
 }
 
+/** Whether only Consul serves the endpoint. */
+export function isUnserved({ state }: Pick<Route, 'state'>): boolean {
+  return state === 'refused' || state === 'later';
+}
+
 export type AgentRoute = Route<AgentRouteContext>;
 export type AgentHandler = Handler<AgentRouteContext>;

@@ -132,11 +132,7 @@ export function judgeServers(left: LeftBehind | undefined): GateFinding {
 export function judgeMesh(left: LeftBehind | undefined): GateFinding {
   if (left === undefined) return noSource;
   const { found, unread, unusedEntries } = left.mesh;
-  if (unusedEntries !== undefined) {
-    const unchecked = (mark: Mark): string =>
-      unread.length === 0 ? '' : `. Not checked: ${mark(unread.join('; '))}`;
-    return warning((mark) => unusedEntriesText(listed(unusedEntries, mark)) + unchecked(mark));
-  }
+  if (unusedEntries !== undefined) return warning((mark) => unusedEntriesText(listed(unusedEntries, mark)));
   if (found.length === 0)
     return unread.length === 0
       ? clean('Consul has no service mesh')

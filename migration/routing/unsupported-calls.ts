@@ -1,4 +1,5 @@
 import { clientHost, hostName } from '../../compat/incident/client-host.ts';
+import { isUnserved } from '../../compat/routes/route.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { nodeHeader } from '../../compat/wire/http.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
@@ -15,10 +16,9 @@ export class UnsupportedCalls {
 
   /** `ownName`: the host of clients that connect on loopback. */
   note(asked: RoutedRequest, routed: Routed, ownName: string): void {
-    const { state, path } = asked.route;
-    if (state !== 'refused' && state !== 'later') return;
+    if (!isUnserved(asked.route)) return;
     const count = (): void => this.#count(asked, ownName);
-    if (path !== '') return count();
+    if (asked.route.path !== '') return count();
     // The gateways respond to an unknown path with 404. If Consul does too, nothing changes for that client.
     if (routed?.kind === 'proxied') void routed.reply.then(({ status }) => status === 404 || count(), count);
   }

@@ -137,6 +137,13 @@ export async function inspect(
     ...eventFindings(config, facts),
     ...ofSettings,
     ...forwardedSettingsFindings(config, isNeeded ? facts.consul?.settings : undefined),
+    ...(isNeeded && facts.consul !== null && facts.consul.settings === undefined
+      ? [
+          note(
+            "the gateways do not tell the limits and blocked endpoints of Consul's servers, which will apply to this host's requests",
+          ),
+        ]
+      : []),
     ...servingFindings(config),
     ...unmovableFindings(files, host),
     ...(await lastingDifferences(config, runningFindings(self, running, host, files), async () => [

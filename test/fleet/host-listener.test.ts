@@ -119,6 +119,9 @@ describeNeeding(['Linux', 'openssl'], 'the listener for hosts', () => {
         offered.push(path.replace('/v1/grapevine/', ''));
     }
     expect(offered.toSorted()).toEqual([
+      ...['connect/authorize', 'connect/ca/leaf/', 'connect/ca/roots', 'metrics/stream'].map(
+        (name) => `/v1/agent/${name}`,
+      ),
       ...['attach', 'heartbeat', 'leave', 'names', 'ready', 'rights'].map((name) => `agents/${name}`),
       'locks',
       'migration/host',

@@ -7,8 +7,7 @@ import { parseProof, proofHeader } from '../../light/host-proof.ts';
 import { isSecretOf } from '../../light/host-secret.ts';
 import { settingsHeader } from '../../light/host-settings.ts';
 import { agentsPath } from '../../light/protocol.ts';
-import { agentRefusedRoutes } from '../../routes/agent/refused.ts';
-import type { Route } from '../../routes/route.ts';
+import { isUnserved, type Route } from '../../routes/route.ts';
 import { failure, type Reply } from '../../wire/http.ts';
 import type { HttpRequest } from '../exchange.ts';
 import { notFoundPage } from '../pages/pages.ts';
@@ -28,8 +27,6 @@ const ownOffered: ReadonlySet<string> = new Set([
   // A swap asks these two.
   `${ownApiPrefix}migration/host`,
   `${ownApiPrefix}locks`,
-  // They are refused, and counted.
-  ...agentRefusedRoutes.map(({ path }) => path),
 ]);
 
 /** At Consul these need the gossip key. */
@@ -42,11 +39,14 @@ const forMembers: ReadonlySet<string> = new Set([
 
 /** See `DispatcherOptions.notOffered`. An unknown path is refused too, because a migration would send it to the server's Consul. */
 export function notOfferedToHosts(
-  { path, family = 'own' }: Route,
+  route: Route,
   req: HttpRequest,
   isAttached: (id: string) => boolean,
 ): Reply | undefined {
+  const { path, family = 'own' } = route;
   if (path === '') return notFoundPage(req.url ?? '/');
+  // The gateway refuses these itself, and counts them.
+  if (family === 'own' && isUnserved(route)) return undefined;
   if (forMembers.has(path)) {
     const [, attachment = ''] = String(req.headers[settingsHeader]).split(';');
     return isAttached(attachment) ? undefined : failure(403, 'Only an attached host may use this endpoint');

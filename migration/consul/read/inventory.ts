@@ -161,7 +161,7 @@ export async function readMesh(consul: Pick<Consul, 'ask'>): Promise<{
     const names = answer?.ok === true ? answer.value.flatMap((each) => nameOf(each) ?? []) : [];
     if (names.length > 0) found.set(sort, [...(found.get(sort) ?? []), ...names]);
   }
-  const unusedEntries = found.size === 1 && !unread.has(sidecars) ? found.get(configEntries) : undefined;
+  const unusedEntries = found.size === 1 && unread.size === 0 ? found.get(configEntries) : undefined;
   if (unusedEntries !== undefined) found.clear();
   return {
     unusedEntries,

@@ -192,9 +192,15 @@ describeRealConsul('once the cause is gone, the remedy turns the gate green', ()
       await turns(name, 'green');
     },
     'no-service-mesh': async (name) => {
-      await there.json('/v1/config', { Kind: 'service-defaults', Name: 'web' });
+      const Service = {
+        Service: 'web-proxy',
+        Kind: 'connect-proxy',
+        Port: 1,
+        Proxy: { DestinationServiceName: 'web' },
+      };
+      await there.json('/v1/catalog/register', { Node: 'meshed', Address: '10.0.0.9', Service });
       await turns(name, 'red', catalog);
-      await there.ask('DELETE', '/v1/config/service-defaults/web');
+      await there.json('/v1/catalog/deregister', { Node: 'meshed' });
       await turns(name, 'green', catalog);
     },
     'no-client-agents': async (name) => {
