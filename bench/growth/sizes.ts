@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { must } from '../../src/kernel/assert.ts';
 import { batchesOf } from '../../src/kernel/batches.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import type { FleetClient } from '../../test/support/fleet-client.ts';
@@ -27,7 +28,9 @@ export interface Server {
 export function sizesOf({ url, token, api }: Server): Readonly<Record<string, () => Size>> {
   const slots = new Slots(8);
   const send = async (method: string, path: string, body?: unknown): Promise<string> => {
-    const { status, text } = await slots.run(() => api.ask(method, `/v1/${path}`, JSON.stringify(body)));
+    const { status, text } = must(
+      await slots.run(() => api.ask(method, `/v1/${path}`, JSON.stringify(body))),
+    );
     if (status !== 200) throw new Error(`${path}: ${status} ${text}`);
     return text;
   };

@@ -35,13 +35,6 @@ export interface ServerHooks extends SwappedServer {
   stop(): Promise<void>;
 }
 
-const limitsOfSwap = [
-  'limits.http_max_conns_per_client',
-  'limits.https_handshake_timeout',
-  'limits.kv_max_value_size',
-  'limits.txn_max_req_len',
-];
-
 /** The settings of the migration on a swapped server. */
 export function onServer(settings: MigrationSettings, server: ServerHooks | undefined): MigrationSettings {
   const { source } = settings;
@@ -50,8 +43,8 @@ export function onServer(settings: MigrationSettings, server: ServerHooks | unde
   return {
     ...settings,
     server,
-    // The swap itself gives Consul these limits and this port.
-    isSet: (key) => limitsOfSwap.includes(key) || settings.isSet(key),
+    // The swap itself gives Consul this limit and this port.
+    isSet: (key) => key === 'limits.http_max_conns_per_client' || settings.isSet(key),
     apiPorts: [...(settings.apiPorts ?? []), protocol + port],
     source: {
       ...source,

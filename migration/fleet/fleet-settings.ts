@@ -29,9 +29,10 @@ export function serveSettings(
     const nowMs = gateway.clock.monoMs();
     if (last === undefined || (!isReading && (nowMs - last.atMs > ageMsMax || known.kind === 'silent'))) {
       isReading = true;
-      const reading = readConsulSettings(consul.with({ priority: 'step' })).finally(
-        () => (isReading = false),
-      );
+      const reading = readConsulSettings(
+        consul.with({ priority: 'step' }),
+        settings.server !== undefined,
+      ).finally(() => (isReading = false));
       last = { atMs: nowMs, reading: reading.then((read) => (known = read)) };
     }
     return { ...own, consul: (await inTime(gateway.clock, waitMs, last.reading)) ?? known };

@@ -1,5 +1,5 @@
 import { autopilotDefaults } from '../../compat/wire/autopilot.ts';
-import { settingsPrefix, smallIndexesAdvice, smallIndexesKey } from '../../compat/http/small-indexes.ts';
+import { coversSettings, settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -222,7 +222,7 @@ export async function planMigration(
     (await context.consul.requests.getWhole('/v1/health/state/any?stale', defaultBounds.other)).body.length;
   const checksBytes = await tried('checks', readChecks, 0);
   const federation = await readFederation(context);
-  const settings = await readConsulSettings(context.consul);
+  const settings = await readConsulSettings(context.consul, context.settings.server !== undefined);
   const [sourceTraits, leftBehind] = [
     await readSourceTraits(context),
     await readLeftBehind(context, gateway.view),
@@ -237,7 +237,7 @@ export async function planMigration(
   const needs = [
     ...settingsNeeds(settings),
     ...unfit.map((gate): Need => ({ phase: 'mirror', ...lineOf(gate) })),
-    ...(byPrefix.has(settingsPrefix) && context.settings.isSet?.(smallIndexesKey) !== true
+    ...(byPrefix.has(settingsPrefix) && !coversSettings(context.settings.smallIndexPrefixes?.())
       ? [{ phase: 'local-reads', ...nameless(smallIndexesAdvice) } as const]
       : []),
     ...(await needsOf(context, {

@@ -55,6 +55,8 @@ export interface MigrationSettings {
   readonly bypassWindowMs: number;
   /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
   readonly isSet: (key: string) => boolean;
+  /** `grapevine.small_index_prefixes`, as it is after the last reload. Left out: none. */
+  readonly smallIndexPrefixes?: () => readonly string[];
   /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */
   readonly apiPorts?: readonly string[] | undefined;
   /** Set on the machine of one of Consul's servers. */
@@ -131,7 +133,8 @@ export interface SourceContext {
       | undefined;
     readonly acl: Pick<AclSettings, 'dnsToken'>;
     readonly autopilot?: Autopilot;
-    readonly isSet?: MigrationSettings['isSet'];
+    readonly server?: SwappedServer;
+    readonly smallIndexPrefixes?: () => readonly string[];
   };
   readonly consul: Consul;
 }

@@ -10,8 +10,11 @@ import {
 } from '../rules/agent-settings.ts';
 import { read, readDatacenters } from './inventory.ts';
 
-/** The settings of the server that responds. Never rejects. */
-export async function readConsulSettings(consul: Consul): Promise<ConsulSettings> {
+/** The swap of a server raises these at its Consul, where they no longer concern any client. */
+const limitsOfSwap = ['limits.https_handshake_timeout', 'limits.kv_max_value_size', 'limits.txn_max_req_len'];
+
+/** The settings of the server that responds. `isSwapped`: it is that of this gateway's machine. Never rejects. */
+export async function readConsulSettings(consul: Consul, isSwapped = false): Promise<ConsulSettings> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/agent/self' });
   if (answer.kind !== 'answer') return { kind: 'silent', why: `Consul does not respond: ${answer.why}` };
   if (answer.status === 403) return { kind: 'hidden', why: 'the token lacks agent:read' };
@@ -20,10 +23,11 @@ export async function readConsulSettings(consul: Consul): Promise<ConsulSettings
   if (self === undefined) return { kind: 'hidden', why: '/v1/agent/self does not show them' };
   if (!self.isServer)
     return { kind: 'hidden', why: `${consul.address} is a client agent, so name a server in its place` };
+  const departures = self.departures.filter(({ key }) => !(isSwapped && limitsOfSwap.includes(key)));
   return {
     kind: 'read',
-    departures: self.departures.filter(({ key }) => settingOf(key)?.isOfFirstList),
-    allDepartures: self.departures,
+    departures: departures.filter(({ key }) => settingOf(key)?.isOfFirstList),
+    allDepartures: departures,
     apiPorts: apiPortsOf(self.fields),
     hasDefaultToken: await hasDefaultToken(consul),
   };

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { LoneServer } from '../../migration/in-place/lone-server.ts';
 import { patientFlags } from '../../support/patience.ts';
-import { until } from '../../support/until.ts';
 import { RunningCommand } from '../support/running-command.ts';
 import { build, buildMsMax, describeBuiltBy, programs } from './build.ts';
 import { recipe } from './recipe.ts';
@@ -63,8 +62,7 @@ describeBuiltBy('mvn', 'Micronaut', (directory) => {
   });
 
   test('starts and follows its settings in every phase with the key', async () => {
-    await server.restartGateway('grapevine { small_index_prefixes = ["config/"] }\n');
-    await until(async () => (await server.command('kv', 'get', 'config/shop/greeting')).code === 0);
+    await server.reload('grapevine { small_index_prefixes = ["config/"] }\n');
     watcher = start();
     await watcher.untilPrinted('greeting: hello');
     await expectFollowed('forwarded');

@@ -35,7 +35,7 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
   beforeAll(async () => {
     site = await InPlaceSite.start();
     await site.run(['migrate', 'init', `-out=${site.out}`]);
-    appendFileSync(join(site.out, 'grapevine-agent.hcl'), 'limits { kv_max_value_size = 2000000 }\n');
+    appendFileSync(join(site.out, 'grapevine-agent.hcl'), 'limits { kv_max_value_size = 10000000 }\n');
     await Promise.all(site.servers.map((server) => server.startGateway()));
     for (const server of site.servers) await server.move('-take-ports');
     late = await lock('locks/changing');
@@ -66,7 +66,7 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
   });
 
   test('a key that Consul refuses is named in `status`, and fails no backup', async () => {
-    await api().putKey('large', 'x'.repeat(1_000_000));
+    await api().putKey('large', 'x'.repeat(9_000_000));
     await eventually(async () => (await site.command(['status'])).stdout.includes('"large" as too large'));
     expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0, stderr: '' });
     await api().putKey('large', 'small');

@@ -83,6 +83,12 @@ export class LoneServer {
   }
 
   /** `hcl` is added to the gateway's file. */
+  async reload(hcl: string): Promise<void> {
+    appendFileSync(join(this.directory, ownFile), hcl);
+    await this.run('reload');
+  }
+
+  /** `hcl` is added to the gateway's file. */
   async restartGateway(hcl = ''): Promise<void> {
     await end(this.#gateway);
     appendFileSync(join(this.directory, ownFile), hcl);
