@@ -33,7 +33,7 @@ export function addRaft(operator: Command): void {
     },
   });
   addConsulCommand<{ readonly address?: string; readonly id?: string }>(raft, 'remove-peer', {
-    summary: 'Remove a server that is gone',
+    summary: 'Remove a server of Consul; a gateway refuses',
     description: 'Removes a Consul server from its Raft peers. A gateway refuses: use `force-leave` there.',
     asks: 'datacenter',
     flags: [textFlag('address', 'host:port', 'Address of the server.'), textFlag('id', 'id', 'Its id.')],
@@ -53,7 +53,7 @@ export function addRaft(operator: Command): void {
     },
   });
   addConsulCommand<{ readonly id?: string }>(raft, 'transfer-leader', {
-    summary: 'Make another server the leader',
+    summary: 'Change the leader of Consul; a gateway refuses',
     description: 'Makes another Consul server the leader. A gateway refuses: use `zone delegate` there.',
     asks: 'datacenter',
     flags: [textFlag('id', 'id', 'The server. Default: any other.')],
