@@ -2,7 +2,7 @@ import { getKv } from '../../src/state/kv/kv.ts';
 import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { putOp, txnBody } from '../consul/write/consul-txn.ts';
+import { isLockDelay, putOp, txnBody } from '../consul/write/consul-txn.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
 import { grantAgeMsMax } from './lent-lock-delays.ts';
 import type { WantedLock } from './lock-refusal.ts';
@@ -75,7 +75,7 @@ export class LocksAfterCutover {
     const answer = await consul.txn(txnBody([], [op], []));
     const said = answer.kind === 'answer' ? answer.said : undefined;
     const what = said?.kind === 'failed' ? (said.errors[0]?.what ?? '') : '';
-    if (what.endsWith(' due to lock delay')) return 'delayed';
+    if (isLockDelay(what)) return 'delayed';
     return what.startsWith('invalid session') ? 'free' : undefined;
   }
 

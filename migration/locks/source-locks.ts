@@ -4,6 +4,7 @@ import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import { decodeKv, type KvValue } from '../../src/state/values.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
+import { isLockDelay } from '../consul/write/consul-txn.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { Keeper } from './keeper.ts';
@@ -99,7 +100,9 @@ export class SourceLocks {
   /** Whether the keeper is about to take a lock. Until then a contender at Consul may get it. */
   awaitsKeeper(key: string): boolean {
     const { isKept, progress } = this.#locks.get(key);
-    return isKept && (progress.state === 'refused' ? isDelay(progress.why) : progress.state !== 'settled');
+    return (
+      isKept && (progress.state === 'refused' ? isLockDelay(progress.why) : progress.state !== 'settled')
+    );
   }
 
   /** Whether all locks are at their goal, or Consul has refused that. */
@@ -233,9 +236,9 @@ export class SourceLocks {
       this.#locks.change(key, { isLost: true });
       this.#lookAgain(key);
     } else {
-      if ((progress.state !== 'refused' || progress.why !== why) && !isDelay(why))
+      if ((progress.state !== 'refused' || progress.why !== why) && !isLockDelay(why))
         gateway.log.warn({ key, why }, 'cannot change a lock at Consul');
-      const waitMs = isDelay(why) ? delayRetryMs : retryMs;
+      const waitMs = isLockDelay(why) ? delayRetryMs : retryMs;
       this.#become(key, { state: 'refused', why, retryMs: gateway.clock.monoMs() + waitMs });
     }
   }
@@ -276,7 +279,7 @@ export class SourceLocks {
     for (const { key, why } of this.#refusals()) {
       // If a lock is free on both sides, a failure loses only its LockIndex. A lock is free at Consul during a lock-delay.
       const isHeld =
-        (this.#here(key) ?? free).session !== '' || (this.#locks.get(key).isKept && !isDelay(why));
+        (this.#here(key) ?? free).session !== '' || (this.#locks.get(key).isKept && !isLockDelay(why));
       if (isHeld && !this.#mayLose) throw notTaken(key, why);
       this.#options.gateway.log.warn({ key, why }, 'a lock is not the same at Consul after the rollback');
     }
@@ -397,10 +400,6 @@ export class SourceLocks {
     const { gateway, rule, isOwn } = this.#options;
     return locksBelow(gateway.view, rule.prefix).filter(({ key }) => isOwn(key));
   }
-}
-
-function isDelay(why: string): boolean {
-  return why.endsWith(' due to lock delay');
 }
 
 function notTaken(key: string, why: string): Trouble {

@@ -3,6 +3,7 @@ import { createGunzip, createGzip } from 'node:zlib';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { headerOf, withoutHeaders } from '../../compat/proxy/replies.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
+import { isComma, ItemEnds } from '../consul/read/json-list.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
 
 // The gateways keep keys of their own at Consul. A client that lists all keys would delete them, or take them for a change.
@@ -84,7 +85,6 @@ export async function withoutOwnKeys(
   return { ...reply, headers: [...headers, 'Content-Encoding', 'gzip'], body: packed };
 }
 
-const [quote, backslash, comma, openList, closeList, openObject, closeObject] = Buffer.from('"\\,[]{}');
 /** Consul writes the key of an entry before its value. A name, an entry and the result of a transaction begin so. */
 const ownItem = new RegExp(`^\\s*(?:\\{[^]{0,80}?"Key":\\s*)?"${gatewayKeys}`);
 
@@ -92,9 +92,7 @@ const ownItem = new RegExp(`^\\s*(?:\\{[^]{0,80}?"Key":\\s*)?"${gatewayKeys}`);
 class ListFilter {
   kept = 0;
   #place: 'before' | 'inside' | 'after' = 'before';
-  #depth = 0;
-  #isInText = false;
-  #isEscaped = false;
+  readonly #ends = new ItemEnds(true);
   #item: Buffer[] = [];
 
   push(bytes: Uint8Array): Buffer {
@@ -102,25 +100,17 @@ class ListFilter {
     const out: Buffer[] = [];
     let from = 0;
     if (this.#place === 'before') {
-      from = chunk.indexOf(openList as number) + 1;
+      from = chunk.indexOf('[') + 1;
       if (from === 0) return chunk;
       out.push(chunk.subarray(0, from));
       this.#place = 'inside';
     }
-    for (let at = from; at < chunk.length && this.#place === 'inside'; at++) {
-      const byte = chunk[at];
-      if (this.#isEscaped) this.#isEscaped = false;
-      else if (this.#isInText) {
-        if (byte === backslash) this.#isEscaped = true;
-        else if (byte === quote) this.#isInText = false;
-      } else if (byte === quote) this.#isInText = true;
-      else if (byte === openList || byte === openObject) this.#depth += 1;
-      else if (this.#depth > 0) this.#depth -= Number(byte === closeList || byte === closeObject);
-      else if (byte === comma || byte === closeList) {
-        this.#endItem(chunk.subarray(from, at), out);
-        from = byte === comma ? at + 1 : at;
-        if (byte === closeList) this.#place = 'after';
-      }
+    while (this.#place === 'inside') {
+      const end = this.#ends.next(chunk, from);
+      if (end < 0) break;
+      this.#endItem(chunk.subarray(from, end), out);
+      if (isComma(chunk[end])) from = end + 1;
+      else [from, this.#place] = [end, 'after'];
     }
     (this.#place === 'inside' ? this.#item : out).push(chunk.subarray(from));
     return Buffer.concat(out);

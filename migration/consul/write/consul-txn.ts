@@ -124,6 +124,11 @@ export function isDenied(what: string): boolean {
   return what.includes('Permission denied') || what.includes('ACL not found');
 }
 
+/** Whether the text of an operation's error says that the key is in its lock-delay. */
+export function isLockDelay(what: string): boolean {
+  return what.endsWith(' due to lock delay');
+}
+
 /**
  * What Consul answers to a PUT or DELETE whose operation fails in a transaction with this text: the body `false`, or 500 with
  * the text returned here. Undefined: the text is not known (Consul 1.8.7 has these).
@@ -132,7 +137,7 @@ export function plainAnswerOf(what: string): false | string | undefined {
   if (
     what.endsWith(', index is stale') ||
     what.endsWith(', lock is already held') ||
-    what.endsWith(' due to lock delay') ||
+    isLockDelay(what) ||
     what.endsWith(", lock isn't held, or is held by another session")
   ) {
     return false;
