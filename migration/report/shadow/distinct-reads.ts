@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { isCompared, type MigrationKind, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
@@ -6,7 +7,6 @@ import type { ClientRef, DistinctEvidence } from '../evidence/snapshot.ts';
 import { isSameRule, restartedMs, type EvidenceWindow, type RuleRef } from '../evidence/window.ts';
 import { asQuestion, questionId, readKindOf, type Question, type ReadKind } from './answers/question.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
-import { LruMap } from './load/lru-map.ts';
 import { numberHashOf } from './load/sampling.ts';
 
 /** Something that clients did under a rule. Times are wall clock; 0: never. */
@@ -40,8 +40,8 @@ export function clientOf({ caller, remoteAddress }: ApiRequest): ClientRef {
 export class DistinctReads {
   readonly #gateway: Pick<GatewayPort, 'clock' | 'datacenter'>;
   readonly #rate: AdaptiveRate;
-  readonly #reads: LruMap<SeenRead>;
-  readonly #clients = new LruMap<Seen>(clientsMax);
+  readonly #reads: LRUCache<string, SeenRead>;
+  readonly #clients = new LRUCache<string, Seen>({ max: clientsMax });
 
   /** `onForgotten`: a read had to make room. */
   constructor(
@@ -51,7 +51,7 @@ export class DistinctReads {
   ) {
     this.#gateway = gateway;
     this.#rate = rate;
-    this.#reads = new LruMap(readsMax, onForgotten);
+    this.#reads = new LRUCache({ max: readsMax, dispose: (_, __, why) => why === 'evict' && onForgotten() });
   }
 
   /** As `saw`, for a read that nothing else looks at. Most are skipped while clients need the event loop. */
@@ -95,7 +95,7 @@ export class DistinctReads {
 
   /** The reads under a rule, those that were compared longest ago first. One that has differed must have been made since `startMs`. */
   questionsOf(rule: RuleRef, startMs: number): readonly Question[] {
-    return valuesOf(this.#reads)
+    return [...this.#reads.rvalues()]
       .filter((read) => isSameRule(read, rule) && !(read.hasDiffered && read.seenMs < startMs))
       .toSorted((a, b) => a.comparedMs - b.comparedMs)
       .map(({ question }) => question);
@@ -119,8 +119,8 @@ export class DistinctReads {
       addHash(row[what].seen, hash);
       if (seen.comparedMs >= startMs) addHash(row[what].compared, hash);
     };
-    for (const read of valuesOf(this.#reads)) add('requests', read);
-    for (const client of valuesOf(this.#clients)) add('clients', client);
+    for (const read of this.#reads.values()) add('requests', read);
+    for (const client of this.#clients.values()) add('clients', client);
     return [...byRule.values()];
   }
 }
@@ -134,8 +134,4 @@ function clientId({ of, prefix }: RuleRef, { accessor, address }: ClientRef): st
 
 function seenOf({ of, prefix }: PhaseRule, id: string, seenMs: number): Seen {
   return { of, prefix, hash: numberHashOf(id), seenMs, comparedMs: 0 };
-}
-
-function valuesOf<T>(map: LruMap<T>): readonly T[] {
-  return Array.from(map.entries(), ([, value]) => value);
 }

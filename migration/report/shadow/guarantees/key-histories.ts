@@ -1,5 +1,5 @@
+import { LRUCache } from 'lru-cache';
 import { operationsMax, type KeyOperation } from '../../evidence/linearizability.ts';
-import { LruMap } from '../load/lru-map.ts';
 
 /** Guess. */
 const keysMax = 512;
@@ -16,7 +16,7 @@ export interface KeyHistory {
  */
 export class KeyHistories {
   readonly #onComplete: (history: KeyHistory) => void;
-  readonly #keys = new LruMap<{ sinceMs: number; operations: KeyOperation[] }>(keysMax);
+  readonly #keys = new LRUCache<string, { sinceMs: number; operations: KeyOperation[] }>({ max: keysMax });
 
   constructor(onComplete: (history: KeyHistory) => void) {
     this.#onComplete = onComplete;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
-import { LruMap } from '../load/lru-map.ts';
 
 /** Guess. */
 const questionsMax = 5_000;
@@ -17,7 +17,7 @@ interface Seen {
  * client knows, so the index has to grow whenever the content changes.
  */
 export class MissedWakes {
-  readonly #seen = new LruMap<Seen>(questionsMax);
+  readonly #seen = new LRUCache<string, Seen>({ max: questionsMax });
 
   /** Whether a change since the last response to this question was missed; undefined: nothing changed, or that answer is newer. */
   *check(questionId: string, answer: NormalizedAnswer, readMs: number): Steps<boolean | undefined> {

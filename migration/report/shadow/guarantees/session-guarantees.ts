@@ -1,5 +1,5 @@
+import { LRUCache } from 'lru-cache';
 import type { ScopeKey } from '../../evidence/snapshot.ts';
-import { LruMap } from '../load/lru-map.ts';
 
 /** What a client did with one key. Times are monotonic milliseconds of this gateway. */
 interface ClientKey {
@@ -34,13 +34,16 @@ const rememberedMax = 50_000;
  * for, never laxer. A read is checked only against operations that had ended before it began.
  */
 export class SessionGuarantees {
-  readonly #keys: LruMap<ClientKey>;
-  readonly #indexes: LruMap<ClientIndex>;
+  readonly #keys: LRUCache<string, ClientKey>;
+  readonly #indexes: LRUCache<string, ClientIndex>;
 
   /** `onForgotten` is called with the rule of what had to make room. */
   constructor(onForgotten: (at: ScopeKey) => void, sizeMax = rememberedMax) {
-    this.#keys = new LruMap(sizeMax, ({ at }) => onForgotten(at));
-    this.#indexes = new LruMap(sizeMax, ({ at }) => onForgotten(at));
+    const dispose = ({ at }: { at: ScopeKey }, _: string, why: string) => why === 'evict' && onForgotten(at);
+    // With `max`, every gateway would allocate all of the room at its start.
+    const options = { maxSize: sizeMax, sizeCalculation: () => 1, dispose };
+    this.#keys = new LRUCache<string, ClientKey>(options);
+    this.#indexes = new LRUCache<string, ClientIndex>(options);
   }
 
   wrote(client: string, at: ScopeKey, key: string, version: number, endMs: number): void {

@@ -1,10 +1,10 @@
 import { unescape } from 'node:querystring';
+import { LRUCache } from 'lru-cache';
 import type { Asker } from '../../../../compat/wire/response-counts.ts';
 import type { PartContext } from '../../../ports/parts.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { ScopeKey } from '../../evidence/snapshot.ts';
 import type { ClientAnswer, Look } from '../answers/both-sides.ts';
-import { LruMap } from '../load/lru-map.ts';
 import type { Arrivals, Change } from './arrivals.ts';
 
 /** A sampled read. Times are monotonic, except `readMs`. */
@@ -41,7 +41,7 @@ const looksMax = 32;
 export class StaleReads {
   readonly #gateway: PartContext['gateway'];
   readonly #evidence: Evidence;
-  readonly #histories = new LruMap<History>(5000);
+  readonly #histories = new LRUCache<string, History>({ max: 5000 });
   #waiting: Read[] = [];
 
   constructor(gateway: PartContext['gateway'], evidence: Evidence) {

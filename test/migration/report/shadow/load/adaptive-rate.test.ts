@@ -5,7 +5,6 @@ import {
   AdaptiveRate,
   adaptiveRateLimits,
 } from '../../../../../migration/report/shadow/load/adaptive-rate.ts';
-import { LruMap } from '../../../../../migration/report/shadow/load/lru-map.ts';
 import { FakePhases, ruleOf } from '../../../../support/live-gateway.ts';
 import { Rig } from '../rig.ts';
 
@@ -161,20 +160,6 @@ test.each(['the gateway', 'the source', 'a client with gzip'])(
     await rig.stop();
   },
 );
-
-test('an LRU map forgets what was used least recently, and never what is in constant use', () => {
-  const forgotten: number[] = [];
-  const map = new LruMap<number>(100, (value) => forgotten.push(value));
-  map.set('hot', -1);
-  for (let at = 0; at < 1_000; at += 1) {
-    map.set(`k${at}`, at);
-    if (map.get('hot') === undefined) throw new Error('the one in use was forgotten');
-  }
-  expect(map.size).toBe(100);
-  expect(forgotten).toHaveLength(901);
-  expect(forgotten).not.toContain(-1);
-  expect(forgotten).toEqual(forgotten.toSorted((a, b) => a - b));
-});
 
 test('a list of a megabyte that its client got compressed is compared', async () => {
   const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', 'shadow')) }).start();
