@@ -8,9 +8,10 @@ export type ToldChange = Reply['changes'][number];
 /** What this gateway knows of a gateway's changes. Times are monotonic. */
 interface Writer {
   cursor?: RequestOf<typeof calls.changes>;
-  /** It has told the changes that it made before this time, except perhaps those in `gap`. */
+  /** It has told the changes that it made before this time, except perhaps some since the start of a gap. */
   heardMs: number;
-  gap?: readonly [fromMs: number, toMs: number];
+  /** The oldest first. A gap ends once this gateway has the writer's log, and with it the untold changes. */
+  gaps: { readonly fromMs: number; toMs: number }[];
   /** When it last told a change, by the fleet's time. */
   changedMs: number;
   /** The latest calls. `aheadMs`: of its clock, if the link is equally slow both ways. */
@@ -20,18 +21,24 @@ interface Writer {
 interface Listener {
   /** When this gateway last failed to look at a commit. */
   readonly skippedMs: () => number;
-  /** The change was made between these two monotonic times of this gateway. */
+  /** The change was made between these two monotonic times of this gateway. Returns false if there is no room for it. */
   readonly onChange: (
     change: ToldChange,
     earliestMs: number,
     latestMs: number,
     writer: GatewayMember,
-  ) => void;
-  /** A gateway has made so many changes that it no longer remembers. */
-  readonly onForgotten: (many: number) => void;
+  ) => boolean;
+  /** A gateway has made changes that it does not tell. `latest`: the last one that it does tell. */
+  readonly onUntold: (many: number, latest: ToldChange | undefined) => void;
 }
 
 const tripsKept = 8;
+/** One round of replies to all gateways of other regions takes at most this, which is about 0.4 Mbit/s. */
+const farBytesMax = 96 * 1024;
+/** Of a change on the wire, without its names. */
+const changeBytes = 130;
+/** How long a poll lets a writer's log arrive, and how long a gap is kept for the reads that are still being compared. */
+const [logWaitMs, gapKeptMs] = [2000, 30_000];
 
 /**
  * Lets each gateway learn which changes all gateways have made, and when. Replication does not tell that: a version from Consul has
@@ -48,18 +55,24 @@ export class ChangeFeed {
   #sinceMs: number;
   #own: ToldChange[] = [];
   #count = 0;
+  #skipped = 0;
 
   constructor(gateway: GatewayPort, listener: Listener) {
     this.#gateway = gateway;
     this.#listener = listener;
     this.#run = gateway.clock.fleetMs();
     this.#sinceMs = gateway.clock.monoMs();
-    serve(gateway, calls.changes, (cursor) => this.#reply(cursor));
+    serve(gateway, calls.changes, (cursor, from) => this.#reply(cursor, from));
   }
 
   add(change: ToldChange): void {
     this.#count += 1;
     if (this.#own.push(change) >= 2 * changesMax) this.#own = this.#own.slice(-changesMax);
+  }
+
+  /** This gateway has made changes that it had no time to look at. */
+  skip(many: number): void {
+    this.#skipped += many;
   }
 
   /** Asks every live gateway once, this one too. Never rejects. Calls must not overlap. */
@@ -72,15 +85,12 @@ export class ChangeFeed {
     this.#sinceMs = nowMs;
   }
 
-  /** Since when changes may be untold that were made before `atMs`, by one gateway or by any. Infinity: all are told. */
-  untoldSinceMs(atMs: number, nodeName?: string): number {
-    const sinceMs = ({ heardMs, gap }: Writer): number =>
-      gap !== undefined && gap[0] < atMs && atMs <= gap[1] ? gap[0] : heardMs < atMs ? heardMs : Infinity;
-    return Math.min(
-      ...[...this.#writers].map(([name, writer]) =>
-        name === (nodeName ?? name) ? sinceMs(writer) : Infinity,
-      ),
-    );
+  /** Since when these gateways may have made changes that they have not told, and that were missing at `atMs`. Infinity: none. */
+  untoldSinceMs(atMs: number, isWriter: (nodeName: string) => boolean): number {
+    const sinceMs = ({ heardMs, gaps }: Writer): number =>
+      gaps.find(({ fromMs, toMs }) => fromMs < atMs && atMs <= toMs)?.fromMs ??
+      (heardMs < atMs ? heardMs : Infinity);
+    return Math.min(...[...this.#writers].map(([name, each]) => (isWriter(name) ? sinceMs(each) : Infinity)));
   }
 
   /** The gateways that have responded, with the shortest of the latest round trips. */
@@ -94,24 +104,44 @@ export class ChangeFeed {
       }));
   }
 
-  #reply(cursor: RequestOf<typeof calls.changes>): Reply {
-    const { monoMs, fleetMs } = this.#gateway.clock;
-    const news = this.#count - (cursor?.run === this.#run ? cursor.count : 0);
-    const changes = news > 0 ? this.#own.slice(-Math.min(news, changesMax)) : [];
+  #reply(cursor: RequestOf<typeof calls.changes>, asker?: string): Reply {
+    const gateway = this.#gateway;
+    const known = cursor?.run === this.#run ? cursor : { count: 0, skipped: 0 };
+    const news = this.#count - known.count;
+    let bytes = this.#bytesFor(asker);
+    const kept = news > 0 ? this.#own.slice(-Math.min(news, changesMax)) : [];
+    const tooMany = kept.findLastIndex(
+      ({ key, service }) => (bytes -= changeBytes + key.length + service.length) < 0,
+    );
+    const changes = kept.slice(tooMany + 1);
     const skippedMs = this.#listener.skippedMs();
     return {
-      cursor: { run: this.#run, count: this.#count },
-      monoMs: monoMs(),
-      fleetMs: fleetMs(),
+      cursor: { run: this.#run, count: this.#count, skipped: this.#skipped },
+      monoMs: gateway.clock.monoMs(),
+      fleetMs: gateway.clock.fleetMs(),
       skippedMs: Number.isFinite(skippedMs) ? skippedMs : null,
-      forgotten: cursor ? Math.max(0, news - changes.length) : 0,
+      untold: Math.max(0, news - changes.length + this.#skipped - known.skipped),
+      heads: [gateway.ownHead(), ...gateway.leaderships().map((each) => each.head())],
       changes,
     };
   }
 
+  /** The link to another region may be narrow, and every gateway behind it asks for itself. */
+  #bytesFor(asker: string | undefined): number {
+    const members = this.#gateway.gateways();
+    const own = members.find(({ nodeId }) => nodeId === this.#gateway.nodeId);
+    const far = members.filter(({ region }) => region !== own?.region);
+    return far.some(({ nodeId }) => nodeId === asker) ? farBytesMax / far.length : Infinity;
+  }
+
   async #ask(member: GatewayMember): Promise<void> {
     const { clock, nodeId } = this.#gateway;
-    const writer = this.#writers.get(member.nodeName) ?? { heardMs: this.#sinceMs, changedMs: 0, trips: [] };
+    const writer = this.#writers.get(member.nodeName) ?? {
+      heardMs: this.#sinceMs,
+      gaps: [],
+      changedMs: 0,
+      trips: [],
+    };
     this.#writers.set(member.nodeName, writer);
     const [askedMs, isOwn, cursor] = [clock.monoMs(), member.nodeId === nodeId, writer.cursor ?? null];
     if (!isOwn && !member.alive) return;
@@ -120,18 +150,30 @@ export class ChangeFeed {
       : await ask(this.#gateway, member.nodeName, calls.changes, cursor).catch(() => undefined);
     if (reply === undefined) return;
     const [least, most] = isOwn ? [0, 0] : this.#offsets(writer, reply, askedMs);
-    const { heardMs, gap } = writer;
-    if (reply.forgotten > 0) this.#listener.onForgotten(reply.forgotten);
-    if (reply.forgotten > 0 || (reply.skippedMs ?? -Infinity) + most > heardMs)
-      writer.gap = [gap?.[1] === heardMs ? gap[0] : heardMs, askedMs];
+    const { heardMs } = writer;
+    if (reply.untold > 0 && cursor !== null) this.#listener.onUntold(reply.untold, reply.changes.at(-1));
+    let hasGap = reply.untold > 0 || (reply.skippedMs ?? -Infinity) + most > heardMs;
     for (const change of reply.changes) {
       // What a gateway catches up on after its start has kept no client waiting.
       if (cursor === null && change.atMs + most < heardMs) continue;
       writer.changedMs = clock.fleetMs();
-      this.#listener.onChange(change, change.atMs - change.earlierMs + least, change.atMs + most, member);
+      const earliestMs = change.atMs - change.earlierMs + least;
+      if (!this.#listener.onChange(change, earliestMs, change.atMs + most, member)) hasGap = true;
     }
     writer.cursor = reply.cursor;
     writer.heardMs = askedMs;
+    writer.gaps = writer.gaps.filter(({ toMs }) => toMs > askedMs - gapKeptMs);
+    if (hasGap) writer.gaps.push({ fromMs: heardMs, toMs: Infinity });
+    if (writer.gaps.at(-1)?.toMs === Infinity) void this.#endGaps([...writer.gaps], reply.heads);
+  }
+
+  /** If the logs do not arrive in time, the gaps stay open, and the next poll tries again. */
+  async #endGaps(gaps: Writer['gaps'], heads: Reply['heads']): Promise<void> {
+    const logs = await Promise.allSettled(
+      heads.map(({ origin, seq }) => this.#gateway.untilSeen(origin, seq, logWaitMs)),
+    );
+    if (logs.some(({ status }) => status === 'rejected')) return;
+    for (const gap of gaps) gap.toMs = Math.min(gap.toMs, this.#gateway.clock.monoMs());
   }
 
   /** The bounds of what must be added to the writer's monotonic time. */

@@ -27,7 +27,11 @@ import { Kind } from '../../src/state/kinds.ts';
 import { datacenterProgressForm } from '../ports/heard-datacenters.ts';
 
 export const changesMax = 4000;
-const changeCursor = z.object({ run: z.number(), count: z.int().nonnegative() });
+const changeCursor = z.object({
+  run: z.number(),
+  count: z.int().nonnegative(),
+  skipped: z.int().nonnegative(),
+});
 
 // Every call between the migrations of gateways. Topics and fields are on the wire, and a fleet may mix releases: never rename
 // one, and give each new field a default.
@@ -549,7 +553,10 @@ export const calls = {
       fleetMs: z.number(),
       /** When it last had more changes than it looks at. */
       skippedMs: z.number().nullable(),
-      forgotten: z.int().nonnegative(),
+      /** How many changes it has made since the cursor, and does not tell. */
+      untold: z.int().nonnegative(),
+      /** A gateway that has the logs up to here has the untold changes too. */
+      heads: headsSchema,
       changes: z
         .array(
           z.object({

@@ -55,7 +55,8 @@ export class Arrivals {
     this.feed = new ChangeFeed(gateway, {
       skippedMs: () => versions.skippedMs,
       onChange: (...told) => this.#expect(...told),
-      onForgotten: (many) => this.#untimed(phases.ofKey('') ?? phases.rules[0], many),
+      onUntold: (many, latest) =>
+        this.#untimed((latest && this.#ruleOf(latest.kind, latest.key)) ?? phases.rules[0], many),
     });
     serveEarlierProbes(gateway, versions);
   }
@@ -80,13 +81,14 @@ export class Arrivals {
   }
 
   /** Tells a change that this gateway has logged. Of one that replication has found, only the lag bounds the time. */
-  committed({ kind, key, ix, term, timeline, stamp, origin }: Row, isFromConsul: boolean): void {
+  committed({ kind, key, ix, term, timeline, stamp, origin }: Row, isFromConsul: boolean, skipped = 0): void {
     const rule = this.#ruleOf(kind, key);
     const atMs = this.#context.gateway.clock.monoMs();
     const sinceMs = isFromConsul ? rule && this.#replicatedMs.get(idOf(rule))?.[0] : atMs;
     const gap = isFromConsul ? stamp - this.#consulIndex : 0;
     if (gap > 0 || gap === -Infinity) this.#consulIndex = stamp;
     if (sinceMs === undefined || !this.#isOwn(origin)) return;
+    if (skipped > 0) return this.feed.skip(skipped);
     const service = kind === Kind.service || kind === Kind.check ? (ix ?? '') : '';
     // Replication that was late has seen only the last version of each entry. Consul's index bounds the others.
     const unseen = atMs - sinceMs > lateMs ? Math.max(0, gap - 1) : 0;
@@ -96,6 +98,7 @@ export class Arrivals {
   /** Tells a dual write, unless it has changed nothing. It was made between Consul's response and that to its client. */
   acknowledged({ key, index, request, sourceMs, startedMs = sourceMs }: AcknowledgedWrite): void {
     const arrival = this.#parts.versions.ofIndex(key, index);
+    if (arrival === undefined && this.#parts.versions.skippedMs >= startedMs) this.feed.skip(1);
     if (arrival === undefined || arrival.atMs < startedMs) return;
     const { modifyIndex: _, ...version } = arrival;
     const told = { kind: Kind.kv, key, service: '', ...version, earlierMs: 0, isAcknowledged: true };
@@ -155,14 +158,21 @@ export class Arrivals {
     return { at: rule, from, lowMs: first - latestMs, highMs: last - earliestMs, many: 1 };
   }
 
-  #expect(told: ToldChange, earliestMs: number, latestMs: number, { nodeId, region }: GatewayMember): void {
+  #expect(
+    told: ToldChange,
+    earliestMs: number,
+    latestMs: number,
+    { nodeId, region }: GatewayMember,
+  ): boolean {
     const id = `${told.kind} ${told.stamp} ${told.key}`;
     const [known, rule] = [this.#changes.get(id), this.#ruleOf(told.kind, told.key)];
     const from = nodeId === this.#context.gateway.nodeId ? 'own' : region === this.#region ? 'zone' : 'all';
     // The copier may tell a dual write too, with a less exact time.
-    if (known !== undefined && (known.isCounted || !told.isAcknowledged)) return;
-    if (this.#changes.size >= changesMax) this.#untimed(rule, 1);
+    if (known !== undefined && (known.isCounted || !told.isAcknowledged)) return true;
+    const hasRoom = this.#changes.size < changesMax;
+    if (!hasRoom) this.#untimed(rule, 1);
     else if (rule !== undefined) this.#changes.set(id, { told, rule, from, earliestMs, latestMs });
+    return hasRoom;
   }
 
   #untimed(at: PhaseRule | undefined, many: number): void {

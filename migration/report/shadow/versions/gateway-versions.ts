@@ -17,7 +17,8 @@ export interface GatewayVersionsOptions {
   readonly monoMs: () => number;
   /** Whether the arrivals of a key, or else of the catalog, are recorded. */
   readonly isRecorded: (key?: string) => boolean;
-  readonly onArrival: (row: Row, isFromConsul: boolean) => void;
+  /** With `skipped`, the row was not recorded, and stands for so many changes of its commit. */
+  readonly onArrival: (row: Row, isFromConsul: boolean, skipped?: number) => void;
   /** Consul's timeline. Undefined: not known. */
   readonly timeline: () => number | undefined;
 }
@@ -54,13 +55,21 @@ export class GatewayVersions {
   committed(touched: ReadonlySet<string>): void {
     const { view, monoMs, isRecorded } = this.#options;
     if (touched.has(topic.zones)) this.#zones = new Zones(readGrants(view));
+    const skipped: string[] = [];
     for (const name of touched) {
       const key = keyOfTopic(name);
-      if (key !== undefined && isRecorded(key) && this.#affords(1)) this.#record(view.get(Kind.kv, key));
-      else if (prefixOfManyKeys(name) !== undefined) this.skippedMs = monoMs();
+      if (prefixOfManyKeys(name) !== undefined) this.skippedMs = monoMs();
+      if (key === undefined || !isRecorded(key)) continue;
+      if (this.#affords(1)) this.#record(view.get(Kind.kv, key));
+      else skipped.push(key);
     }
+    this.#skip(Kind.kv, skipped);
     if (![topic.nodes, topic.services, topic.checks].some((name) => touched.has(name))) return;
-    if (isRecorded()) for (const row of [...this.#changedEntries(touched)]) this.#record(row);
+    const nodes = isRecorded() ? [...touched].filter((name) => name.startsWith(nodeTopic)) : [];
+    this.#skip(
+      Kind.node,
+      nodes.map((name) => name.slice(nodeTopic.length)).filter((node) => !this.#recordNode(node, touched)),
+    );
     this.#catalogIndex = view.highestIndex();
   }
 
@@ -105,21 +114,25 @@ export class GatewayVersions {
     return [isExact ? first.atMs : -Infinity, first.atMs];
   }
 
-  /** Topics name only the node, so its entries are scanned. Ten of them cost about as much as one look-up. */
-  *#changedEntries(touched: ReadonlySet<string>): Iterable<Row> {
+  /** Topics name only the node, so its entries are scanned. Ten cost about as much as a look-up. False: the budget ran out. */
+  #recordNode(node: string, touched: ReadonlySet<string>): boolean {
     const { view } = this.#options;
-    for (const name of touched) {
-      if (!name.startsWith(nodeTopic) || !this.#affords(1)) continue;
-      const node = name.slice(nodeTopic.length);
-      const own = touched.has(topic.nodes) ? view.get(Kind.node, node) : undefined;
-      if (own !== undefined && own.modifyIndex > this.#catalogIndex) yield own;
-      const { from, to } = keysOfNode(node);
-      for (const [kind, table] of nodeParts)
-        for (const row of touched.has(table) ? view.range(kind, from, to) : []) {
-          if (!this.#affords(0.1)) return;
-          if (row.modifyIndex > this.#catalogIndex) yield row;
-        }
-    }
+    if (!this.#affords(1)) return false;
+    const rows = touched.has(topic.nodes) ? [view.get(Kind.node, node)] : [];
+    const { from, to } = keysOfNode(node);
+    for (const [kind, table] of nodeParts)
+      for (const row of touched.has(table) ? view.range(kind, from, to) : []) {
+        if (!this.#affords(0.1)) return false;
+        rows.push(row);
+      }
+    for (const row of rows) if (row && row.modifyIndex > this.#catalogIndex) this.#record(row);
+    return true;
+  }
+
+  /** One look-up tells whose the changes of a commit are. */
+  #skip(kind: Kind, keys: readonly string[]): void {
+    const row = keys[0] === undefined ? undefined : this.#options.view.get(kind, keys[0]);
+    if (row) this.#options.onArrival(row, sourceIndexOf(this.#zones, row) !== undefined, keys.length);
   }
 
   #affords(lookUps: number): boolean {

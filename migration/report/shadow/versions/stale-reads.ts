@@ -131,11 +131,16 @@ export class StaleReads {
           (each.arrived?.[0] ?? Infinity) > endMs,
       );
       const lowMs = Math.max(0, byConsul?.[0] ?? 0, ...surely.map(({ latestMs }) => startMs - latestMs));
-      let highMs = Math.max(0, ...lacked.map(({ earliestMs }) => startMs - earliestMs));
-      if (byConsul === undefined) {
-        const owner = at.of === 'kv' && !isList ? names.get(this.#gateway.ownerOf(name)) : undefined;
-        highMs = Math.max(highMs, startMs - feed.untoldSinceMs(startMs, owner));
-      } else highMs = lacked.length === 0 || highMs < lowMs ? byConsul[1] : Math.min(highMs, byConsul[1]);
+      const toldMs = Math.max(0, ...lacked.map(({ earliestMs }) => startMs - earliestMs));
+      const owner = at.of === 'kv' && !isList ? names.get(this.#gateway.ownerOf(name)) : undefined;
+      // Before the cutover any gateway may relay a write. After it a gateway has its own writes at once.
+      const isWriter = (each: string): boolean =>
+        byConsul !== undefined || (each !== this.#gateway.nodeName && each === (owner ?? each));
+      const untoldMs = startMs - feed.untoldSinceMs(startMs, isWriter);
+      const isExplained = lacked.length > 0 && toldMs >= lowMs && untoldMs < 0;
+      const highMs = byConsul
+        ? Math.min(byConsul[1], isExplained ? toldMs : Infinity)
+        : Math.max(toldMs, untoldMs);
       if (read.isForwarded && at.of === 'kv') this.#evidence.forwarded(at, lowMs, read.weight, read.readMs);
       const bounds = read.isForwarded ? { lowMs: 0, highMs: 0 } : { lowMs, highMs: Math.max(lowMs, highMs) };
       const versions = bounds.lowMs === 0 ? 0 : Math.max(1, surely.length);

@@ -2,6 +2,8 @@ import { describe, expect, test } from '@jest/globals';
 import { sumCells, sumScopes } from '../../../../migration/report/evidence/sums.ts';
 import type { EvidenceStore } from '../../../../migration/report/shadow/evidence-store.ts';
 import { buildReport } from '../../../../migration/report/build.ts';
+import { sumOf } from '../../../../migration/report/counts.ts';
+import { greatestValue } from '../../../../migration/report/evidence/histogram.ts';
 import { facts } from '../synthetic.ts';
 import { FakeTime } from './fake-time.ts';
 import { FakeFleet, Rig } from './rig.ts';
@@ -34,6 +36,13 @@ function acknowledge(rig: Rig, key: string, value: string): ReturnType<SourceDou
 }
 
 const countsOf = (rig: Rig) => sumScopes(rig.shadow.ownEvidence().scopes);
+
+/** Fifty reads of a key after the cutover, and the time in which they are counted. */
+async function serveReads(rig: Rig): Promise<void> {
+  const response = { kind: 'kv-read', outcome: 'ok', by: 'gateway', fromMs: 0, count: 1 };
+  for (let n = 0; n < 50; n += 1) must(rig.shadow.responses()).add(response, { host: 'h', key: 'k' });
+  await rig.time.advance(5000);
+}
 
 describe('a write at another gateway', () => {
   test.each([15, 600])(
@@ -81,19 +90,47 @@ describe('a write at another gateway', () => {
     'may make any read stale while the owner %s',
     async (fault) => {
       const [a, b, fleet] = await pair({ phases: new FakePhases(ruleOf('kv', '', 'cutover')) });
-      const read = async (): Promise<void> => {
-        const response = { kind: 'kv-read', outcome: 'ok', by: 'gateway', fromMs: 0, count: 1 };
-        for (let n = 0; n < 50; n += 1) must(b.shadow.responses()).add(response, { host: 'h', key: 'k' });
-        await a.time.advance(5000);
-      };
-      await read();
+      await serveReads(b);
       expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.07)]);
       if (fault === 'is silent') fleet.silent.add('gw-a');
       else for (let n = 0; n < 1100; n += 1) a.put(`k/${n}`, 'x');
-      await read();
+      await serveReads(b);
       expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.6)]);
     },
   );
+
+  test('that was not told may make reads stale until the log of its writer has arrived, and counts as untimed', async () => {
+    const [a, b, fleet] = await pair();
+    await a.time.advance(3000);
+    fleet.areLogsLate = true;
+    for (let n = 0; n < 1500; n += 1) acknowledge(a, `k/${n}`, 'x');
+    b.phases.set(ruleOf('kv', '', 'cutover'));
+    await a.time.advance(30_000);
+    await serveReads(b);
+    expect(countsOf(b).staleness.high).toMatchObject({ count: 50, zero: 0 });
+    expect(countsOf(b).arrivals.high.count).toBe(1500);
+    fleet.areLogsLate = false;
+    await a.time.advance(5000);
+    await serveReads(b);
+    expect(countsOf(b).staleness.high).toMatchObject({ count: 100, zero: 50 });
+  });
+
+  test('is told to other regions only within a limit that their gateways share, and the rest counts as untimed', async () => {
+    const [a, b, fleet] = await pair();
+    const join = (name: string, region: string) => new Rig({ fleet, time: a.time, name, region }).start();
+    const [near] = [await join('near', a.gateway.region), await join('c', 'far'), await join('d', 'far')];
+    await a.time.advance(3000);
+    fleet.replies.length = 0;
+    for (let n = 0; n < 1000; n += 1) {
+      const entry = acknowledge(a, `k/${n}`, 'x');
+      for (const rig of [b, near]) rig.copy(entry);
+    }
+    await a.time.advance(6000);
+    const far = fleet.replies.filter(({ topic, to }) => topic === 'changes' && /^(gw-b|c|d)$/.test(to));
+    expect(sumOf(far, 'bytes')).toBeLessThan(100 * 1024);
+    expect(countsOf(near).arrivals.high).toMatchObject({ count: 1000, zero: 1000 });
+    expect(countsOf(b).arrivals.high).toMatchObject({ count: 1000, zero: 242, max: greatestValue });
+  });
 
   test('can still be timed by an earlier release', async () => {
     const [a, b] = await pair();

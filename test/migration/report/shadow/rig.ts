@@ -26,6 +26,7 @@ import { FakeTime } from './fake-time.ts';
 import { SourceDouble } from './source-double.ts';
 import { keepBody } from '../../../support/keep-body.ts';
 import { openConsul } from '../../../../migration/consul/consul.ts';
+import { must } from '../../../../src/kernel/assert.ts';
 import { WithoutGroups } from '../../../support/idle-ports.ts';
 
 export const rigRoutes = [...kvRoutes, ...catalogRoutes, ...healthRoutes, ...txnRoutes];
@@ -35,6 +36,10 @@ export class FakeFleet {
   readonly members = new Map<string, NamedGateway>();
   /** Names of gateways that do not answer. */
   readonly silent = new Set<string>();
+  /** Whether the logs of other gateways arrive. The tests copy their entries by hand. */
+  areLogsLate = false;
+  /** The encoded replies to all calls. */
+  readonly replies: { readonly topic: string; readonly to: string; readonly bytes: number }[] = [];
   /** Milliseconds each way. */
   latencyMs = 0;
 }
@@ -54,6 +59,7 @@ export class NamedGateway extends WithoutGroups implements GatewayPort {
   readonly clock: GatewayPort['clock'];
   readonly random: () => number;
   readonly #fleet: FakeFleet;
+  readonly #handlers = new Map<string, Parameters<GatewayPort['serve']>[1]>();
 
   constructor(fleet: FakeFleet, time: FakeTime, name: string, region: string) {
     super();
@@ -70,7 +76,7 @@ export class NamedGateway extends WithoutGroups implements GatewayPort {
   propose = (...[command]: Parameters<GatewayPort['propose']>): ReturnType<GatewayPort['propose']> =>
     this.base.propose(command);
   onCommit = (listener: (touched: ReadonlySet<string>) => void): (() => void) => this.base.onCommit(listener);
-  serve = (...served: Parameters<GatewayPort['serve']>): void => this.base.serve(...served);
+  serve = (...served: Parameters<GatewayPort['serve']>): void => void this.#handlers.set(...served);
   gateways = (): readonly GatewayMember[] =>
     [...this.#fleet.members.values()].map(({ nodeId, nodeName, region }) => ({
       nodeId,
@@ -83,14 +89,16 @@ export class NamedGateway extends WithoutGroups implements GatewayPort {
     const other = this.#fleet.members.get(nodeName);
     await this.clock.sleep(this.#fleet.latencyMs);
     if (other === undefined || this.#fleet.silent.has(nodeName)) throw new Error(`no gateway ${nodeName}`);
-    const told = await other.base.call(other.base.nodeName, topic, decode(encode(body)));
+    const told = await must(other.#handlers.get(topic))(decode(encode(body)), this.nodeId);
+    this.#fleet.replies.push({ topic, to: this.nodeName, bytes: encode(told ?? null).length });
     await this.clock.sleep(this.#fleet.latencyMs);
     return decode(encode(told ?? null));
   };
   /** The first gateway owns everything. */
   ownerOf = (): string | undefined => [...this.#fleet.members.values()][0]?.nodeId;
   ownHead = (): { readonly origin: string; readonly seq: number } => this.base.ownHead();
-  untilSeen = (origin: string, seq: number): Promise<void> => this.base.untilSeen(origin, seq);
+  untilSeen = (): Promise<void> =>
+    this.#fleet.areLogsLate ? Promise.reject(new Error('the log is late')) : Promise.resolve();
 }
 
 export interface RigOptions extends Partial<ShadowOptions> {
