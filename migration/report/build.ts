@@ -10,7 +10,7 @@ import type {
   SweepEvidence,
 } from './evidence/snapshot.ts';
 import { differenceInterval } from './evidence/statistics.ts';
-import { sumScopes, type ScopeSum } from './evidence/sums.ts';
+import { sumScopes, withoutEarlierMeasures, type ScopeSum } from './evidence/sums.ts';
 import { countedOf, groupBy, intervalOf, quantilesOf, rateOf, type CountedCells } from './counts.ts';
 import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
@@ -23,7 +23,7 @@ import { defaultThresholds, type Thresholds } from './thresholds.ts';
 import { continuousMs, marksOf, countsOverTime } from './over-time.ts';
 import { notesOf, verdictOf } from './verdict.ts';
 import { ownFailures } from './responses.ts';
-import { shareAbove, staleRate, unjudgedReads } from './staleness.ts';
+import { shareAbove, staleRate } from './staleness.ts';
 
 /**
  * Makes a report of the evidence of all gateways. Pure: equal arguments give equal reports. With `facts.scope` only the
@@ -41,7 +41,7 @@ export function buildReport(
   const counted = countedOf(cells);
   const scope = sumScopes(scopes);
   const { sum } = counted;
-  const n = scope.staleness.exact + scope.staleness.bounded;
+  const { staleness: copy, staleReads } = scope;
   const endedMs =
     facts.window?.isPast === true ? Math.max(0, ...parts.map((part) => part.untilMs)) : facts.atMs;
   const startedMs = Math.min(endedMs, ...parts.map((part) => part.sinceMs));
@@ -51,7 +51,7 @@ export function buildReport(
     differences.flatMap(({ key }) => (key.key === undefined ? [] : [[key.hmac, key.key]])),
   );
   const coverage = coverageOf(parts, scopes, scope, rules);
-  const agreement = agreementOf(scope.staleness);
+  const agreement = agreementOf(staleReads);
   const timeline = countsOverTime(parts);
   const responses = responsesOf(parts);
   const report: Report = {
@@ -84,16 +84,15 @@ export function buildReport(
     endpoints: endpointRows(cells, scopes),
     gateways: gatewayRows(parts, facts),
     histograms: {
-      staleness: scope.staleness,
+      staleness: staleReads,
       latency: counted.latency,
-      forwarded: scope.forwarded,
       open: sum.openMs,
       wakeLater: scope.arrivals.high,
       wakeEarlier: emptyHistogram(),
     },
     staleness: {
-      low: { ...quantilesOf(scope.staleness.low), n },
-      high: { ...quantilesOf(scope.staleness.high), n },
+      low: { ...quantilesOf(copy.low), n: copy.exact + copy.bounded },
+      high: { ...quantilesOf(copy.high), n: copy.exact + copy.bounded },
     },
     versionsBehind: scope.versionsBehind,
     tvis: (['own', 'zone', 'all'] as const).flatMap((where) => visibilityOf(where, parts)),
@@ -116,7 +115,7 @@ export function buildReport(
       badness: quantilesOf(scope.gamma.badness),
     },
     ages: sum.ages.map(({ ageMs }) => {
-      const { hits = 0, value, upper95 } = staleRate(scope.staleness, 0, ageMs);
+      const { hits = 0, of: n = 0, value, upper95 } = staleRate(staleReads, ageMs);
       return { ageMs, n, open: hits, consistent: n === 0 ? null : 1 - value, upper95 };
     }),
     timeline,
@@ -212,12 +211,11 @@ function inScope(rule: Rule, scope: Rule | undefined): boolean {
 }
 
 function scoped(part: EvidencePart, scope: Rule | undefined): EvidencePart {
-  if (scope === undefined) return part;
   const within = (each: Rule): boolean => inScope(each, scope);
   return {
     ...part,
     cells: part.cells.filter(within),
-    scopes: part.scopes.filter(within),
+    scopes: part.scopes.filter(within).map(withoutEarlierMeasures),
     timeline: part.timeline.filter(within),
     samples: part.samples.filter(within),
     sweeps: part.sweeps.filter(within),
@@ -303,6 +301,7 @@ function coverageOf(
     reads: scope.coverage.reads,
     writes: scope.coverage.writes,
     sampled: scope.coverage.sampled,
+    sampledByName: scope.coverage.reads - scope.coverage.drawable,
     busy: scope.coverage.busy,
     tooLarge: scope.coverage.tooLarge,
     keys: distinctCount(scope.coverage.keys),
@@ -321,7 +320,7 @@ function sweepOf(sweep: SweepEvidence): NonNullable<Report['coverage']['sweeps']
 function totalsOf(counted: CountedCells, scope: ScopeSum): Report['totals'] {
   const { compared, differed, kinds } = counted.sum.noise;
   const noise = rateOf(differed, compared);
-  const firstLook = staleRate(scope.staleness, unjudgedReads(counted.counted));
+  const firstLook = staleRate(scope.staleReads);
   const [low, high] = differenceInterval(intervalOf(noise), intervalOf(firstLook));
   const isKnown = counted.counted.compared > 0 && compared > 0;
   return {
@@ -353,7 +352,7 @@ function prefixRows(cells: readonly EvidenceCell[], scopes: readonly ScopeEviden
         upper95: Math.max(counted.rate.upper95, counted.rate.interval95?.[1] ?? 0),
         rate: counted.rate,
         keys: distinctCount(scope.coverage.keys),
-        staleness: quantilesOf(scope.staleness.high),
+        staleness: quantilesOf(scope.staleReads.high),
         latency: bothQuantiles(counted),
       };
     })

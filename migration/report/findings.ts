@@ -37,10 +37,10 @@ export function findingsOf(report: Report): readonly string[] {
 }
 
 /** `1 read in 1,800`: the highest share of differing reads that is plausible. Undefined: too few reads bound it. */
-export function boundText({ totals, histograms, run: { sampling } }: Report): string | undefined {
+export function boundText({ totals, histograms, coverage, run: { sampling } }: Report): string | undefined {
   // Releases up to 0.8 never compared most names.
-  if (totals.compared < samplesMin || (sampling.kind === 'key-hash' && sampling.percent !== 100))
-    return undefined;
+  const isByName = sampling.kind === 'key-hash' ? sampling.percent !== 100 : Boolean(coverage.sampledByName);
+  if (totals.compared < samplesMin || isByName) return undefined;
   // Samples of unequal weight say less than their number suggests.
   const times = histograms?.staleness;
   const widening = times?.excess ? Math.max(1, (times.exact + times.bounded) / effectiveCount(times)) : 1;

@@ -7,9 +7,8 @@ import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits } from './thresholds.ts';
 import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
 import { lagAdvice } from '../terminal/lag-cause.ts';
+import { quantile } from './evidence/histogram.ts';
 import { rangeText } from './staleness.ts';
-import { sumOf } from './counts.ts';
-import { countAbove, emptyHistogram } from './evidence/histogram.ts';
 
 // The judges of the rows in gate-table.ts. A gate whose figure is not known is `unknown`, which counts as red where it matters.
 
@@ -282,33 +281,28 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
   const { stalenessP99MsMax: max, stalenessReadsMin } = limits;
   const limit = max === null ? null : `p99 at most ${msText(max)}`;
   return gate('How far the gateways are behind Consul', limit, () => {
-    const { staleness } = report;
     const why = `${msText(max ?? 0)} is allowed, so check the links to Consul and between the gateways`;
     if (isUnread(report, limits)) return unreadGate(report, limits);
-    if (staleness === undefined || staleness.high.p99 === null || staleness.low.p99 === null) {
-      // Where no read was timed, the test writes tell.
-      const p99 = isWindowWhole(report, limits) ? (report.probes?.writes.p99 ?? null) : null;
-      if (p99 === null) return { state: 'unknown', observed: 'no read was timed', why: waitForReads };
+    // Reads of keys decide. Without any the test writes tell, and without those the reads of the catalog.
+    const ofKeys = report.staleness?.high.n ?? 0;
+    const p99 = ofKeys === 0 && isWindowWhole(report, limits) ? (report.probes?.writes.p99 ?? null) : null;
+    if (p99 !== null) {
       const observed = `99 % of the test writes reached all gateways within ${msText(p99)}`;
       return p99 <= (max ?? 0) ? { state: 'green', observed } : { state: 'red', observed, why };
     }
-    const [low, high] = [staleness.low.p99, staleness.high.p99];
-    const observed = `the 99th percentile of ${plural(staleness.high.n, 'read')} was behind by ${rangeText([low, high])}`;
-    if (staleness.high.n < (stalenessReadsMin ?? 1) && !isWindowWhole(report, limits))
+    const all = report.staleness && report.histograms?.staleness;
+    const n = ofKeys || (all ? all.exact + all.bounded : 0);
+    if (n === 0) return { state: 'unknown', observed: 'no read was timed', why: waitForReads };
+    const [low = 0, high = 0] = (['low', 'high'] as const).map(
+      (end) => report.staleness?.[end].p99 ?? (all && quantile(all[end], 0.99)),
+    );
+    const observed = `the 99th percentile of ${plural(n, 'read')} was behind by ${rangeText([low, high])}`;
+    if (n < (stalenessReadsMin ?? 1) && !isWindowWhole(report, limits))
       return {
         state: 'unknown',
         observed,
         why: `${count(stalenessReadsMin ?? 1)} reads, or a whole window, are needed`,
       };
-    // A server that is behind forwards reads to Consul, which it cannot do after the cutover.
-    const spared = countAbove(report.histograms?.forwarded ?? emptyHistogram(), max ?? 0);
-    if (spared > (report.histograms?.staleness.low.count ?? 0) / 100)
-      return { state: 'red', observed: `the copy was too far behind in ${plural(spared, 'read')}`, why };
-    // Only compared reads of keys count: neither the catalog, nor the time between a cutover and its rollback.
-    const ofKeys = report.prefixes.flatMap((row) => (row.kind === 'kv' ? (row.staleness ?? []) : []));
-    const hasOthers = sumOf(ofKeys, 'n') < (report.histograms?.staleness.high.count ?? 0);
-    if (hasOthers && high > (max ?? 0) && ofKeys.every(({ p99 }) => (p99 ?? 0) <= (max ?? 0)))
-      return { state: 'green', observed: `${observed}, but compared reads of keys were within the limit` };
     if (low > (max ?? 0)) return { state: 'red', observed, why };
     if (high <= (max ?? 0)) return { state: 'green', observed };
     return {

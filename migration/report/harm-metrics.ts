@@ -136,7 +136,9 @@ export function harmMetricsOf(a: Report, b: Report): readonly Judged[] {
   // The share of a random sample falls as a site gets busier, which is no sign of harm.
   const isThinned = ({ run, coverage: { reads = 0, sampled = 0, busy = 0 } }: Report): boolean =>
     run.sampling.kind === 'random' && run.sampling.percent === 100 && sampled + busy < 0.9 * reads;
-  const isSampledAlike = a.run.sampling.kind === b.run.sampling.kind && !isThinned(a) && !isThinned(b);
+  const isSampledAlike =
+    a.run.sampling.kind === b.run.sampling.kind &&
+    ![a, b].some((each) => isThinned(each) || each.coverage.sampledByName);
   return figures
     .filter(({ name }) => isSampledAlike || !name.startsWith('uncompared'))
     .filter(({ name }) => name !== 'failed-requests' || !hasRates)

@@ -128,6 +128,9 @@ export const coverage = z.object({
       "Requests of clients that got an error of the gateway's own, such as that Consul did not respond.",
     ),
   sampled: count.optional(),
+  sampledByName: count
+    .optional()
+    .describe('Those of `reads` of which a release up to 0.8 sampled only some names.'),
   tooLarge: count
     .optional()
     .describe('Reads whose responses were too large to compare. They do not count as dropped.'),

@@ -248,13 +248,15 @@ export const reportModel = z.object({
     .object({
       staleness,
       latency: z.object({ source: histogram, target: histogram }),
-      forwarded: histogram.optional().describe('How far the copy was behind in reads that went to Consul.'),
       open: histogram,
       wakeLater: histogram,
       wakeEarlier: histogram,
     })
     .optional(),
-  staleness: z.object({ low: quantiles, high: quantiles }).optional(),
+  staleness: z
+    .object({ low: quantiles, high: quantiles })
+    .optional()
+    .describe('How far the copy was behind in compared reads of keys.'),
   versionsBehind: z
     .array(count)
     .optional()

@@ -2,7 +2,7 @@ import { rateOf } from './counts.ts';
 import type { Counted, Report, ReportHistogram, ReportRate } from './model.ts';
 import { sumOf, type Counts } from './subjects/outcomes.ts';
 import { rowsOf, type Subject, type Subjects } from './subjects/subject-model.ts';
-import { staleRate, unjudgedReads } from './staleness.ts';
+import { staleRate } from './staleness.ts';
 
 // Two reports that were fetched one after the other share their beginning: the later one contains the earlier one. Comparing
 // them as they are would dilute a change with the shared part, and treat the same reads as independent.
@@ -54,9 +54,10 @@ export function remainder(outer: Report, inner: Report): Report {
     coverage: {
       ...outer.coverage,
       failed: outer.coverage.failed && less(outer.coverage.failed, inner.coverage.failed),
+      sampledByName: less(outer.coverage.sampledByName, inner.coverage.sampledByName),
       sweeps: (outer.coverage.sweeps ?? []).filter((sweep) => isLater(sweep.finishedAt)),
     },
-    totals: { ...totals, firstLook: histograms && staleRate(histograms.staleness, unjudgedReads(totals)) },
+    totals: { ...totals, firstLook: histograms && staleRate(histograms.staleness) },
     prefixes: outer.prefixes.map((row) => countedLess(row, sameRow(inner.prefixes, row))),
     endpoints: rest('endpoints'),
     responses: rest('responses')?.filter(({ count }) => count > 0),

@@ -31,23 +31,20 @@ export function shareAbove(times: Bounded, ms: number): Range {
   return [interval(times.low)[0], interval(times.high)[1]];
 }
 
-/** The share of stale reads. `unjudged`: sampled reads that could not be compared, each of which may have been stale. */
-export function staleRate(
-  times: NonNullable<Report['histograms']>['staleness'],
-  unjudged: number,
-  byMs = 0,
-): ReportRate {
+/** The share of reads that were stale by more than `byMs`. */
+export function staleRate(times: NonNullable<Report['histograms']>['staleness'], byMs = 0): ReportRate {
   const of = times.exact + times.bounded;
   const value = countAbove(times.low, byMs) / (times.low.count || 1);
-  const [hits, judged] = [Math.round(value * of), of / (of + unjudged || 1)];
-  const [low, high] = shareAbove(times, byMs);
-  const upper95 = 1 - (1 - high) * judged;
-  const interval95 = [low * judged, upper95] as const;
-  return { value, hits, of, wilson95: wilson95(hits, of), upper95, interval95, method: 'wilson' };
-}
-
-export function unjudgedReads({ dropped = 0, errors }: Pick<Report['totals'], 'dropped' | 'errors'>): number {
-  return dropped + (errors?.source ?? 0);
+  const [hits, interval95] = [Math.round(value * of), shareAbove(times, byMs)];
+  return {
+    value,
+    hits,
+    of,
+    wilson95: wilson95(hits, of),
+    upper95: interval95[1],
+    interval95,
+    method: 'wilson',
+  };
 }
 
 /** Of a sample, it spans the ranks that the quantile may have, at 95 %. */
@@ -88,7 +85,12 @@ export function consistencyOf(
 }
 
 export function consistencyTexts(report: Report): readonly string[] {
-  const { totals, gateways = [], histograms } = report;
+  const {
+    totals,
+    gateways = [],
+    histograms,
+    coverage: { sampledByName = 0 },
+  } = report;
   const [{ share, staleness }, slowest] = [consistencyOf(report), slowestGateway(report)];
   const older = gateways.filter(({ arrivals }) => arrivals === undefined).map(({ name }) => name);
   const worst = histograms?.staleness.high.max
@@ -106,5 +108,7 @@ export function consistencyTexts(report: Report): readonly string[] {
     measuresArrivals(report) &&
       older.length > 0 &&
       `Not seen: the changes from and to ${older.join(', ')}, which an earlier release does not time.`,
+    sampledByName > 0 &&
+      `Not seen: how many of ${plural(sampledByName, 'read')} before the upgrade, or at an earlier release, were stale.`,
   ].flatMap((text) => text || []);
 }

@@ -99,8 +99,12 @@ export class LiveGateway extends WithoutGroups implements GatewayPort {
 
   propose(command: Command): Promise<CommandOutcome> {
     const { outcome, touched } = this.state.step(command);
-    for (const listener of this.#listeners) listener(touched);
+    this.committed(touched);
     return Promise.resolve(outcome);
+  }
+
+  committed(touched: ReadonlySet<string>): void {
+    for (const listener of this.#listeners) listener(touched);
   }
 
   onCommit(listener: (touched: ReadonlySet<string>) => void): () => void {

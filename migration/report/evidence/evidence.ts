@@ -4,6 +4,7 @@ import { LastingDifferences, type DifferenceRef, type Sighting } from './lasting
 import { Periods, type SavedPeriod } from './periods.ts';
 import { otherPrefixes, Rows, trimClusters } from './rows.ts';
 import { Samples } from './samples.ts';
+import { withoutEarlierMeasures } from './sums.ts';
 import type {
   CellKey,
   MismatchKind,
@@ -85,7 +86,8 @@ export class Evidence {
    * they counted becomes one.
    */
   resume(saved: EvidencePart, periods: readonly SavedPeriod[] = [wholeOf(saved)]): void {
-    this.#periods = new Periods(this.#epoch, periods);
+    const kept = periods.map((period) => ({ ...period, scopes: period.scopes.map(withoutEarlierMeasures) }));
+    this.#periods = new Periods(this.#epoch, kept);
     this.#epoch = Math.max(this.#epoch, saved.epoch + 1);
     this.#sinceMs = saved.sinceMs;
     this.#restarts = saved.restarts + 1;
@@ -219,6 +221,7 @@ export class Evidence {
 
   read(at: ScopeKey, by = 1): void {
     this.#scope(at).coverage.reads += by;
+    this.#scope(at).coverage.drawable += by;
   }
 
   /** Sampled reads that were not compared, because the gateway had no time to spare. */
@@ -255,12 +258,10 @@ export class Evidence {
   }
 
   /** By how long, and by how many versions, a sampled read was stale. */
-  stale({ at, lowMs, highMs, many }: Omit<Delay, 'from'>, versions: number, readMs: number): void {
-    const { staleness, versionsBehind } = this.#periods.at(readMs).scope(at);
-    addValue(staleness.low, lowMs, many);
-    addValue(staleness.high, highMs, many);
-    staleness[lowMs === highMs ? 'exact' : 'bounded'] += 1;
-    staleness.excess += many * (many - 1);
+  stale(read: Omit<Delay, 'from'>, versions: number, readMs: number): void {
+    const { at, lowMs, many } = read;
+    const { staleReads, versionsBehind } = this.#periods.at(readMs).scope(at);
+    addSample(staleReads, read);
     const bin = Math.min(versions, versionsBehind.length - 1);
     versionsBehind[bin] = (versionsBehind[bin] ?? 0) + many;
     // A span in the timeline says that reads were being compared.
@@ -269,8 +270,9 @@ export class Evidence {
     bucket.stalenessMsMax = Math.max(bucket.stalenessMsMax, lowMs);
   }
 
-  forwarded(at: ScopeKey, behindMs: number, many: number, readMs: number): void {
-    addValue(this.#periods.at(readMs).scope(at).forwarded, behindMs, many);
+  /** How far the copy was behind in a compared read of keys. */
+  behind(read: Omit<Delay, 'from'>, readMs: number): void {
+    addSample(this.#periods.at(readMs).scope(read.at).staleness, read);
   }
 
   arrived(delay: Delay, atMs: number): void {
@@ -419,6 +421,13 @@ export class Evidence {
 
 function wholeOf({ sinceMs, untilMs, cells, scopes }: EvidencePart): SavedPeriod {
   return { fromMs: sinceMs, toMs: untilMs + 1, cells, scopes };
+}
+
+function addSample(times: ScopeEvidence['staleness'], { lowMs, highMs, many }: Omit<Delay, 'from'>): void {
+  addValue(times.low, lowMs, many);
+  addValue(times.high, highMs, many);
+  times[lowMs === highMs ? 'exact' : 'bounded'] += 1;
+  times.excess += many * (many - 1);
 }
 
 function addArrival({ arrivals, visibility }: ScopeEvidence, { from, lowMs, highMs, many }: Delay): void {

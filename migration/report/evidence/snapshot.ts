@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { phases } from '../../../src/state/migration/phases.ts';
 import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
-import { emptyHistogram } from './histogram.ts';
+import { zeroOf } from './counters.ts';
 
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
@@ -164,11 +164,20 @@ const sessions = z.object({
 export type SessionCounts = z.infer<typeof sessions>;
 export type GuaranteeName = 'readYourWrites' | 'monotonicReads' | 'indexRegressions';
 
+const bounds = z.object({ low: histogram, high: histogram });
+/**
+ * By how many milliseconds reads were behind, at least and at most. A sample counts in the histograms for the w reads for which it
+ * stands, and once in `exact` or `bounded`. `excess` is the sum of w² − w, which tells how much the weights widen an interval.
+ */
+const behind = bounds.extend({ exact: count, bounded: count, excess: count.default(0) });
+
 export const scopeCounts = z.object({
   coverage: z.object({
     /** Reads and writes that clients made here, sampled or not. */
     reads: count,
     writes: count,
+    /** Those of `reads` that could be drawn at random. Releases up to 0.8 sampled a fixed set of names. */
+    drawable: count.default(0),
     sampled: count,
     /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
     keys: z.array(count).max(1_000),
@@ -180,23 +189,12 @@ export const scopeCounts = z.object({
     /** Requests that got an error of the gateway's own. Only releases up to 0.4 count them here. */
     failed: count.default(0),
   }),
-  /**
-   * By how many milliseconds responses were stale, at least and at most. A sample counts in the histograms for the w reads for which
-   * it stands, and once in `exact` or `bounded`. `excess` is the sum of w² − w, which tells how much the weights widen an interval.
-   */
-  staleness: z.object({
-    low: histogram,
-    high: histogram,
-    exact: count,
-    bounded: count,
-    excess: count.default(0),
-  }),
-  /** By how much the copy was at least behind in reads that Consul has served in `local-reads`. */
-  forwarded: histogram.default(emptyHistogram),
+  /** The gateway's copy in compared reads of keys, also in those that Consul has served. The gate judges it. */
+  staleness: behind,
+  /** All sampled reads, as clients got them. Releases up to 0.8 do not count it. */
+  staleReads: behind.default(() => zeroOf(behind)),
   /** How long changes took to reach this gateway, at least and at most. Releases up to 0.8 do not count it. */
-  arrivals: z
-    .object({ low: histogram, high: histogram })
-    .default(() => ({ low: emptyHistogram(), high: emptyHistogram() })),
+  arrivals: bounds.default(() => zeroOf(bounds)),
   /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
   versionsBehind: z.array(count).max(64),
   /** `arrivals` in bins, by who made the change: this gateway, another one of its region, or any other one. */

@@ -78,10 +78,11 @@ export class Comparisons {
 
   /** Never waits, never throws. `onDone`: called when the response is not needed any more. */
   offer(client: ClientAnswer, onDone: () => void): void {
-    const { queue, evidence, clock } = this.#options;
+    const { queue, evidence, clock, staleReads } = this.#options;
     const isTaken = queue.offer(() => this.#guarded(() => this.#compare(client)).then(onDone));
     if (isTaken) return;
     evidence.dropped(client.at, clock.fleetMs());
+    staleReads.uncompared(client, client.question.path);
     onDone();
   }
 
@@ -113,7 +114,8 @@ export class Comparisons {
     const { bothSides, staleReads, clock } = this.#options;
     const look = await bothSides.look(client.question, client.at, client.answer);
     const sourceMs = look?.verdict.kind === 'differs' ? client.endMs : clock.monoMs();
-    if (look !== undefined) staleReads.compared(client, look, look.atMs, sourceMs);
+    if (look === undefined) staleReads.uncompared(client, client.question.path);
+    else staleReads.compared(client, look, look.atMs, sourceMs);
     return look;
   }
 
@@ -122,7 +124,7 @@ export class Comparisons {
     const { question, at, answer, startMs, endMs } = client;
     const { bothSides, staleReads, clock } = this.#options;
     const source = await bothSides.readSource(question, at);
-    if (source === undefined) return undefined;
+    if (source === undefined) return void staleReads.uncompared(client, question.path);
     const sourceMs = clock.monoMs();
     const verdict = await scheduler.run('comparing a shadow read', compareAnswers(source, answer, source));
     // A blocking query shows the state at its end.

@@ -1,4 +1,3 @@
-import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import { forwardedToken } from '../../../compat/proxy/upstream-request.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { isCompared } from '../../../src/state/migration/phases.ts';
@@ -9,7 +8,6 @@ import type { Intake } from './intake.ts';
 interface DnsReadParts {
   readonly gatewayReader: GatewayReader;
   readonly intake: Pick<Intake, 'sample' | 'observed'>;
-  readonly note: (text: string) => void;
 }
 
 const endpoints = { service: 'health-service', node: 'catalog-node' } as const;
@@ -49,7 +47,7 @@ export class DnsReads {
 
   async #read(url: string, weight: number): Promise<void> {
     const { gateway, settings, callerOf } = this.#context;
-    const { gatewayReader, note, intake } = this.#parts;
+    const { gatewayReader, intake } = this.#parts;
     const token = forwardedToken(settings.acl.dnsToken);
     const caller = await callerOf(token);
     const asked = gatewayReader.asked({ method: 'GET', url, body: new Uint8Array(), caller, token });
@@ -58,11 +56,7 @@ export class DnsReads {
     const startMs = gateway.clock.monoMs();
     const answer = await gatewayReader.read(url, caller);
     if (answer === undefined) return;
-    if (answer === 'too-large' || answer.body.length > observedBytesMax) {
-      note('Some DNS look-ups were not compared, because their services are too large.');
-      return;
-    }
-    const { status, index, body } = answer;
+    const { status, index, body } = answer === 'too-large' ? { status: 200, index: 0, body: null } : answer;
     const request = { ...asked.request, remoteAddress: 'DNS' };
     const tookMs = gateway.clock.monoMs() - startMs;
     intake.observed({ request, answeredBy: 'here', status, index, body, tookMs }, weight);

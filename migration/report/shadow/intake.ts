@@ -7,11 +7,10 @@ import { observedBytesMax } from '../../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../../compat/wire/http.ts';
 import { atOnce, type Steps } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
-import { authorityOf, isCompared, isDual, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { isCompared, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
 import type { Evidence } from '../evidence/evidence.ts';
-import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
 import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
@@ -25,6 +24,7 @@ import type { BackgroundQueue } from './load/background-queue.ts';
 import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
 import type { Arrivals } from './versions/arrivals.ts';
+import type { StaleReads } from './versions/stale-reads.ts';
 import { ReadSampler } from './load/read-sampler.ts';
 
 export interface IntakeOptions {
@@ -44,6 +44,7 @@ export interface IntakeOptions {
   /** Undefined: there is no source to compare with. */
   readonly comparisons: Comparisons | undefined;
   readonly arrivals: Arrivals;
+  readonly staleReads: StaleReads;
 }
 
 /** How many answers may wait to be taken apart. A guess, as are the other bounds. */
@@ -51,19 +52,11 @@ const waitingMax = 4_096;
 /** Unpacked bytes of the responses whose comparison has not ended. Long ones get no room in the second half. */
 const [keptBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
 
-/** A response that waits to be taken apart and compared. Times are monotonic milliseconds. */
-interface WaitingAnswer {
+/** A response that waits to be taken apart and compared. */
+interface WaitingAnswer extends Omit<ClientAnswer, 'from' | 'answer'> {
   readonly read: ObservedRead;
-  readonly body: Uint8Array | string;
   /** Unpacked. */
   readonly bytes: number;
-  readonly kind: ReadKind;
-  readonly at: CellKey;
-  readonly startMs: number;
-  readonly endMs: number;
-  /** Wall clock, from `Evidence.stamp`. */
-  readonly readMs: number;
-  readonly weight: number;
 }
 
 /**
@@ -156,7 +149,7 @@ export class Intake {
   }
 
   #observed(read: ObservedRead, weight: number): void {
-    const { gateway, phases, evidence, comparisons, share, distinct } = this.#options;
+    const { gateway, phases, evidence, comparisons, share, distinct, staleReads } = this.#options;
     const { request, answeredBy, status, tookMs } = read;
     const kind = readKindOf(request, gateway.datacenter);
     const rule = kind && ruleOfRead(phases, kind);
@@ -165,7 +158,7 @@ export class Intake {
     const { at } = counts;
     this.#counts.ofRule(rule).reads += 1;
     if (!kind.blocking) counts.tookMs[answeredBy].push(tookMs);
-    if (!(isDual(at.phase) || authorityOf(at.phase) === 'here')) return;
+    if (!isCompared(at.phase)) return;
     distinct.saw(request, kind, rule);
     if (share.percent === 0) return;
     if (status >= 500) {
@@ -179,19 +172,22 @@ export class Intake {
     const endMs = read.endedMs ?? gateway.clock.monoMs();
     const startMs = endMs - tookMs;
     if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
-    if (!isCompared(at.phase) || comparisons === undefined) return;
-    const bytes = unpackedBytes(read);
-    if (bytes > unpackedBytesMax) {
-      evidence.tooLarge(at);
-      return;
-    }
-    if (this.#hasRoom(bytes)) {
-      const readMs = evidence.stamp(gateway.clock.fleetMs());
-      this.#wait({ read, body: read.body ?? '', bytes, kind, at, startMs, endMs, readMs, weight });
-      return;
-    }
-    this.#countDropped();
-    counts.dropped += 1;
+    if (comparisons === undefined) return;
+    const [bytes, question] = [unpackedBytes(read), asQuestion(request, kind)];
+    const sample = {
+      at,
+      answeredBy,
+      startMs,
+      endMs,
+      weight,
+      readMs: evidence.stamp(gateway.clock.fleetMs()),
+    };
+    if (bytes > unpackedBytesMax) evidence.tooLarge(at);
+    else if (!this.#hasRoom(bytes)) {
+      this.#countDropped();
+      counts.dropped += 1;
+    } else if (question !== undefined) return this.#wait({ ...sample, read, question, bytes });
+    staleReads.uncompared(sample, question?.path ?? '');
   }
 
   /** Learns versions from the index of the response, and checks what the client may expect. */
@@ -260,11 +256,10 @@ export class Intake {
 
   /** Undefined: the response is not compared. */
   async #clientAnswer(waiting: WaitingAnswer): Promise<ClientAnswer | undefined> {
-    const { read, body, kind, at, startMs, endMs, readMs, weight } = waiting;
-    const { gateway, evidence, redactor } = this.#options;
-    const { request, answeredBy, encoding } = read;
-    const question = asQuestion(request, kind);
-    if (question === undefined) return undefined;
+    const { read, bytes: _, ...sample } = waiting;
+    const { question, at, answeredBy, readMs } = sample;
+    const { gateway, evidence, redactor, staleReads } = this.#options;
+    const [body, { encoding }] = [read.body ?? '', read];
     const plain =
       encoding === undefined
         ? body
@@ -275,10 +270,10 @@ export class Intake {
         : await scheduler.run('comparing a shadow read', this.#normalize(read, question, plain));
     if (answer === undefined) {
       evidence.failed(at, answeredBy, gateway.clock.fleetMs());
-      return undefined;
+      return void staleReads.uncompared(sample, question.path);
     }
-    evidence.sampled(at, redactor.keyHmac(kind.of, kind.subject), readMs);
-    return { question, at, from: clientOf(request), answeredBy, answer, startMs, endMs, readMs, weight };
+    evidence.sampled(at, redactor.keyHmac(question.of, question.subject), readMs);
+    return { ...sample, from: clientOf(read.request), answer };
   }
 
   #normalize(

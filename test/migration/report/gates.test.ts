@@ -4,6 +4,9 @@ import { evaluateGates } from '../../../migration/report/gate-table.ts';
 import { gatesState } from '../../../migration/report/gates.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { defaultThresholds, type GateLimits } from '../../../migration/report/thresholds.ts';
+import { sumScopes } from '../../../migration/report/evidence/sums.ts';
+import { quantilesOf } from '../../../migration/report/counts.ts';
+import { addValue, emptyHistogram } from '../../../migration/report/evidence/histogram.ts';
 import { endMs, facts, syntheticEvidence } from './synthetic.ts';
 
 const good = buildReport(syntheticEvidence(), facts());
@@ -192,3 +195,30 @@ function never(): never {
 test('a staleness that could not be timed names the way on, because waiting may take a whole window', () => {
   expect(gateOf(stale(10, 4000), 'staleness').why).toContain('migrate report -restart');
 });
+
+test.each([
+  ['the test writes were 30 s late', 14, 30_000, 'red'],
+  ['the test writes were prompt', 14, 50, 'green'],
+  ['there are no test writes, and the reads were 30 s behind', 30_000, undefined, 'red'],
+  ['there are no test writes, and the reads were fresh', 14, undefined, 'green'],
+])(
+  'the gate of staleness judges a site that reads only the catalog, where %s',
+  (_, stalenessMs, probeMs, state) => {
+    const evidence = syntheticEvidence({ stalenessMs, reads: 3000 });
+    const parts = evidence.parts.map((part) => ({
+      ...part,
+      cells: part.cells.map((cell) => ({ ...cell, of: 'catalog' as const })),
+      scopes: part.scopes.map((scope) => ({
+        ...scope,
+        of: 'catalog' as const,
+        staleness: sumScopes([]).staleness,
+      })),
+    }));
+    const writes = emptyHistogram();
+    if (probeMs !== undefined) addValue(writes, probeMs);
+    const probes = { finishedAt: iso(endMs), repeated: 0, differed: 0, writes: quantilesOf(writes) };
+    expect(gateOf({ ...buildReport({ ...evidence, parts }, facts()), probes }, 'staleness').state).toBe(
+      state,
+    );
+  },
+);

@@ -272,13 +272,23 @@ function scopeOf(process: Process, prefix: string, chance: () => number): ScopeE
   const violations = drawn(checked, process.violationsPerMillion / 1e6, chance);
   const arrivals = logNormal(reads / 5, process.stalenessMs, 0.5, seededChance(process.seed));
   const low = logNormal(reads, process.stalenessMs, 1, chance, 0.8);
+  const staleness = { low, high: structuredClone(low), exact: low.count, bounded: 0, excess: 0 };
   return {
     of: 'kv',
     prefix,
     phase: 'shadow',
-    coverage: { reads: reads * 4, writes: reads / 5, failed: 0, sampled: reads, busy: 0, tooLarge: 0, keys },
-    staleness: { low, high: structuredClone(low), exact: low.count, bounded: 0, excess: 0 },
-    forwarded: emptyHistogram(),
+    coverage: {
+      reads: reads * 4,
+      drawable: reads * 4,
+      writes: reads / 5,
+      failed: 0,
+      sampled: reads,
+      busy: 0,
+      tooLarge: 0,
+      keys,
+    },
+    staleness,
+    staleReads: structuredClone(staleness),
     arrivals: { low: arrivals, high: structuredClone(arrivals) },
     versionsBehind: [reads * 0.995, reads * 0.004, reads * 0.001].map(round),
     visibility: {

@@ -1,5 +1,5 @@
 import type { ApiRequest } from '../../../../compat/wire/http.ts';
-import { authorityOf, type PhaseRule } from '../../../../src/state/migration/phases.ts';
+import type { PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { AcknowledgedWrite } from '../../../ports/parts.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import { checkLinearizable, gammaOf } from '../../evidence/linearizability.ts';
@@ -106,11 +106,7 @@ export class ClientGuarantees {
     this.#histories.clear();
   }
 
-  #versionOf(key: string, { counts, answeredBy, status, index, version }: ReadSummary): number | undefined {
-    if (authorityOf(counts.at.phase) === 'here') {
-      // After the cutover Consul has no versions of the key. This gateway's indexes tell its versions apart, too.
-      return answeredBy === 'here' && status === 200 ? index : undefined;
-    }
+  #versionOf(key: string, { answeredBy, status, version }: ReadSummary): number | undefined {
     if (status === 200) return version;
     if (status !== 404 || answeredBy !== 'here') return undefined;
     const current = this.#options.gatewayVersions.current(key);

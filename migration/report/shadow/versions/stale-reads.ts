@@ -1,6 +1,7 @@
 import { unescape } from 'node:querystring';
 import { LRUCache } from 'lru-cache';
 import type { Asker } from '../../../../compat/wire/response-counts.ts';
+import { isCompared } from '../../../../src/state/migration/phases.ts';
 import type { PartContext } from '../../../ports/parts.ts';
 import type { Evidence } from '../../evidence/evidence.ts';
 import type { ScopeKey } from '../../evidence/snapshot.ts';
@@ -10,17 +11,17 @@ import type { Arrivals, Change } from './arrivals.ts';
 /** A sampled read. Times are monotonic, except `readMs`. */
 interface Read extends Pick<ClientAnswer, 'startMs' | 'endMs' | 'readMs' | 'weight'> {
   readonly at: ScopeKey;
-  /** The key, prefix or service. Of other reads of the catalog: ''. */
-  readonly name: string;
-  readonly isList: boolean;
-  /** Whether the response would show every change under that name. */
-  readonly showsAll: boolean;
+  readonly target: ReturnType<typeof targetOf>;
   readonly addedMs: number;
   /** Consul has served it, so it was fresh whatever the copy had. */
   readonly isForwarded?: boolean;
+  /** It was to be compared and was not. Replication may not have found a change yet, so nothing bounds its staleness. */
+  readonly isUncompared?: boolean;
   /** The bounds that Consul's responses give. Left out: it was not compared. */
   readonly byConsul?: readonly [lowMs: number, highMs: number] | undefined;
 }
+
+type Sample = Pick<ClientAnswer, 'at' | 'answeredBy' | 'endMs' | 'readMs' | 'weight'>;
 
 /** When both sides last agreed on a question, and their indexes at the looks since. */
 interface History {
@@ -51,9 +52,9 @@ export class StaleReads {
 
   /** The gateway's response in `look` was made from `look.atMs` to `endMs`. At `sourceMs` Consul had its own. */
   compared(client: ClientAnswer, look: Look, endMs: number, sourceMs: number): void {
-    const { question, at, answeredBy, readMs, weight } = client;
+    const { question } = client;
     const { verdict, source, here, atMs } = look;
-    const { id, of, key, subject, endpoint } = question;
+    const { id, key, path } = question;
     const history = this.#histories.get(id) ?? { equalMs: -Infinity, looks: [] };
     this.#histories.set(id, history);
     const differs =
@@ -64,43 +65,32 @@ export class StaleReads {
     const version = here.entries.get(key ?? '')?.version ?? Infinity;
     const first = history.looks.find((each) => each.here === here.index || version < each.source);
     const lowMs = Math.max(0, atMs - (first?.atMs ?? atMs));
-    const service = /-(service|checks|connect)\b/.test(endpoint)
-      ? subject.slice(subject.indexOf('/') + 1)
-      : '';
-    this.#waiting.push({
-      at,
-      readMs,
-      weight,
-      endMs,
-      startMs: atMs,
-      addedMs: this.#gateway.clock.monoMs(),
-      name: of === 'kv' ? subject : service.toLowerCase(),
-      isList: of === 'kv' ? key === undefined : service === '',
-      showsAll: of === 'kv' || service !== '',
-      isForwarded: answeredBy === 'source' && at.phase !== 'shadow',
-      byConsul: !differs ? [0, 0] : [lowMs, history.equalMs < atMs ? atMs - history.equalMs : Infinity],
-    });
+    const highMs = history.equalMs < atMs ? atMs - history.equalMs : Infinity;
+    this.#add(client, path, { startMs: atMs, endMs, byConsul: differs ? [lowMs, highMs] : [0, 0] });
+  }
+
+  /** A sampled read that could not be compared, as when its response was too large. */
+  uncompared(client: Sample, url: string): void {
+    this.#add(client, url, { startMs: client.endMs, endMs: client.endMs, isUncompared: true });
   }
 
   /** A read after the cutover, which has just been answered. */
-  served(at: ScopeKey, { key, service, url = '', isNarrowed }: Asker, weight: number): void {
+  served(at: ScopeKey, asker: Asker, weight: number): void {
     const { monoMs, fleetMs } = this.#gateway.clock;
-    const nowMs = monoMs();
-    this.#waiting.push({
-      at,
-      weight,
-      readMs: this.#evidence.stamp(fleetMs()),
-      startMs: nowMs,
-      endMs: nowMs,
-      addedMs: nowMs,
-      name: key === undefined ? unescape(service ?? '').toLowerCase() : unescape(key),
-      isList: key === undefined ? service === undefined : /[?&](recurse|keys)/.test(url),
-      showsAll:
-        key === undefined
-          ? url.startsWith('/v1/health/service/') && isNarrowed !== true
-          : !/[?&]keys/.test(url),
-      byConsul: key !== undefined && /[?&]consistent/.test(url) ? [0, 0] : undefined,
-    });
+    const [nowMs, readMs, target] = [monoMs(), this.#evidence.stamp(fleetMs()), targetOf(asker)];
+    const isConsistent = asker.key !== undefined && /[?&]consistent/.test(asker.url ?? '');
+    const times = { readMs, startMs: nowMs, endMs: nowMs, addedMs: nowMs };
+    this.#waiting.push({ at, weight, target, ...times, byConsul: isConsistent ? [0, 0] : undefined });
+  }
+
+  #add(
+    { at, answeredBy, readMs, weight }: Sample,
+    url: string,
+    found: Pick<Read, 'startMs' | 'endMs' | 'byConsul' | 'isUncompared'>,
+  ): void {
+    const isForwarded = answeredBy === 'source' && at.phase !== 'shadow';
+    const addedMs = this.#gateway.clock.monoMs();
+    this.#waiting.push({ at, readMs, weight, addedMs, isForwarded, target: targetOf({ url }), ...found });
   }
 
   /** Counts the reads from before `beforeMs`. The gateways have been asked for their changes since then. */
@@ -112,7 +102,8 @@ export class StaleReads {
       this.#gateway.gateways().map((each) => [each.nodeId, each.nodeName]),
     );
     for (const read of due) {
-      const { at, name, isList, startMs, endMs, byConsul } = read;
+      const { at, startMs, endMs, byConsul, weight: many, readMs } = read;
+      const { name, isList, showsAll } = read.target;
       // The change of a node has no name, and may concern any service.
       const near =
         byConsul?.[1] === 0 ? [] : isList ? changes : [name, ''].flatMap((each) => byName.get(each) ?? []);
@@ -125,7 +116,7 @@ export class StaleReads {
       );
       const surely = lacked.filter(
         (each) =>
-          read.showsAll &&
+          showsAll &&
           nameOf(each) !== '' &&
           each.latestMs < startMs &&
           (each.arrived?.[0] ?? Infinity) > endMs,
@@ -141,12 +132,30 @@ export class StaleReads {
       const highMs = byConsul
         ? Math.min(byConsul[1], isExplained ? toldMs : Infinity)
         : Math.max(toldMs, untoldMs);
-      if (read.isForwarded && at.of === 'kv') this.#evidence.forwarded(at, lowMs, read.weight, read.readMs);
-      const bounds = read.isForwarded ? { lowMs: 0, highMs: 0 } : { lowMs, highMs: Math.max(lowMs, highMs) };
-      const versions = bounds.lowMs === 0 ? 0 : Math.max(1, surely.length);
-      this.#evidence.stale({ at, ...bounds, many: read.weight }, versions, read.readMs);
+      const copy = { at, many, lowMs, highMs: read.isUncompared ? Infinity : Math.max(lowMs, highMs) };
+      if (byConsul && at.of === 'kv' && isCompared(at.phase)) this.#evidence.behind(copy, readMs);
+      const got = read.isForwarded ? { ...copy, lowMs: 0, highMs: 0 } : copy;
+      this.#evidence.stale(got, got.lowMs === 0 ? 0 : Math.max(1, surely.length), readMs);
     }
   }
+}
+
+/**
+ * `name`: the key, prefix or service; of other reads of the catalog ''. `showsAll`: the response would show every change under that
+ * name. With `?passing`, for example, it shows no change of an instance that stays critical.
+ */
+function targetOf({
+  url = '',
+  key = /^\/v1\/kv\/([^?]*)/.exec(url)?.[1],
+  service = /^\/v1\/\w+\/(?:service|checks|connect)\/([^?]+)/.exec(url)?.[1],
+  head,
+}: Pick<Asker, 'url' | 'key' | 'service' | 'head'>) {
+  const isNarrowed = head?.isFiltered === true || /[?&](keys|passing|tag|filter|node-meta|peer)\b/.test(url);
+  return {
+    name: key === undefined ? unescape(service ?? '').toLowerCase() : unescape(key),
+    isList: key === undefined ? service === undefined : /[?&](recurse|keys)/.test(url),
+    showsAll: !isNarrowed && (key !== undefined || url.startsWith('/v1/health/service/')),
+  };
 }
 
 function nameOf({ rule, told }: Change): string {

@@ -199,7 +199,7 @@ describe('evidence', () => {
     const evidence = evidenceOf('a');
     evidence.stale({ at: cellKey(), lowMs: 0, highMs: 0, many: 1 }, 1, 1);
     evidence.stale({ at: cellKey(), lowMs: 100, highMs: 900, many: 1 }, 1, 1);
-    const staleness = evidence.part(0).scopes[0]?.staleness;
+    const staleness = evidence.part(0).scopes[0]?.staleReads;
     expect(staleness).toMatchObject({ exact: 1, bounded: 1 });
     expect(quantile(staleness?.low ?? { count: 0, sum: 0, max: 0, zero: 0, buckets: [] }, 1)).toBeCloseTo(
       100,

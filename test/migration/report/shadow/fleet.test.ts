@@ -4,9 +4,11 @@ import type { EvidenceStore } from '../../../../migration/report/shadow/evidence
 import { buildReport } from '../../../../migration/report/build.ts';
 import { sumOf } from '../../../../migration/report/counts.ts';
 import { greatestValue } from '../../../../migration/report/evidence/histogram.ts';
+import { findingsOf } from '../../../../migration/report/findings.ts';
 import { facts } from '../synthetic.ts';
 import { FakeTime } from './fake-time.ts';
-import { FakeFleet, Rig } from './rig.ts';
+import { topic } from '../../../../src/state/topics.ts';
+import { FakeFleet, Rig, rigRoutes } from './rig.ts';
 import { SourceDouble } from './source-double.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { quantileRange, rangeText, shareAbove } from '../../../../migration/report/staleness.ts';
@@ -58,7 +60,7 @@ describe('a write at another gateway', () => {
         b.copy(entry);
       }
       await a.time.advance(6000);
-      const { arrivals, staleness, versionsBehind } = countsOf(b);
+      const { arrivals, staleReads: staleness, versionsBehind } = countsOf(b);
       expect([arrivals.low.sum, arrivals.high.sum, staleness.low.sum, staleness.high.sum]).toEqual([
         2800, 2800, 2000, 2000,
       ]);
@@ -91,11 +93,11 @@ describe('a write at another gateway', () => {
     async (fault) => {
       const [a, b, fleet] = await pair({ phases: new FakePhases(ruleOf('kv', '', 'cutover')) });
       await serveReads(b);
-      expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.07)]);
+      expect(shareAbove(countsOf(b).staleReads, 0)).toEqual([0, expect.closeTo(0.07)]);
       if (fault === 'is silent') fleet.silent.add('gw-a');
       else for (let n = 0; n < 1100; n += 1) a.put(`k/${n}`, 'x');
       await serveReads(b);
-      expect(shareAbove(countsOf(b).staleness, 0)).toEqual([0, expect.closeTo(0.6)]);
+      expect(shareAbove(countsOf(b).staleReads, 0)).toEqual([0, expect.closeTo(0.6)]);
     },
   );
 
@@ -107,12 +109,12 @@ describe('a write at another gateway', () => {
     b.phases.set(ruleOf('kv', '', 'cutover'));
     await a.time.advance(30_000);
     await serveReads(b);
-    expect(countsOf(b).staleness.high).toMatchObject({ count: 50, zero: 0 });
+    expect(countsOf(b).staleReads.high).toMatchObject({ count: 50, zero: 0 });
     expect(countsOf(b).arrivals.high.count).toBe(1500);
     fleet.areLogsLate = false;
     await a.time.advance(5000);
     await serveReads(b);
-    expect(countsOf(b).staleness.high).toMatchObject({ count: 100, zero: 50 });
+    expect(countsOf(b).staleReads.high).toMatchObject({ count: 100, zero: 50 });
   });
 
   test('is told to other regions only within a limit that their gateways share, and the rest counts as untimed', async () => {
@@ -126,7 +128,7 @@ describe('a write at another gateway', () => {
       for (const rig of [b, near]) rig.copy(entry);
     }
     await a.time.advance(6000);
-    const far = fleet.replies.filter(({ topic, to }) => topic === 'changes' && /^(gw-b|c|d)$/.test(to));
+    const far = fleet.replies.filter((each) => each.topic === 'changes' && /^(gw-b|c|d)$/.test(each.to));
     expect(sumOf(far, 'bytes')).toBeLessThan(100 * 1024);
     expect(countsOf(near).arrivals.high).toMatchObject({ count: 1000, zero: 1000 });
     expect(countsOf(b).arrivals.high).toMatchObject({ count: 1000, zero: 242, max: greatestValue });
@@ -145,6 +147,44 @@ describe('a write at another gateway', () => {
       ],
     });
   });
+});
+
+describe('a read', () => {
+  test('that is too large to compare widens the stale share, and does not stop a step', async () => {
+    const rig = await new Rig().start();
+    rig.put('k', 'x');
+    for (let n = 0; n < 100; n += 1) rig.read('/v1/kv/k', n % 2 === 0 ? {} : { body: null });
+    await rig.idle();
+    const { totals, staleness } = buildReport(rig.snapshot, facts());
+    expect(totals.firstLook).toMatchObject({ of: 100, interval95: [0, expect.closeTo(0.6)] });
+    expect(staleness?.high).toMatchObject({ n: 50, max: 0 });
+  });
+
+  test.each([
+    ['', 1],
+    ['?passing', 0],
+  ])(
+    'of a service with "%s" is surely stale only if it would show the change that it lacks',
+    async (query, stale) => {
+      const [a, b] = await pair({ phases: new FakePhases(ruleOf('catalog', '', 'cutover')) });
+      const Check = { Name: 'down', ServiceID: 'db', Status: 'critical' };
+      const body = JSON.stringify({ Node: 'n', Address: '192.0.2.1', Service: { Service: 'db' }, Check });
+      const { state } = a.gateway.base;
+      // The fixture stores no origins.
+      Object.assign(state.store, { origins: () => [{ ref: 1, id: a.gateway.ownHead().origin }] });
+      state.request(rigRoutes, 'PUT', '/v1/catalog/register', body);
+      a.gateway.base.committed(new Set([topic.node('n'), topic.nodes, topic.services, topic.checks]));
+      await a.time.advance(500);
+      const asker = { host: 'h', service: 'db', url: `/v1/health/service/db${query}` };
+      must(b.shadow.responses()).add(
+        { kind: 'catalog-read', outcome: 'ok', by: 'gateway', fromMs: 0, count: 1 },
+        asker,
+      );
+      await a.time.advance(5000);
+      const { low, high } = countsOf(b).staleReads;
+      expect([low.count - low.zero, high.count - high.zero]).toEqual([stale, 1]);
+    },
+  );
 });
 
 describe('the evidence of a fleet', () => {
@@ -229,6 +269,31 @@ describe('a gateway that is started again', () => {
       open: 0,
     });
     await second.stop();
+  });
+
+  test('takes what release 0.8 had counted for its gates, and for none of the new figures', async () => {
+    const store = disk();
+    const first = await new Rig({ disk: store }).start();
+    acknowledge(first, 'k', 'x');
+    await first.reads(...Array.from({ length: 40 }, () => '/v1/kv/k'));
+    await first.stop();
+    const reportOf = async () => {
+      const rig = await new Rig({ disk: { ...store } }).start();
+      return buildReport(rig.snapshot, facts());
+    };
+    expect(findingsOf(await reportOf()).join(' ')).toMatch(
+      /fewer than 1 read in .*reads were stale \(40 samples/,
+    );
+    const isLater = (name: string): boolean => /^(staleReads|arrivals|drawable|excess|peers)$/.test(name);
+    store.text = JSON.stringify(JSON.parse(must(store.text)), (name, value: unknown) =>
+      isLater(name) ? undefined : value,
+    );
+    const report = await reportOf();
+    expect(findingsOf(report).join(' ')).not.toContain('confidence');
+    expect(findingsOf(report).join(' ')).toContain('Not seen: how many of 40 reads before the upgrade');
+    expect([report.staleness?.high.n, report.versionsBehind?.[0], sumOf(must(report.tvis), 'n')]).toEqual([
+      40, 0, 0,
+    ]);
   });
 
   test('keeps what a release without periods had counted, until a window is restarted', async () => {
