@@ -53,6 +53,9 @@ export const outcomes: readonly string[] = [
   'hidden',
 ];
 
+/** The outcome of a transaction that got 409 because its keys have two owners. No light agent responds so by itself. */
+export const twoOwners = 'two-owners';
+
 export function outcomeOf(status: number): string {
   return status < 400 ? 'ok' : (statusOutcomes.get(status) ?? (status < 500 ? '4xx' : '5xx'));
 }

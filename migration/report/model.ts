@@ -330,7 +330,7 @@ export const reportModel = z.object({
         outcome: z
           .string()
           .describe(
-            'ok, an HTTP status, a DNS code, left: the client hung up, or hidden: from the DNS token.',
+            'ok, an HTTP status, a DNS code, left: the client hung up, two-owners: 409 for a transaction with keys of two owners, or hidden: from the DNS token.',
           ),
         by: z.string().describe('Who made the response: gateway, consul or agent.'),
         fromMs: ms

@@ -199,7 +199,7 @@ const faults: readonly (readonly RegExp[])[] = [
   [/^health:hosts/, /^health:instances/, /^lost-sessions|:(vanished|absent|empty|NXDOMAIN|unknown-names)$/],
   [/^subjects:.*:(40[035]|4xx|denied|hidden|REFUSED)$/, /:(refused|filtered)$/],
   [
-    /^subjects:.*:(409|413|429)$/,
+    /^subjects:.*:(409|413|429|two-owners)$/,
     /:failed$/,
     /^subjects:.*:(5..|SERVFAIL)$|^gateway-errors|^failed-requests/,
   ],

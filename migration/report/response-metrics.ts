@@ -10,6 +10,7 @@ import {
   gotText,
   hitsSentence,
   interruptedGateways,
+  isConflict,
   isFailure,
   isMost,
   isUnknownName,
@@ -48,6 +49,7 @@ const shareRiseMin = 0.05;
 
 const failureCauses = new Map([
   ['consul', 'Consul, or a proxy before it, fails these requests'],
+  ['gateway two-owners', 'a transaction has keys of two zones, or of both Consul and the gateways'],
   ['gateway 409', 'a snapshot or another request needs data of both Consul and the gateways'],
   ['agent', 'light agents could not reach a gateway, or got no usable response'],
 ]);
@@ -176,9 +178,9 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
   const hasRisenAt = (isThere: IsHit): boolean =>
     hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
   // Such a refusal is no matter of chance: that request fails every time.
-  const isConflict: IsHit = ({ outcome, by }) => outcome === '409' && by === 'gateway';
+  const isRefused: IsHit = (row) => isConflict(row) && row.by === 'gateway';
   const isWorse =
-    (isHit === isFailure && hits.some(isConflict) && !before.some(isConflict)) ||
+    (isHit === isFailure && hits.some(isRefused) && !before.some(isRefused)) ||
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
     valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name)) ||

@@ -1,9 +1,15 @@
 import { count, plural } from '../../compat/text/format.ts';
-import { isRefusal, kindName, requestKinds, timeClassesMs } from '../../compat/wire/response-counts.ts';
+import {
+  isRefusal,
+  kindName,
+  requestKinds,
+  timeClassesMs,
+  twoOwners,
+} from '../../compat/wire/response-counts.ts';
 import { groupBy } from './counts.ts';
 import type { Report } from './model.ts';
 import { msText } from './number-text.ts';
-import { subjectsText } from './subjects/subject-text.ts';
+import { outcomeTexts, subjectsText } from './subjects/subject-text.ts';
 
 // What the responses that clients got mean, and their sentences.
 
@@ -21,9 +27,9 @@ export function kindTitle(kind: string): string {
   return kindName(kind).replace(/^./, (first) => first.toUpperCase());
 }
 
-/** An error, or a limit. For a transaction, 409 only says that a condition did not hold. */
-export const isFailure: IsHit = ({ outcome, kind }) =>
-  /^(5..|413|429|SERVFAIL)$/.test(outcome) || (outcome === '409' && kind !== 'txn');
+/** A request that needs the data of two owners. For a transaction, a plain 409 only says that a condition did not hold. */
+export const isConflict: IsHit = ({ outcome, kind }) => outcome === (kind === 'txn' ? twoOwners : '409');
+export const isFailure: IsHit = (row) => /^(5..|413|429|SERVFAIL)$/.test(row.outcome) || isConflict(row);
 export const isUnknownName: IsHit = ({ outcome }) => outcome === 'NXDOMAIN';
 
 export function total(rows: Responses): number {
@@ -48,9 +54,7 @@ export function valuesOf(rows: Responses, field: 'kind' | 'outcome' | 'by' | 'ga
 
 /** `got 502 from Consul`. */
 export function gotText(hits: Responses): string {
-  const what = valuesOf(hits, 'outcome').map((each) =>
-    each === 'hidden' ? 'NXDOMAIN for a name that the DNS token may not read' : each,
-  );
+  const what = valuesOf(hits, 'outcome').map((each) => outcomeTexts.get(each) ?? each);
   return `got ${what.join(' or ')} from ${valuesOf(hits, 'by')
     .map((by) => makers.get(by) ?? by)
     .join(' or ')}`;
@@ -70,7 +74,7 @@ export function hitsSentence(
       ? 'all gateways'
       : names.slice(0, 3).join(', ') + more;
   // These are about one client's requests, so it is named however few they are.
-  const own = hits.filter((row) => isFailure(row) && row.outcome.startsWith('4'));
+  const own = hits.filter((row) => isConflict(row) || /^4(13|29)/.test(row.outcome));
   const clients = (subjects?.rows ?? []).filter(
     ({ type, counts }) =>
       /token|host/.test(type) && own.some(({ kind, outcome }) => counts[`${kind}:${outcome}`]),
@@ -103,7 +107,7 @@ export function failingKinds(report: Report): readonly string[] {
     const hits = rows.filter(
       (row) =>
         // A request gets 409 while each side owns a part of the data, so it must not stop the step that ends this.
-        row.outcome !== '409' &&
+        !isConflict(row) &&
         !isConsulsRefusal(row) &&
         (isFailure(row) || isRefusal(row) || (isUnknownName(row) && !hasSuccess)),
     );

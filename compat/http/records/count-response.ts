@@ -7,9 +7,17 @@ import {
   type RequestKind,
   type ResponseSink,
   timeClassOf,
+  twoOwners,
 } from '../../wire/response-counts.ts';
 import type { Exchange } from '../exchange.ts';
-import { failedConditionOf, isDeniedTxn, isEmptyCatalog, isFalse, queryResultOf } from './found-in-body.ts';
+import {
+  failedConditionOf,
+  isDeniedTxn,
+  isEmptyCatalog,
+  isFalse,
+  isSplitTxn,
+  queryResultOf,
+} from './found-in-body.ts';
 import { readHeadOf } from './found-in-head.ts';
 import { clientHost } from '../../incident/client-host.ts';
 import { isUnrestricted } from '../../acl/access-control.ts';
@@ -51,9 +59,11 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
   // A closed socket no longer knows its address.
   const asker: Draft = { host: hostOf(req), method, url, token: undefined, caller: undefined };
   noteRequest(asker, kind, url);
+  let isSplit = false;
   res.onReply = (headers, body) => {
+    isSplit = kind === 'txn' && body !== undefined && isSplitTxn(body);
     if (kind === 'kv-read' || kind === 'catalog-read' || kind === 'query') asker.head = readHeadOf(headers);
-    if (body !== undefined) noteBody(asker, kind, body, res.asked?.body);
+    if (body !== undefined && !isSplit) noteBody(asker, kind, body, res.asked?.body);
   };
   res.on('close', () => {
     const { asked } = res;
@@ -64,7 +74,8 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
     if (index !== undefined) asker.blocked = { index, tookMs };
     const response = {
       kind,
-      outcome: res.headersSent && res.writableFinished ? outcomeOf(res.statusCode) : 'left',
+      outcome:
+        res.headersSent && res.writableFinished ? (isSplit ? twoOwners : outcomeOf(res.statusCode)) : 'left',
       by: res.isForwarded === true ? 'consul' : 'gateway',
       fromMs: waits ? null : timeClassOf(tookMs),
       count: 1,

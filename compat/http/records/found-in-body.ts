@@ -56,6 +56,15 @@ export function isDeniedTxn(response: string | Uint8Array): boolean {
   return /"What":\s*"Permission denied/.test(headOf(response));
 }
 
+/** Whether a gateway has refused a transaction because its keys have two owners. Long keys come before those words. */
+export function isSplitTxn(response: string | Uint8Array): boolean {
+  if (!/^\{\s*"Results":\s*null/.test(headOf(response))) return false;
+  const body = Buffer.from(response);
+  return ['needs all of its keys under one owner', 'needs keys that have two owners'].some((words) =>
+    body.includes(words),
+  );
+}
+
 /** Go matches names in any case. */
 function fieldOf(object: JsonValue | undefined, name: string): JsonValue | undefined {
   return Object.entries(isJsonObject(object) ? object : {}).find(([key]) => key.toLowerCase() === name)?.[1];

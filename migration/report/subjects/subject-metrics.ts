@@ -112,6 +112,7 @@ const causes = new Map([
     'a server is cut off from its leader, or replication is late (`grapevine migrate status` shows it)',
   ],
   ['slow', "the client's requests go to a distant owner or a busy server"],
+  ['two-owners', 'a transaction has keys of two zones, or of both Consul and the gateways'],
   ['403', lostPermission],
   ['denied', lostPermission],
   [

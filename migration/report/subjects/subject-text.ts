@@ -51,7 +51,7 @@ export function subjectsText(subjects: readonly Named[]): string {
     .join(', ');
 }
 
-const outcomeTexts = new Map([
+export const outcomeTexts = new Map([
   ['empty', 'an empty answer'],
   ['lost', '404'],
   ['hidden', 'NXDOMAIN for a name that the DNS token may not read'],
@@ -61,6 +61,7 @@ const outcomeTexts = new Map([
   ['unregistered', 'no instance'],
   ['logged-out', '403'],
   ['denied', '"Permission denied"'],
+  ['two-owners', '409 for keys of two owners'],
   ['false', '`false`'],
   ['contended', '`false`, because another client won'],
   ['filtered', 'a result that ACLs have filtered'],

@@ -6,6 +6,8 @@ import type { Report } from '../../../../migration/report/model.ts';
 import { comparisonText, reportText } from '../../../../migration/report/report-text.ts';
 import { responseMetricsOf } from '../../../../migration/report/response-metrics.ts';
 import { defaultThresholds } from '../../../../migration/report/thresholds.ts';
+import { failingKinds } from '../../../../migration/report/responses.ts';
+import { mixedTxn } from '../../../../migration/routing/mixed-authority.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { CountingFleet, type Sent } from './rig.ts';
 
@@ -93,6 +95,25 @@ describe.each<readonly [string, Partial<Sent>, string]>([
     };
     expect(diff(...reportsOf(lasting, lasting)).harmed).toEqual([]);
   });
+});
+
+test.each([
+  [
+    'zones',
+    `key "${'k'.repeat(500)}" belongs to b, but key "x" to a: a transaction needs all of its keys under one owner`,
+  ],
+  ['sides', JSON.parse(String(mixedTxn([], []).body)).Errors[0].What as string],
+])('six transactions that are refused for keys of two %s have failed, and stop no step', (_, what) => {
+  const refuse: Window = (fleet) => {
+    fleet.phase = 'cutover';
+    fleet.send({ ...billing, ...txn('cas', what) }, 6);
+  };
+  const [before, after] = reportsOf({}, refuse, 'cutover');
+  expect(comparisonText(diff(before, after))).toMatch(
+    /^WORSE: Transactions: 6 of 6 got 409 for keys of two owners .*token billing.*Likely cause: a transaction has keys of two[^]*failed +0 +6\n/,
+  );
+  const many = must(after.responses).map((row) => ({ ...row, count: 100 * row.count }));
+  expect(failingKinds({ ...after, responses: many })).toEqual([]);
 });
 
 test('without tokens and behind a balancer, the prefix names the client', () => {
