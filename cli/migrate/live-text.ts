@@ -31,8 +31,8 @@ import { gatewayNeeds } from '../../migration/operators/gateway-needs.ts';
 
 export function renderStep(report: StepReport): string {
   const isCutover = report.from === 'local-reads' && report.to === 'cutover';
-  const lineOf = ({ name, state, detail, warns }: Gate): string =>
-    `${warns ? '!  ' : gateMark(state)} ${name}: ${detail}${report.overridden.includes(name) ? ' (skipped)' : ''}`;
+  const lineOf = ({ name, state, detail, warns, isWaiting }: Gate): string =>
+    `${warns ? '!  ' : isWaiting ? '...' : gateMark(state)} ${name}: ${detail}${report.overridden.includes(name) ? ' (skipped)' : isWaiting ? ' (waiting)' : ''}`;
   const blocking = blockingOf(report);
   const lines = [
     `${report.kind} ${shownPrefix(report.prefix)}: ${report.from} -> ${report.to}${report.dryRun ? ' (dry run)' : ''}`,

@@ -69,7 +69,7 @@ export function gateCommand(path: string, flags: GateFlags, host: ReportHost): P
     if (flags.junit !== undefined)
       await write(flags.junit, gatesJunit(gates, `report gate ${report.run.id}`), report);
     const state = gatesState(gates);
-    host.print(flags.json === true ? JSON.stringify({ state, gates }, null, 2) : gatesText(gates));
+    host.print(flags.json === true ? JSON.stringify({ state, gates }, null, 2) : gatesText(report, gates));
     return state === 'green' ? 0 : state === 'red' ? 1 : 4;
   });
 }

@@ -177,7 +177,7 @@ export function decisionReasons(report: Report): readonly string[] {
     (report.minor ?? 0) < 4 ? `${gate.title}: ${gate.observed} (required: ${gate.limit})` : gateLine(gate);
   const reasons = stopping
     .filter((gate) => !repeats(gate))
-    .map((gate) => `report-${gate.name}: ${line(gate)}`);
+    .map((gate) => `report-${gate.name}: ${line(gate)}${isWaiting(report, gate) ? ' (waiting)' : ''}`);
   reasons.push(...(report.redStepGates ?? []).map(({ name, detail }) => `${name}: ${detail}`));
   const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
   if (thin !== undefined) reasons.push(`Warning: ${thin}.`);

@@ -2,7 +2,7 @@ import { count, plural } from '../../compat/text/format.ts';
 import type { Metric } from './judge-metric.ts';
 import { unservedTexts } from './subjects/subject-text.ts';
 import { usageInReport } from './usage/usage-text.ts';
-import { decisionOf, decisionReasons, decisionText, verdictWord } from './decision.ts';
+import { decisionOf, decisionReasons, decisionText, isWaiting, verdictWord } from './decision.ts';
 import { isPartial, unjudgedOf, type Comparison, type RunRef } from './diff.ts';
 import { differencesOf, keyText } from './differences.ts';
 import {
@@ -30,10 +30,10 @@ const unjudgedShown = 8;
 export function reportText(report: Report): string {
   const { run, notes } = report;
   const differences = differenceLines(differencesOf(report));
-  const isWaiting = report.verdict.result !== 'different' && decisionOf(report)?.answer === 'not-yet';
+  const isEarly = report.verdict.result !== 'different' && decisionOf(report)?.answer === 'not-yet';
   return [
     ...block(
-      isWaiting ? decisionText(report) : `${verdictWord(report)}: ${decisionText(report)}`,
+      isEarly ? decisionText(report) : `${verdictWord(report)}: ${decisionText(report)}`,
       decisionReasons(report),
       true,
     ),
@@ -87,19 +87,22 @@ function differenceLines(all: readonly ReportDifference[]): readonly string[] {
   return more > 0 ? [...lines, `and ${count(more)} more in the HTML and JSON forms`] : lines;
 }
 
-export function gatesText(gates: readonly Gate[]): string {
-  const words = { green: 'GREEN', red: 'RED', unknown: 'UNKNOWN', off: 'off' } as const;
-  const state = gatesState(gates);
-  const bad = gates.filter((gate) => gate.state === 'red' || gate.state === 'unknown').length;
-  const first =
-    state === 'green'
-      ? 'GREEN: every gate holds.'
-      : `${words[state]}: ${count(bad)} of ${count(gates.filter((gate) => gate.state !== 'off').length)} gates do not hold.`;
-  const order = { red: 0, unknown: 1, green: 2, off: 3 };
+export function gatesText(report: Report, gates: readonly Gate[]): string {
+  const order = ['RED', 'UNKNOWN', 'WAITING', 'GREEN', 'off'];
+  const wordOf = (gate: Gate): string =>
+    isWaiting({ ...report, gate: gates }, gate)
+      ? 'WAITING'
+      : gate.state === 'off'
+        ? 'off'
+        : gate.state.toUpperCase();
+  const many = (...words: string[]): number => gates.filter((gate) => words.includes(wordOf(gate))).length;
+  const [state, open] = [gatesState(gates), many('RED', 'UNKNOWN', 'WAITING')];
+  const waiting = many('WAITING') === 0 ? '' : ` Waiting for time or for migrate run: ${many('WAITING')}.`;
+  const first = `${state.toUpperCase()}: ${open} of ${open + many('GREEN')} gates do not hold.${waiting}`;
   const lines = gates
-    .toSorted((a, b) => order[a.state] - order[b.state])
-    .map((gate) => `  ${words[gate.state].padEnd(8)} ${gate.name.padEnd(18)} ${oneLine(gateLine(gate))}`);
-  return [first, ...lines].join('\n');
+    .toSorted((a, b) => order.indexOf(wordOf(a)) - order.indexOf(wordOf(b)))
+    .map((gate) => `  ${wordOf(gate).padEnd(8)} ${gate.name.padEnd(18)} ${oneLine(gateLine(gate))}`);
+  return [state === 'green' ? 'GREEN: every gate holds.' : first, ...lines].join('\n');
 }
 
 /** A comparison on one screen: what changed comes first, and all that could not be judged is one line. */

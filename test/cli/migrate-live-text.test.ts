@@ -33,6 +33,11 @@ test('a step shows what blocks it first, and the command that follows', () => {
   expect(lines.at(-1)).toContain("grapevine migrate phase 'my app/' shadow -dry-run");
 });
 
+test('a step shows a gate that only needs time as waiting', () => {
+  const gates = [{ name: 'early', state: 'red', detail: 'soon', isWaiting: true }] as const;
+  expect(renderStep({ ...report, gates }).split('\n')[1]).toBe('  ... early: soon (waiting)');
+});
+
 test.each<readonly [Partial<StepReport>, string]>([
   [{ result: 'blocked' }, "When that is fixed: grapevine migrate phase 'my app/' dual"],
   [{ result: 'would', gates: [] }, "Next: grapevine migrate phase 'my app/' dual"],

@@ -133,12 +133,24 @@ describe('a report as text', () => {
   });
 
   test('lists red gates first, then unknown ones, each as a sentence', () => {
-    const lines = gatesText(bad.gate ?? []).split('\n');
+    const lines = gatesText(bad, bad.gate ?? []).split('\n');
     expect(lines[0]).toMatch(/^RED: \d+ of \d+ gates do not hold/);
     const states = lines.slice(1).map((line) => line.trim().split(' ')[0] ?? '');
-    const order = ['RED', 'UNKNOWN', 'GREEN', 'off'];
+    const order = ['RED', 'UNKNOWN', 'WAITING', 'GREEN', 'off'];
     expect(states).toEqual(states.toSorted((a, b) => order.indexOf(a) - order.indexOf(b)));
     expect(lines[1]).toMatch(/persistent +308 of 148,500 compared reads met a lasting difference; /);
+  });
+
+  test('shows the gates of a healthy site that only needs time and a rehearsal as waiting', () => {
+    const run = facts();
+    const rules = run.rules.map((rule) => ({ ...rule, phase: 'local-reads' }));
+    const operations = { ...run.operations, rehearsals: [] };
+    const early = buildReport(syntheticEvidence({ hours: 2 }), { ...run, rules, operations });
+    const text = gatesText(early, early.gate ?? []);
+    expect(text).toMatch(
+      /Waiting for time or for migrate run: 2\.\n +WAITING +window .*\n +WAITING +rehearsed /,
+    );
+    expect(reportText(early)).toMatch(/report-window: .* \(waiting\)\n/);
   });
 
   test('begins a comparison with its result, and lists worse metrics first', () => {
