@@ -185,9 +185,9 @@ export class Evidence {
   }
 
   /** Reads that were to be compared and were not. */
-  dropped(at: CellKey, atMs: number, by = 1): void {
-    this.#cell(at).counts.dropped += by;
-    this.#timeline.at(at, atMs).dropped += by;
+  dropped(at: CellKey, atMs: number): void {
+    this.#cell(at).counts.dropped += 1;
+    this.#timeline.at(at, atMs).dropped += 1;
   }
 
   /** A side did not answer a read that was to be compared. */
@@ -225,8 +225,8 @@ export class Evidence {
   }
 
   /** Sampled reads that were not compared, because the gateway had no time to spare. */
-  busy(at: ScopeKey, by = 1): void {
-    this.#scope(at).coverage.busy += by;
+  busy(at: ScopeKey): void {
+    this.#scope(at).coverage.busy += 1;
     this.note(
       'Some sampled reads were not compared because the gateway was busy, or Consul was slow for clients: full load is covered less.',
     );
@@ -279,13 +279,12 @@ export class Evidence {
     addArrival(this.#periods.at(atMs).scope(delay.at), delay);
   }
 
-  /** `by` checks of one guarantee, all of which it passed, or all of which it failed. */
-  guarantee(at: ScopeKey, which: GuaranteeName, violated: boolean, atMs: number, by = 1): void {
+  guarantee(at: ScopeKey, which: GuaranteeName, violated: boolean, atMs: number): void {
     const counts = this.#scope(at).sessions[which];
-    counts.checked += by;
+    counts.checked += 1;
     if (!violated) return;
-    counts.violations += by;
-    this.#timeline.at(at, atMs)[which] += by;
+    counts.violations += 1;
+    this.#timeline.at(at, atMs)[which] += 1;
   }
 
   /** What was known of a client had to make room. */

@@ -11,6 +11,7 @@ import { isCompared, type PhaseRule } from '../../../src/state/migration/phases.
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, ObservedRead, Phases } from '../../ports/parts.ts';
 import type { Evidence } from '../evidence/evidence.ts';
+import type { CellKey } from '../evidence/snapshot.ts';
 import type { Redactor } from '../rules/redactor.ts';
 import { normalizeAnswer, type NormalizedAnswer } from './answers/normalize.ts';
 import { asQuestion, readKindOf, type Question, type ReadKind } from './answers/question.ts';
@@ -21,7 +22,6 @@ import type { ClientGuarantees } from './guarantees/client-guarantees.ts';
 import { unpackedBytesMax } from './limits.ts';
 import type { AdaptiveRate } from './load/adaptive-rate.ts';
 import type { BackgroundQueue } from './load/background-queue.ts';
-import { ReadCounts, type EndpointCounts } from './load/read-counts.ts';
 import type { GatewayVersions } from './versions/gateway-versions.ts';
 import type { Arrivals } from './versions/arrivals.ts';
 import type { StaleReads } from './versions/stale-reads.ts';
@@ -67,7 +67,8 @@ export class Intake {
   /** Until then, reads and writes are counted and no more: the evidence of the last run is still being loaded. */
   isOpen = false;
   readonly #options: IntakeOptions;
-  readonly #counts = new ReadCounts();
+  /** Reads that were not sampled, since the last `flush`. They are too many to look their evidence up for each. */
+  readonly #unsampled = new Map<PhaseRule, number>();
   readonly #sampler: ReadSampler;
   /** Of the reads that `wants` has sampled. */
   readonly #weights = new WeakMap<ApiRequest, number>();
@@ -98,7 +99,7 @@ export class Intake {
     const weight = this.sample(rule);
     if (weight > 0) this.#weights.set(request, weight);
     else {
-      this.#counts.ofRule(rule).reads += 1;
+      this.#unsampled.set(rule, (this.#unsampled.get(rule) ?? 0) + 1);
       this.#options.distinct.sawUnlessBusy(request, rule);
     }
     return weight > 0;
@@ -106,10 +107,10 @@ export class Intake {
 
   /** For how many reads the next one stands. 0: it is not sampled. After the cutover no read is compared, so few are enough. */
   sample(rule: PhaseRule): number {
-    const { share, rate, areClientsSlow } = this.#options;
+    const { share, rate, areClientsSlow, evidence } = this.#options;
     if (!this.#sampler.draws(share.percent, share.isSet && rule.phase !== 'cutover')) return 0;
     if (rule.phase === 'cutover' || (!areClientsSlow() && rate.admit())) return this.#sampler.takeWeight();
-    this.#counts.ofRule(rule).busy += 1;
+    evidence.busy(rule);
     return 0;
   }
 
@@ -123,8 +124,8 @@ export class Intake {
 
   /** Adds what was counted since the last call to the evidence. */
   flush(): void {
-    const { evidence, gateway } = this.#options;
-    this.#counts.flush(evidence, gateway.clock.fleetMs());
+    for (const [rule, reads] of this.#unsampled) this.#options.evidence.read(rule, reads);
+    this.#unsampled.clear();
   }
 
   /** Resolves when no response waits to be taken apart. */
@@ -154,10 +155,9 @@ export class Intake {
     const kind = readKindOf(request, gateway.datacenter);
     const rule = kind && ruleOfRead(phases, kind);
     if (kind === undefined || rule === undefined) return;
-    const counts = this.#counts.ofEndpoint(rule, kind.endpoint);
-    const { at } = counts;
-    this.#counts.ofRule(rule).reads += 1;
-    if (!kind.blocking) counts.tookMs[answeredBy].push(tookMs);
+    const at = { of: rule.of, prefix: rule.prefix, phase: rule.phase, endpoint: kind.endpoint };
+    evidence.read(at);
+    if (!kind.blocking) evidence.latency(at, answeredBy, tookMs);
     if (!isCompared(at.phase)) return;
     distinct.saw(request, kind, rule);
     if (share.percent === 0) return;
@@ -171,7 +171,7 @@ export class Intake {
     this.#countSampled();
     const endMs = read.endedMs ?? gateway.clock.monoMs();
     const startMs = endMs - tookMs;
-    if (status !== 403) this.#checkHeaders(read, kind, counts, startMs, endMs);
+    if (status !== 403) this.#checkHeaders(read, kind, at, startMs, endMs);
     if (comparisons === undefined) return;
     const [bytes, question] = [unpackedBytes(read), asQuestion(request, kind)];
     const sample = {
@@ -185,19 +185,13 @@ export class Intake {
     if (bytes > unpackedBytesMax) evidence.tooLarge(at);
     else if (!this.#hasRoom(bytes)) {
       this.#countDropped();
-      counts.dropped += 1;
+      evidence.dropped(at, gateway.clock.fleetMs());
     } else if (question !== undefined) return this.#wait({ ...sample, read, question, bytes });
     staleReads.uncompared(sample, question?.path ?? '');
   }
 
   /** Learns versions from the index of the response, and checks what the client may expect. */
-  #checkHeaders(
-    read: ObservedRead,
-    kind: ReadKind,
-    counts: EndpointCounts,
-    startMs: number,
-    endMs: number,
-  ): void {
+  #checkHeaders(read: ObservedRead, kind: ReadKind, at: CellKey, startMs: number, endMs: number): void {
     const { gatewayVersions, guarantees } = this.#options;
     const { request, answeredBy, status } = read;
     const { key } = kind;
@@ -216,7 +210,7 @@ export class Intake {
       const plain = encoding === undefined ? body : unpacked(body);
       return plain === undefined ? undefined : atOnce(this.#normalize(read, question, plain));
     };
-    guarantees.read({ request, kind, counts, answeredBy, status, index, version, startMs, endMs, answer });
+    guarantees.read({ request, kind, at, answeredBy, status, index, version, startMs, endMs, answer });
   }
 
   #hasRoom(bytes: number): boolean {

@@ -8,7 +8,6 @@ import { firstSegment, type Redactor } from '../../rules/redactor.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 import { questionId, type ReadKind } from '../answers/question.ts';
 import { clientOf } from '../distinct-reads.ts';
-import type { EndpointCounts } from '../load/read-counts.ts';
 import { isSampled, wideHashOf } from '../load/sampling.ts';
 import { sampleSide } from '../sample-side.ts';
 import type { GatewayVersions } from '../versions/gateway-versions.ts';
@@ -30,7 +29,7 @@ export interface ClientGuaranteesOptions {
 export interface ReadSummary {
   readonly request: ApiRequest;
   readonly kind: ReadKind;
-  readonly counts: EndpointCounts;
+  readonly at: CellKey;
   readonly answeredBy: 'source' | 'here';
   readonly status: number;
   readonly index: number;
@@ -62,17 +61,17 @@ export class ClientGuarantees {
   }
 
   read(read: ReadSummary): void {
-    const { request, kind, counts, status, index, startMs, endMs } = read;
+    const { request, kind, at, status, index, startMs, endMs } = read;
     const client = sessionOf(request);
     if (index > 0) {
-      const hasFallen = this.#sessions.index(client, counts.at, questionId(request), index, startMs, endMs);
+      const hasFallen = this.#sessions.index(client, at, questionId(request), index, startMs, endMs);
       this.#count(read, 'indexRegressions', hasFallen);
     }
     const { key } = kind;
     if (key === undefined) return;
     const version = this.#versionOf(key, read);
     if (version !== undefined) {
-      const checks = this.#sessions.read(client, counts.at, key, version, startMs, endMs);
+      const checks = this.#sessions.read(client, at, key, version, startMs, endMs);
       this.#count(read, 'readYourWrites', checks.readYourWrites);
       this.#count(read, 'monotonicReads', checks.monotonicReads);
     }
@@ -117,26 +116,19 @@ export class ClientGuarantees {
     return isSampled(key, this.#options.linearizablePercent, 'linearizable');
   }
 
-  #count(
-    { request, counts, kind, answer }: ReadSummary,
-    which: GuaranteeName,
-    violated: boolean | undefined,
-  ): void {
+  #count({ request, at, kind, answer }: ReadSummary, which: GuaranteeName, violated?: boolean): void {
     if (violated === undefined) return;
-    if (!violated) {
-      counts.passed[which] += 1;
-      return;
-    }
     const { evidence, clock, redactor } = this.#options;
-    evidence.guarantee(counts.at, which, true, clock.fleetMs());
-    this.#sample(counts.at, kind.subject, sampleKinds[which], answer());
+    evidence.guarantee(at, which, violated, clock.fleetMs());
+    if (!violated) return;
+    this.#sample(at, kind.subject, sampleKinds[which], answer());
     if (which === 'indexRegressions') return;
     const { of, subject: name } = kind;
     const broken = { of, name, kind: sampleKinds[which] };
     const nowMs = clock.fleetMs();
     evidence.differed({
       ...broken,
-      prefix: counts.at.prefix,
+      prefix: at.prefix,
       key: redactor.key(of, name, firstSegment(name)),
       foundBy: 'read',
       beganMs: nowMs,

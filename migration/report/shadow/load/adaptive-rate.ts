@@ -1,22 +1,14 @@
 /** Guesses. */
-export interface AdaptiveRateLimits {
+export const adaptiveRateLimits = {
   /** The event loop is busy above this share of its time, and free below the other. */
-  readonly busyLoad: number;
-  readonly freeLoad: number;
-  /** Admitted however busy the loop is: too few for clients to notice. */
-  readonly slowestPerSecond: number;
-  readonly fastestPerSecond: number;
-  /** How much the rate grows each time that the loop is found free. */
-  readonly growthPerSecond: number;
-}
-
-export const adaptiveRateLimits: AdaptiveRateLimits = {
   busyLoad: 0.8,
   freeLoad: 0.6,
+  /** Admitted however busy the loop is: too few for clients to notice. */
   slowestPerSecond: 25,
   fastestPerSecond: 50_000,
+  /** How much the rate grows each time that the loop is found free. */
   growthPerSecond: 50,
-};
+} as const;
 
 /** The load is looked at this often. */
 const windowMs = 100;
@@ -28,19 +20,16 @@ const windowMs = 100;
 export class AdaptiveRate {
   readonly #monoMs: () => number;
   readonly #load: () => number;
-  readonly #limits: AdaptiveRateLimits;
-  #perSecond: number;
+  #perSecond: number = adaptiveRateLimits.fastestPerSecond;
   #tokens: number;
   #admitted = 0;
   #filledMs: number;
   #loadAtMs: number;
 
   /** `load`: the share of its time that the event loop was at work since the last call, from 0 to 1. */
-  constructor(monoMs: () => number, load: () => number, limits: AdaptiveRateLimits = adaptiveRateLimits) {
+  constructor(monoMs: () => number, load: () => number) {
     this.#monoMs = monoMs;
     this.#load = load;
-    this.#limits = limits;
-    this.#perSecond = limits.fastestPerSecond;
     this.#tokens = this.#burst;
     this.#filledMs = this.#loadAtMs = monoMs();
   }
@@ -64,7 +53,7 @@ export class AdaptiveRate {
 
   #adapt(nowMs: number): void {
     if (nowMs - this.#loadAtMs < windowMs) return;
-    const { busyLoad, freeLoad, slowestPerSecond, fastestPerSecond, growthPerSecond } = this.#limits;
+    const { busyLoad, freeLoad, slowestPerSecond, fastestPerSecond, growthPerSecond } = adaptiveRateLimits;
     const seconds = (nowMs - this.#loadAtMs) / 1000;
     const load = this.#load();
     if (load > busyLoad) {
@@ -80,6 +69,6 @@ export class AdaptiveRate {
 
   /** How many reads may be admitted at once, so that a crowd at the start of a second is not refused. */
   get #burst(): number {
-    return Math.max(this.#limits.slowestPerSecond, this.#perSecond / 10);
+    return Math.max(adaptiveRateLimits.slowestPerSecond, this.#perSecond / 10);
   }
 }
