@@ -4,8 +4,7 @@ import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
 import { zeroOf } from './counters.ts';
 
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
-// else writes it. Where two copies of a part meet, the newer one stays (`mergeSnapshots`). Parts are added up only when
-// they are read (`sums.ts`). So gathering is associative, commutative and idempotent, whoever gathers from whom.
+// else writes it. Parts are added up only when they are read (`sums.ts`), so they can be gathered in any order.
 //
 // Two names belong to the schema and mean less than elsewhere: `here` is the side of the gateways, as opposed to
 // Consul, and `zone` is the region of the gateway that counted.
@@ -18,6 +17,11 @@ export interface EvidenceSnapshot {
   readonly parts: readonly EvidencePart[];
   /** Names of gateways that were asked and did not respond, sorted. What they saw is missing here. */
   readonly absent: readonly string[];
+}
+
+export function snapshotOf(parts: readonly EvidencePart[], absent: readonly string[]): EvidenceSnapshot {
+  const sorted = parts.toSorted((x, y) => (x.gateway.id < y.gateway.id ? -1 : 1));
+  return { schema: evidenceSchema, parts: sorted, absent: absent.toSorted() };
 }
 
 /** How the gateway's answer differs from Consul's. */

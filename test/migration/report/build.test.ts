@@ -2,8 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { mergeSnapshots } from '../../../migration/report/evidence/merge.ts';
-import { evidenceSchema } from '../../../migration/report/evidence/snapshot.ts';
+import { snapshotOf, evidenceSchema } from '../../../migration/report/evidence/snapshot.ts';
 import { buildReport } from '../../../migration/report/build.ts';
 import { gatesState } from '../../../migration/report/gates.ts';
 import { publishedSchemas } from '../../../migration/report/json-schema.ts';
@@ -34,12 +33,9 @@ describe('a report built from evidence', () => {
   });
 
   test('is equal, in whichever order the gateways answered', () => {
-    const [first, ...others] = clean.parts;
-    const apart = [
-      { schema: evidenceSchema, parts: others, absent: [] },
-      { schema: evidenceSchema, parts: first === undefined ? [] : [first], absent: [] },
-    ] as const;
-    expect(buildReport(mergeSnapshots(apart[0], apart[1]), facts())).toEqual(buildReport(clean, facts()));
+    expect(buildReport(snapshotOf(clean.parts.toReversed(), []), facts())).toEqual(
+      buildReport(clean, facts()),
+    );
   });
 
   test('of a day without differences says equal, with all gates green', () => {

@@ -2,13 +2,11 @@ import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { distinctCount } from '../../../../migration/report/evidence/distinct.ts';
 import type { Evidence } from '../../../../migration/report/evidence/evidence.ts';
-import { emptySnapshot, mergeSnapshots } from '../../../../migration/report/evidence/merge.ts';
 import { quantile } from '../../../../migration/report/evidence/histogram.ts';
 import {
   differenceKinds,
-  evidenceSchema,
+  snapshotOf,
   type EvidencePart,
-  type EvidenceSnapshot,
 } from '../../../../migration/report/evidence/snapshot.ts';
 import { sumCells, sumScopes } from '../../../../migration/report/evidence/sums.ts';
 import { cellKey, evidenceOf, keyHmac } from './support.ts';
@@ -38,16 +36,6 @@ function apply(evidence: Evidence, { what, key, ms }: Step): void {
   else evidence.guarantee(at, 'monotonicReads', key === 0, ms);
 }
 
-function snapshotOf(...parts: readonly EvidencePart[]): EvidenceSnapshot {
-  return parts
-    .map((part): EvidenceSnapshot => ({
-      schema: evidenceSchema,
-      parts: [part],
-      absent: [part.gateway.name === 'a' ? 'b' : 'a'],
-    }))
-    .reduce(mergeSnapshots, emptySnapshot());
-}
-
 /** Sums of floating-point numbers are only nearly the same in another order. */
 function rounded(value: unknown): unknown {
   return JSON.parse(
@@ -58,27 +46,6 @@ function rounded(value: unknown): unknown {
 }
 
 describe('gathering evidence', () => {
-  test('is associative, commutative and idempotent, also for parts of several epochs', () => {
-    fc.assert(
-      fc.property(steps, fc.array(fc.nat(2), { minLength: 3, maxLength: 3 }), (list, takenOf) => {
-        const evidences = [evidenceOf('a'), evidenceOf('b'), evidenceOf('a', 2)];
-        const taken: EvidencePart[] = [];
-        for (const step of list) {
-          const evidence = evidences[step.gateway] as Evidence;
-          apply(evidence, step);
-          taken.push(evidence.part(step.ms));
-        }
-        const of = (at: number): EvidenceSnapshot =>
-          snapshotOf(...taken.filter((_, index) => index % 3 === takenOf[at]));
-        const [a, b, c] = [of(0), of(1), of(2)];
-        expect(mergeSnapshots(a, mergeSnapshots(b, c))).toEqual(mergeSnapshots(mergeSnapshots(a, b), c));
-        expect(mergeSnapshots(a, b)).toEqual(mergeSnapshots(b, a));
-        expect(mergeSnapshots(a, a)).toEqual(a);
-        expect(mergeSnapshots(a, emptySnapshot())).toEqual(a);
-      }),
-    );
-  });
-
   test('of several gateways adds up to what one gateway would have counted that saw everything', () => {
     fc.assert(
       fc.property(steps, (list) => {
@@ -89,7 +56,10 @@ describe('gathering evidence', () => {
           apply(alone, step);
         }
         const sumOf = (evidences: readonly Evidence[]): unknown => {
-          const snapshot = snapshotOf(...evidences.map((evidence) => evidence.part(0)));
+          const snapshot = snapshotOf(
+            evidences.map((evidence) => evidence.part(0)),
+            [],
+          );
           const cells = sumCells(snapshot.parts.flatMap((part) => part.cells));
           return rounded({
             cells: { ...cells, clusters: cells.clusters.toSorted((x, y) => (x.key < y.key ? -1 : 1)) },
@@ -111,7 +81,6 @@ describe('gathering evidence', () => {
     const part = second.part(30);
     expect(part).toMatchObject({ sinceMs: 1_000_000, restarts: 1, epoch: 1_000_001 });
     expect(part.cells[0]?.counts).toMatchObject({ compared: 3, matched: 2, open: 0, indeterminate: 1 });
-    expect(mergeSnapshots(snapshotOf(part), snapshotOf(written))).toEqual(snapshotOf(part));
     expect(part.notes.join()).toContain('was restarted');
   });
 });
