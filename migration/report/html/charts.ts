@@ -40,54 +40,25 @@ export function legend(series: readonly { readonly name: string; readonly look: 
   </ul>`;
 }
 
-/** Ticks of a logarithmic axis: the powers of ten with labels, those between them without. */
-function logTicks(low: number, high: number): { readonly major: number[]; readonly minor: number[] } {
-  const major: number[] = [];
-  const minor: number[] = [];
-  for (let power = Math.floor(Math.log10(low)); power <= Math.ceil(Math.log10(high)); power++) {
-    for (const step of [1, 2, 5]) {
-      const value = step * 10 ** power;
-      if (value < low * 0.999 || value > high * 1.001) continue;
-      (step === 1 ? major : minor).push(value);
-    }
-  }
-  // A range of one or two powers of ten has room for all labels.
-  return major.length <= 2
-    ? { major: [...major, ...minor].toSorted((a, b) => a - b), minor: [] }
-    : { major, minor };
-}
-
 export function fixed(value: number): string {
   return String(Math.round(value * 10) / 10);
 }
 
-function logAxisX(
+/** A tick without a text gets a fainter line. */
+export function axisX(
   frame: Frame,
-  x: (value: number) => number,
-  domain: readonly [number, number],
-  label: string,
+  ticks: readonly (readonly [at: number, text: string])[],
+  label = '',
 ): Markup {
-  const { major, minor } = logTicks(...domain);
-  const bottom = frame.height - frame.bottom;
-  return html`<g class="axis"
-    >${minor.map(
-      (tick) => html`<path class="grid minor" d="M${fixed(x(tick))},${frame.top}V${bottom}" />`,
-    )}${major.map(
-      (tick) =>
-        html`<path class="grid" d="M${fixed(x(tick))},${frame.top}V${bottom}" /><text
-            x="${fixed(x(tick))}"
-            y="${bottom + 16}"
-            text-anchor="middle"
-            >${msText(tick)}</text
-          >`,
-    )}<text
-      class="label"
-      x="${(frame.left + frame.width - frame.right) / 2}"
-      y="${frame.height - 6}"
-      text-anchor="middle"
-      >${label}</text
-    ></g
+  const [middle, bottom] = [(frame.left + frame.width - frame.right) / 2, frame.height - frame.bottom];
+  const lines = ticks.map(([at, text]) => [
+    html`<path class="grid${text === '' && ' minor'}" d="M${fixed(at)},${frame.top}V${bottom}" />`,
+    html`<text x="${fixed(at)}" y="${bottom + 16}" text-anchor="middle">${text}</text>`,
+  ]);
+  const name = html`<text class="label" x="${middle}" y="${frame.height - 6}" text-anchor="middle"
+    >${label}</text
   >`;
+  return html`<g class="axis">${lines}${name}</g>`;
 }
 
 export function axisY(
@@ -162,13 +133,20 @@ export function cdfPlot(
   )
     .curve(curveStepAfter)
     .digits(1);
+  const times = x.ticks(20).filter((ms) => /^[125]e/.test(ms.toExponential(0)));
+  // A range of one or two powers of ten has room for all labels.
+  const isNamed = (ms: number): boolean => times.length <= 6 || ms.toExponential(0).startsWith('1e');
   const ticks = nineTicks.filter(([p]) => p === 0 || -Math.log10(1 - p) <= nines);
   return html`${svg(
     frame,
     title,
     held.map(({ name, histogram }) => `${name}: ${plural(histogram.count, 'value')}`).join('; '),
     [
-      logAxisX(frame, x, [low, high], xLabel),
+      axisX(
+        frame,
+        times.map((ms) => [x(ms), isNamed(ms) ? msText(ms) : '']),
+        xLabel,
+      ),
       axisY(
         frame,
         ticks.map(([p, text]) => [yOf(p), text] as const),

@@ -4,7 +4,7 @@ import { count } from '../../../compat/text/format.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import type { Report } from '../model.ts';
 import { msText, rateText, shortCount } from '../number-text.ts';
-import { axisY, fixed, svg, type Frame } from './charts.ts';
+import { axisX, axisY, fixed, svg, type Frame } from './charts.ts';
 import { html, type Markup } from './markup.ts';
 
 type Row = NonNullable<Report['timeline']>[number];
@@ -13,7 +13,6 @@ interface Bin {
   compared: number;
   transient: number;
   persistent: number;
-  violations: number;
   stalenessMsMax: number;
 }
 
@@ -98,19 +97,10 @@ export function overTimePlot(report: Report): Markup {
     .slice(-marksMax);
   const bottom = frame.height - frame.bottom;
   const plot = svg(frame, 'Differences over time', 'Bars: share of comparisons that differed, by time', [
-    html`<g class="axis"
-      >${x
-        .ticks(8)
-        .map(
-          (tick) =>
-            html`<path class="grid" d="M${fixed(x(tick))},${top}V${bottom}" /><text
-                x="${fixed(x(tick))}"
-                y="${bottom + 16}"
-                text-anchor="middle"
-                >${timeText(tick, end - start)}</text
-              >`,
-        )}</g
-    >`,
+    axisX(
+      frame,
+      x.ticks(8).map((tick) => [x(tick), timeText(tick, end - start)]),
+    ),
     ...phases.map(({ name, spans }, row) => {
       const y = 10 + row * 20;
       return html`<g class="phases"
@@ -234,7 +224,6 @@ function binsOf(rows: readonly Row[], start: number, widthMs: number, size: numb
       bin.compared += row.compared * part;
       bin.transient += row.transient * part;
       bin.persistent += row.persistent * part;
-      bin.violations += row.violations * part;
       bin.stalenessMsMax = Math.max(bin.stalenessMsMax, row.stalenessMsMax);
     }
   }
@@ -242,7 +231,7 @@ function binsOf(rows: readonly Row[], start: number, widthMs: number, size: numb
 }
 
 function emptyBin(): Bin {
-  return { compared: 0, transient: 0, persistent: 0, violations: 0, stalenessMsMax: 0 };
+  return { compared: 0, transient: 0, persistent: 0, stalenessMsMax: 0 };
 }
 
 /** In which phases each rule was compared, and when. */

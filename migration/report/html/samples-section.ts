@@ -4,7 +4,7 @@ import type { Report, ReportSample } from '../model.ts';
 import { msText } from '../number-text.ts';
 import { html, type Child, type Markup } from './markup.ts';
 import { foldedSection } from './section.ts';
-import { chip, tools } from './tables.ts';
+import { chip, table, tools, type Column } from './tables.ts';
 import { shortTime } from './over-time-plot.ts';
 
 export function samplesSection(report: Report): Markup {
@@ -37,74 +37,39 @@ function one(sample: ReportSample): Markup {
       <span class="hint">${sample.at !== undefined && shortTime(sample.at)}</span>
     </summary>
     ${sides(sample)}
+    <p class="hint">${facts(sample)}</p>
   </details>`;
 }
 
-function sides(sample: ReportSample): Markup {
-  const { source, target } = sample;
-  const rows: readonly (readonly [name: string, of: (side: NonNullable<ReportSample['source']>) => Child])[] =
-    [
-      ['status', (side) => side.status ?? ''],
-      ['length', (side) => plural(side.length, 'byte')],
-      ['content', (side) => html`<bdi class="mono">${side.text ?? side.hmac.slice(0, 16)}</bdi>`],
-      ['index', (side) => String(side.modifyIndex)],
-      ['flags', (side) => side.flags ?? ''],
-      ['lock', (side) => (side.held === undefined ? '' : side.held ? 'held' : 'free')],
-    ];
-  const compared = {
-    status: 'status',
-    length: 'length',
-    content: 'hmac',
-    flags: 'flags',
-    lock: 'held',
-  } as const;
-  const differs = (name: string): boolean => {
-    if (source === null || target === null) return false;
-    const field = compared[name as keyof typeof compared];
-    return field !== undefined && source[field] !== target[field];
-  };
-  const cell = (
-    side: ReportSample['source'],
-    of: (side: NonNullable<ReportSample['source']>) => Child,
-  ): Child => (side === null ? html`<span class="hint">not there</span>` : of(side));
-  return html`<div class="scroll">
-    <table>
-      <thead>
-        <tr>
-          <th scope="col"></th>
-          <th scope="col">source</th>
-          <th scope="col">gateway</th>
-        </tr>
-      </thead>
-      <tbody>
-        ${rows.map(
-          ([name, of]) =>
-            html`<tr><td>${name}</td><td${differs(name) && html` class="differs"`}>${cell(source, of)}</td><td${differs(name) && html` class="differs"`}>${cell(target, of)}</td></tr>`,
-        )}
-        <tr>
-          <td>looked at</td>
-          <td colspan="2">${plural(sample.looks, 'time')}, open for ${msText(sample.openMs)}</td>
-        </tr>
-        ${
-          sample.fields.length > 0 &&
-          html`<tr>
-            <td>fields</td>
-            <td colspan="2"><bdi>${sample.fields.join(', ')}</bdi></td>
-          </tr>`
-        }${
-          sample.rule !== undefined &&
-          html`<tr>
-            <td>rule</td>
-            <td colspan="2">
-              <bdi class="mono">${sample.rule === '' ? '(all)' : sample.rule}</bdi> ${sample.phase}
-            </td>
-          </tr>`
-        }
-        <tr>
-          <td>hash of the key</td>
-          <td colspan="2"><span class="mono">${sample.key.hmac}</span></td>
-        </tr>
-      </tbody>
-    </table>
-  </div>`;
+type Side = NonNullable<ReportSample['source']>;
+
+const fields: readonly (readonly [name: string, of: (side: Side) => Child, compared?: keyof Side])[] = [
+  ['status', (side) => side.status ?? '', 'status'],
+  ['length', (side) => plural(side.length, 'byte'), 'length'],
+  ['content', (side) => html`<bdi class="mono">${side.text ?? side.hmac.slice(0, 16)}</bdi>`, 'hmac'],
+  ['index', (side) => String(side.modifyIndex)],
+  ['flags', (side) => side.flags ?? '', 'flags'],
+  ['lock', (side) => (side.held === undefined ? '' : side.held ? 'held' : 'free'), 'held'],
+];
+
+function sides({ source, target }: ReportSample): Markup {
+  const column = (head: string, side: Side | null): Column<(typeof fields)[number]> => ({
+    head,
+    cell: ([, of]) => (side === null ? html`<span class="hint">not there</span>` : of(side)),
+    heat: ([, , field]) => (field && source && target && source[field] !== target[field] ? 2 : 0),
+  });
+  return table(fields, [
+    { head: '', cell: ([name]) => name },
+    column('source', source),
+    column('gateway', target),
+  ]);
+}
+
+function facts({ looks, openMs, fields: names, rule, phase, key }: ReportSample): Child {
+  return [
+    `Looked at ${plural(looks, 'time')}, open for ${msText(openMs)}. `,
+    names.length > 0 && html`Fields: <bdi>${names.join(', ')}</bdi>. `,
+    rule !== undefined && html`Rule: <bdi class="mono">${rule || '(all)'}</bdi> ${phase}. `,
+    html`Hash of the key: <span class="mono">${key.hmac}</span>`,
+  ];
 }

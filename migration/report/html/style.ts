@@ -2,10 +2,10 @@
 export const style = `
 :root{color-scheme:light dark;--bg:#f6f7f9;--card:#fff;--text:#1a1f28;--muted:#5a6472;--line:#dde1e7;--soft:#eef0f4;
 --good:#166534;--good-bg:#dcfce7;--bad:#b01c1c;--bad-bg:#fee2e2;--unknown:#854d0e;--unknown-bg:#fef3c7;--off:#5a6472;--off-bg:#eceef2;
---c1:#1d5fd1;--c2:#c2410c;--c3:#0f766e;--c4:#7c3aed;--heat:220,38,38}
+--c1:#1d5fd1;--c2:#c2410c;--c3:#0f766e;--heat:220,38,38}
 @media (prefers-color-scheme:dark){:root{--bg:#12151b;--card:#1a1e26;--text:#e6e9ef;--muted:#9aa4b2;--line:#303744;--soft:#232934;
 --good:#86efac;--good-bg:#12351f;--bad:#fca5a5;--bad-bg:#471a1a;--unknown:#fcd34d;--unknown-bg:#3d2f0b;--off:#9aa4b2;--off-bg:#262c37;
---c1:#7fb0ff;--c2:#ff9d66;--c3:#5eead4;--c4:#c4a7ff;--heat:248,113,113}}
+--c1:#7fb0ff;--c2:#ff9d66;--c3:#5eead4;--heat:248,113,113}}
 *{box-sizing:border-box}
 body{margin:0;background:var(--bg);color:var(--text);font:15px/1.5 system-ui,-apple-system,"Segoe UI",Roboto,"Helvetica Neue",Arial,sans-serif}
 main{max-width:1080px;margin:0 auto;padding:20px 16px 60px}
@@ -56,9 +56,8 @@ td.heat-4{background:rgba(var(--heat),.4)}td.heat-5{background:rgba(var(--heat),
 .plot text{font:12px system-ui,-apple-system,"Segoe UI",Roboto,Arial,sans-serif;fill:var(--muted)}
 .plot .label{fill:var(--text)}
 .grid{stroke:var(--line);fill:none}.grid.minor{stroke-opacity:.5}
-.base{stroke:var(--muted);fill:none}
 .line{fill:none;stroke-width:2.2;stroke-linejoin:round}
-.line.look-1{stroke:var(--c1)}.line.look-2{stroke:var(--c2);stroke-dasharray:7 3}.line.look-3{stroke:var(--c3);stroke-dasharray:2 3}.line.look-4{stroke:var(--c4);stroke-dasharray:9 3 2 3}
+.line.look-1{stroke:var(--c1)}.line.look-2{stroke:var(--c2);stroke-dasharray:7 3}
 .fill.look-1{fill:var(--c1)}.fill.look-3{fill:var(--c3)}
 .fill{fill-opacity:.45}
 .bar.transient,.swatch.transient{fill:#d9a21b;background:#d9a21b}.bar.persistent,.swatch.persistent{fill:#c02626;background:#c02626}
@@ -76,7 +75,6 @@ details.sample>summary{cursor:pointer;padding:6px 2px;font-size:13.5px;display:f
 details.sample>summary::before{content:"+";color:var(--muted);width:10px;font-weight:700}
 details.sample[open]>summary::before{content:"\\2212"}
 details.sample table{margin:2px 0 12px 22px;width:auto;min-width:60%}
-td.differs{background:rgba(var(--heat),.16)}
 .tools{display:none;gap:10px;flex-wrap:wrap;margin:8px 0}
 .js .tools{display:flex}
 .tools input{font:inherit;font-size:13.5px;padding:5px 9px;border:1px solid var(--line);border-radius:7px;background:var(--bg);color:var(--text);min-width:240px}
