@@ -1,5 +1,6 @@
 import { countLeading } from '../../../src/kernel/binary-search.ts';
-import type { SeenHashes } from './snapshot.ts';
+
+type SeenHashes = Readonly<Record<'seen' | 'compared', readonly number[]>>;
 
 // Estimates how many distinct keys there were from the smallest of their hashes (k minimum values). Gateways can add their
 // hashes up without knowing the keys. The estimate is exact below 128 keys, and about 9 % off above.

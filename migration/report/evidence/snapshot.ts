@@ -351,7 +351,6 @@ const responses = z.exactOptional(
 );
 
 const seenHashes = z.object({ seen: z.array(count).max(1_000), compared: z.array(count).max(1_000) });
-export type SeenHashes = z.infer<typeof seenHashes>;
 
 const sampling = z.object({
   /** The highest share of reads that are compared, in percent. */

@@ -172,7 +172,7 @@ export function overTimePlot(report: Report): Markup {
       })}</g
     >`,
   ]);
-  const described = `Each bar is ${msText(widthMs)}. Below: compared reads in the same time${hasStale ? ', and the greatest staleness seen' : '; none was stale'}.`;
+  const described = `Each bar is ${msText(widthMs)}. Below: compared reads in the same time${hasStale ? ', and the greatest staleness seen' : '; none was surely stale'}.`;
   return html`${plot}
     <ul class="legend">
       <li><span class="swatch transient"></span>cleared by itself</li>

@@ -124,7 +124,10 @@ export class Comparisons {
     const { question, at, answer, startMs, endMs } = client;
     const { bothSides, staleReads, clock } = this.#options;
     const source = await bothSides.readSource(question, at);
-    if (source === undefined) return void staleReads.uncompared(client, question.path);
+    if (source === undefined) {
+      staleReads.uncompared(client, question.path);
+      return undefined;
+    }
     const sourceMs = clock.monoMs();
     const verdict = await scheduler.run('comparing a shadow read', compareAnswers(source, answer, source));
     // A blocking query shows the state at its end.

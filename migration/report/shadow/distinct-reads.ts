@@ -95,7 +95,8 @@ export class DistinctReads {
 
   /** The reads under a rule, those that were compared longest ago first. One that has differed must have been made since `startMs`. */
   questionsOf(rule: RuleRef, startMs: number): readonly Question[] {
-    return [...this.#reads.rvalues()]
+    return [...this.#reads.values()]
+      .toReversed()
       .filter((read) => isSameRule(read, rule) && !(read.hasDiffered && read.seenMs < startMs))
       .toSorted((a, b) => a.comparedMs - b.comparedMs)
       .map(({ question }) => question);

@@ -264,7 +264,8 @@ export class Intake {
         : await scheduler.run('comparing a shadow read', this.#normalize(read, question, plain));
     if (answer === undefined) {
       evidence.failed(at, answeredBy, gateway.clock.fleetMs());
-      return void staleReads.uncompared(sample, question.path);
+      staleReads.uncompared(sample, question.path);
+      return undefined;
     }
     evidence.sampled(at, redactor.keyHmac(question.of, question.subject), readMs);
     return { ...sample, from: clientOf(read.request), answer };
