@@ -7,13 +7,14 @@ import type { HttpAnswer } from './sim-http.ts';
 
 export interface Traffic {
   readonly seconds: number;
-  /** By gateway. Equal rates are a balancer. */
+  /** By gateway. */
   readonly readsPerSecond: readonly number[];
   /** The share of reads that ask for the busy name. */
   readonly busyShare: number;
-  readonly busyEveryMs: number;
-  /** The gateway of the writers. Left out: the first. */
-  readonly writesAt?: number;
+  /** Left out: names are written only by `write`. */
+  readonly busyEveryMs?: number;
+  /** The gateways among which a balancer spreads the writes. Left out: the first. */
+  readonly writesAt?: readonly number[];
   /** Writers go to Consul directly. */
   readonly bypasses?: boolean;
   readonly of?: 'keys' | 'lists' | 'services';
@@ -26,8 +27,8 @@ export class ReadLedger {
   readonly #scene: Scene;
   readonly #rng: Rng;
   readonly #traffic: Traffic;
-  readonly #writes: { name: string; value: number; ackMs: number }[] = [];
-  readonly #reads: { name: string; value: number; atMs: number }[] = [];
+  readonly #writes: { name: string; value: number; ackMs: number; gateway: string }[] = [];
+  readonly #reads: { name: string; value: number; atMs: number; endMs: number; gateway: string }[] = [];
   readonly #wakes: { name: string; value: number; atMs: number; gateway: string }[] = [];
   #isOver = false;
 
@@ -37,26 +38,54 @@ export class ReadLedger {
     this.#traffic = traffic;
   }
 
-  /** For each read, how long before it the first write was acknowledged that it lacked; else 0. */
+  /** For each read, how long before it the first write was made that it lacked; else 0. */
   get staleness(): readonly number[] {
+    const made = this.#made;
     return this.#reads.map(({ name, value, atMs }) => {
-      const lacked = this.#writes.find((write) => write.name === name && write.value > value);
-      return Math.max(0, atMs - (lacked?.ackMs ?? atMs));
+      const lacked = made.find((write) => write.name === name && write.value > value);
+      return Math.max(0, atMs - (lacked?.madeMs ?? atMs));
     });
   }
 
-  /** For each write, how long after its acknowledgement the watcher at this gateway had it. */
+  /** For each write, how long after it was made the watcher at this gateway had it. */
   arrivals(gateway: string): readonly number[] {
-    return this.#writes.map(({ name, value, ackMs }) => {
+    return this.#made.map(({ name, value, madeMs }) => {
       const wake = this.#wakes.find(
         (each) => each.gateway === gateway && each.name === name && each.value >= value,
       );
-      return Math.max(0, must(wake).atMs - ackMs);
+      return Math.max(0, must(wake).atMs - madeMs);
     });
   }
 
+  /** A watcher may have a write while its response is still on the way back through the gateway that forwarded it. */
+  get #made(): readonly { name: string; value: number; madeMs: number }[] {
+    return this.#writes.map(({ name, value, ackMs }) => {
+      const seen = this.#wakes.find((each) => each.name === name && each.value >= value);
+      return { name, value, madeMs: Math.min(ackMs, seen?.atMs ?? ackMs) };
+    });
+  }
+
+  /** The share of reads that asked for a name. */
+  shareOf(name: string): number {
+    return this.#reads.filter((read) => read.name === name).length / this.#reads.length;
+  }
+
+  /** The reads that lacked a write, or a value of an earlier read, which had passed the same gateway. */
+  get brokenSessions(): { readonly ownWrites: number; readonly olderValues: number } {
+    const lacking = (
+      earlier: readonly { name: string; value: number; endMs: number; gateway: string }[],
+    ): number =>
+      this.#reads.filter(({ name, value, atMs, gateway }) =>
+        earlier.some(
+          (each) => each.endMs < atMs && each.value > value && each.name === name && each.gateway === gateway,
+        ),
+      ).length;
+    const writes = this.#writes.map((each) => ({ ...each, endMs: each.ackMs }));
+    return { ownWrites: lacking(writes), olderValues: lacking(this.#reads) };
+  }
+
   /** `meanwhile` runs beside the clients. */
-  async run(meanwhile?: () => Promise<unknown>): Promise<this> {
+  async run(meanwhile?: (ledger: this) => Promise<unknown>): Promise<this> {
     const { fleet, pass } = this.#scene;
     const { seconds, readsPerSecond, busyShare, busyEveryMs } = this.#traffic;
     const endMs = fleet.nowMs + seconds * 1000;
@@ -65,27 +94,32 @@ export class ReadLedger {
       fleet.queue.after(rng.exponential(everyMs), () => {
         if (fleet.nowMs < endMs) act(() => repeat(rng, everyMs, act));
       });
-    for (const name of names)
-      repeat(this.#rng.split(name), name === 'busy' ? busyEveryMs : 20_000, (next) =>
-        this.#write(name, next),
-      );
+    if (busyEveryMs !== undefined)
+      for (const name of names)
+        repeat(this.#rng.split(name), name === 'busy' ? busyEveryMs : 20_000, (next) =>
+          this.write(name, next),
+        );
     for (const [at, gateway] of fleet.gateways.entries()) {
       for (const name of names) this.#watch(gateway, name, '0');
       const rng = this.#rng.split(gateway.name);
       repeat(rng, 1000 / must(readsPerSecond[at]), (next) => {
         const [name, atMs] = [rng.chance(busyShare) ? 'busy' : rng.pick(names.slice(1)), fleet.nowMs];
-        this.#read(gateway, name, '', (value) => this.#reads.push({ name, value, atMs }));
+        this.#read(gateway, name, '', (value) =>
+          this.#reads.push({ name, value, atMs, endMs: fleet.nowMs, gateway: gateway.name }),
+        );
         next();
       });
     }
-    await meanwhile?.();
+    await meanwhile?.(this);
     await pass(endMs - fleet.nowMs + 6000);
     this.#isOver = true;
     return this;
   }
 
-  #write(name: string, done: () => void): void {
+  write(name: string, done = (): void => {}): void {
     const { fleet } = this.#scene;
+    const { writesAt = [0], bypasses = false } = this.#traffic;
+    const at = must(fleet.gateways[must(writesAt[this.#writes.length % writesAt.length])]);
     const value = Math.round(fleet.nowMs * 1000);
     const Service = { Service: name, Meta: { Flags: `${value}` } };
     const [url, body] =
@@ -93,11 +127,10 @@ export class ReadLedger {
         ? ['/v1/catalog/register', JSON.stringify({ Node: `host-${name}`, Address: '192.0.2.1', Service })]
         : [`/v1/kv/${prefix}${name}/key?flags=${value}`, 'x'];
     const acknowledged = (): void => {
-      this.#writes.push({ name, value, ackMs: fleet.nowMs });
+      this.#writes.push({ name, value, ackMs: fleet.nowMs, gateway: bypasses ? '' : at.name });
       done();
     };
-    if (this.#traffic.bypasses !== true)
-      return this.#send(must(fleet.gateways[this.#traffic.writesAt ?? 0]), 'PUT', url, body, acknowledged);
+    if (!bypasses) return this.#send(at, 'PUT', url, body, acknowledged);
     fleet.migration.source.ask('PUT', url, body);
     return acknowledged();
   }
@@ -105,9 +138,10 @@ export class ReadLedger {
   #watch(gateway: SimGateway, name: string, index: string): void {
     this.#read(gateway, name, `&index=${index}&wait=20s`, (value, { headers }) => {
       if (this.#isOver) return;
-      const seen = { name, value, atMs: this.#scene.fleet.nowMs };
+      const { nowMs } = this.#scene.fleet;
+      const seen = { name, value, atMs: nowMs, endMs: nowMs, gateway: gateway.name };
       this.#reads.push(seen);
-      this.#wakes.push({ ...seen, gateway: gateway.name });
+      this.#wakes.push(seen);
       this.#watch(gateway, name, must(headers['x-consul-index']));
     });
   }
