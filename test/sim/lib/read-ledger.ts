@@ -49,19 +49,20 @@ export class ReadLedger {
 
   /** For each write, how long after it was made the watcher at this gateway had it. */
   arrivals(gateway: string): readonly number[] {
-    return this.#made.map(({ name, value, madeMs }) => {
+    return this.#made.map(({ name, value, madeMs, ackMs }) => {
       const wake = this.#wakes.find(
         (each) => each.gateway === gateway && each.name === name && each.value >= value,
       );
-      return Math.max(0, must(wake).atMs - madeMs);
+      // The owner has a write before any other gateway, even if another watcher wakes first.
+      return Math.max(0, must(wake).atMs - (gateway === this.#scene.owner.name ? ackMs : madeMs));
     });
   }
 
   /** A watcher may have a write while its response is still on the way back through the gateway that forwarded it. */
-  get #made(): readonly { name: string; value: number; madeMs: number }[] {
+  get #made(): readonly { name: string; value: number; madeMs: number; ackMs: number }[] {
     return this.#writes.map(({ name, value, ackMs }) => {
       const seen = this.#wakes.find((each) => each.name === name && each.value >= value);
-      return { name, value, madeMs: Math.min(ackMs, seen?.atMs ?? ackMs) };
+      return { name, value, ackMs, madeMs: Math.min(ackMs, seen?.atMs ?? ackMs) };
     });
   }
 
