@@ -478,6 +478,24 @@ describe("the session's gateway learns of a lock", () => {
   });
 });
 
+test('the heir of a group removes its intent once no lock can come of it, and the session then moves', async () => {
+  await start([true, false, false]);
+  await create(['us/lock']);
+  const heir = quiet.at(3);
+  await quiet.do(quiet.at(0), { kind: 'group-dissolve', id: must(world.owners[eu]), toNodeId: heir.nodeId });
+  await attach(us);
+  const intents = (): number => [...heir.store.live(Kind.groupLockIntent)].length;
+  const after = async (rounds: number): Promise<readonly unknown[]> => {
+    for (let round = 0; round < rounds; round++) {
+      await quiet.pass(5000);
+      expect(await renew(quiet.at(us))).toBe(true);
+    }
+    return [intents(), regionAt(heir), holder(heir, 'us/lock')];
+  };
+  expect(await after(8)).toEqual([1, eu, id]);
+  expect(await after(8)).toEqual([0, us, id]);
+});
+
 test('a transaction with the session of a failed group is refused with the index of its operation', async () => {
   await start();
   await create();
