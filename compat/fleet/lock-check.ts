@@ -21,9 +21,17 @@ const confirmMsMax = 2000;
 
 const checkEveryMs = 500;
 
+/** A read with more locks in doubt asks once for each zone, and then needs the whole log of its owner. */
+const questionsMax = 64;
+
 const everyKey: ReadScope = { kind: 'prefix', prefix: '' };
 
 type Verdict = Promise<NotFresh | undefined>;
+
+/** What a question is about: one lock, or all of its zone. */
+type Extent = 'key' | 'zone';
+
+const subjectOf = (lock: OwnLock, extent: Extent): string => `${extent} ${lock[extent]}`;
 
 /**
  * Rule F7 of before-read.ts. For a lock with the default lock-delay, whose session has a TTL of 15 s:
@@ -38,9 +46,9 @@ type Verdict = Promise<NotFresh | undefined>;
 export class LockCheck {
   readonly #port: LockCheckPort;
   readonly #holders: LockHolders;
-  /** By key: the open question to its owner. All readers share it, so once it is late they are refused at once. */
+  /** By subject: the open question to its owner. All readers share it, so once it is late they are refused at once. */
   readonly #questions = new Map<string, Verdict>();
-  /** By key, oldest first: when the owner last confirmed a lock in an old copy. */
+  /** By subject, oldest first: when the owner last confirmed it in an old copy. */
   readonly #confirmedMs = new Map<string, number>();
   /** One for each waiting query that may be a lock's monitor. */
   readonly #checks = new Set<() => void>();
@@ -54,15 +62,20 @@ export class LockCheck {
   /** Returns no promise when no lock is in doubt. */
   refusal(scopes: readonly ReadScope[], demand: Demand): Verdict | undefined {
     if (!mayShowLock(scopes, demand)) return undefined;
-    const [first, ...others] = scopes
+    const doubted = scopes
       .filter((scope) => this.#isOld(isOfKeys(scope) ? scope : everyKey))
       .flatMap((scope) => this.#holders.in(scope, demand.reader))
       .filter((lock) => this.#doubtMs(lock) > 0);
+    const extent = doubted.length > questionsMax ? 'zone' : 'key';
+    // The lock with the shortest lock-delay stands for its zone.
+    const [first, ...others] = new Map(
+      doubted.toSorted((a, b) => b.delayMs - a.delayMs).map((lock) => [lock[extent], lock]),
+    ).values();
     if (first === undefined) return undefined;
     // In a cut the first question decides, however many locks a list has.
-    return this.#insist(first).then(
+    return this.#insist(first, extent).then(
       async (refusal) =>
-        refusal ?? (await Promise.all(others.map((lock) => this.#insist(lock)))).find(Boolean),
+        refusal ?? (await Promise.all(others.map((lock) => this.#insist(lock, extent)))).find(Boolean),
     );
   }
 
@@ -127,8 +140,11 @@ export class LockCheck {
   }
 
   /** For how long the lock has been in doubt. */
-  #doubtMs({ key, delayMs }: OwnLock): number {
-    const confirmedAgoMs = this.#port.clock.monoMs() - (this.#confirmedMs.get(key) ?? -Infinity);
+  #doubtMs(lock: OwnLock): number {
+    const { key, delayMs } = lock;
+    const confirmedMs = (extent: Extent): number =>
+      this.#confirmedMs.get(subjectOf(lock, extent)) ?? -Infinity;
+    const confirmedAgoMs = this.#port.clock.monoMs() - Math.max(confirmedMs('key'), confirmedMs('zone'));
     return (
       Math.min(this.#port.freshness({ kind: 'key', key }).lastContactMs, confirmedAgoMs) -
       Math.max(ageMsMin, delayMs)
@@ -136,9 +152,9 @@ export class LockCheck {
   }
 
   /** A question fails at once while the owner counts as failed. That owner gets its full time too, since it may have only stalled. */
-  async #insist(lock: OwnLock): Verdict {
+  async #insist(lock: OwnLock, extent: Extent): Verdict {
     for (;;) {
-      const refusal = await (this.#questions.get(lock.key) ?? this.#ask(lock));
+      const refusal = await (this.#questions.get(subjectOf(lock, extent)) ?? this.#ask(lock, extent));
       const doubtMs = this.#doubtMs(lock);
       if (refusal === undefined || doubtMs <= 0) return undefined;
       if (doubtMs >= confirmMsMax) return refusal;
@@ -146,26 +162,28 @@ export class LockCheck {
     }
   }
 
-  #ask({ key, zone }: OwnLock): Verdict {
-    const scope = { kind: 'key', key, isOfClient: true } as const;
+  #ask(lock: OwnLock, extent: Extent): Verdict {
+    const { key, zone } = lock;
+    const subject = subjectOf(lock, extent);
+    const scope: ReadScope = { kind: 'key', key, ...(extent === 'key' && { isOfClient: true }) };
     const askedMs = this.#port.clock.monoMs();
-    const asked = this.#port.confirm(scope).finally(() => this.#questions.delete(key));
+    const asked = this.#port.confirm(scope).finally(() => this.#questions.delete(subject));
     // A gateway that has just started has not seen the owner silent yet.
     const isNew = this.#port.freshness(scope).lastContactMs >= neverProvedMs;
     const verdict = (isNew ? asked : inTime(this.#port.clock, confirmMsMax, asked)).then((said) => {
-      if (said?.kind === 'confirmed') return this.#noteConfirmed(key, askedMs);
+      if (said?.kind === 'confirmed') return this.#noteConfirmed(subject, askedMs);
       const text = said
         ? notOwnedText({ ...said, kind: 'not-owned' })
         : `No cluster leader: the owner of zone ${JSON.stringify(zone)} does not confirm a lock that this client may hold`;
       return { kind: 'not-fresh', text } as const;
     });
-    this.#questions.set(key, verdict);
+    this.#questions.set(subject, verdict);
     return verdict;
   }
 
-  #noteConfirmed(key: string, askedMs: number): undefined {
-    this.#confirmedMs.delete(key);
-    this.#confirmedMs.set(key, askedMs);
+  #noteConfirmed(subject: string, askedMs: number): undefined {
+    this.#confirmedMs.delete(subject);
+    this.#confirmedMs.set(subject, askedMs);
     for (const [each, atMs] of this.#confirmedMs) {
       if (askedMs - atMs < lockDelayMsMax) return;
       this.#confirmedMs.delete(each);
