@@ -61,8 +61,8 @@ export class EntryApplier {
   readonly #stats: ReplicationStats;
   readonly #deferred = new Map<OriginId, Deferred>();
   readonly #superseded: SupersededEntries;
-  /** The last gap that entries have waited for: the seq before it, and when the first entry behind it came. */
-  readonly #gaps = new Map<OriginId, { readonly head: number; readonly sinceMs: number }>();
+  /** The last gap that entries have waited for: where it ends, and when the first entry behind it came. */
+  readonly #gaps = new Map<OriginId, { readonly lastSeq: number; readonly sinceMs: number }>();
   #deferredBytes = 0;
   /** Deferred entries that the present retry has not reached, the next one last. */
   #untried: { readonly origin: OriginId; readonly body: EntryBody }[] = [];
@@ -221,8 +221,13 @@ export class EntryApplier {
       this.#log.prefersOrder?.({ origin, ...bodyOf(body) }, now) === true;
     if (!mayWait) return this.#merge(origin, body, now);
     const gap = this.#gaps.get(origin);
-    if (gap?.head !== head) this.#gaps.set(origin, { head, sinceMs: now.monoMs });
-    else if (now.monoMs - gap.sinceMs > gapMsMax) return this.#merge(origin, body, now);
+    if (gap === undefined || head >= gap.lastSeq)
+      this.#gaps.set(origin, { lastSeq: body.seq - 1, sinceMs: now.monoMs });
+    else if (now.monoMs - gap.sinceMs > gapMsMax) {
+      // The order is lost by now. A copy that lags behind a burst would otherwise delay every lock anew.
+      this.#gaps.set(origin, { ...gap, lastSeq: Math.max(gap.lastSeq, body.seq - 1) });
+      return this.#merge(origin, body, now);
+    }
     if (hasSeq(this.#superseded.seqsOf(origin), body.seq)) return false;
     const earlier = [{ origin, ranges: [{ from: 1, to: body.seq - 1 }] }];
     if (!this.#superseded.keep(origin, body, earlier, now.monoMs, orderedBytesMax))

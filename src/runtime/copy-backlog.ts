@@ -32,6 +32,8 @@ const requestCost = 16 << 10;
 const [promptCostMax, allPromptCostMax] = [32 << 10, 64 << 10];
 /** Of the pages of a sync only a few entries may: a full page shows that the copy lags. */
 const promptPagesCostMax = 8 << 10;
+/** A turn lasts for this much. With one message in each, the small entries of locks would wait for a large message each. */
+const turnCostMin = requestCost;
 /** How much may wait in one queue, and in all. */
 const [queueCostMax, allCostMax] = [4 << 20, 32 << 20];
 
@@ -53,6 +55,8 @@ export class CopyBacklog {
   readonly #promptCosts = new Map<string, number>();
   #promptCost = 0;
   #cost = 0;
+  /** What the first queue has had in its present turn. */
+  #turnCost = 0;
   #dropped = 0;
 
   constructor(isOfOwnGroup: (origin: OriginId) => boolean) {
@@ -99,6 +103,9 @@ export class CopyBacklog {
       const { input, cost } = must(queue.waiting.shift());
       queue.cost -= cost;
       this.#cost -= cost;
+      this.#turnCost += cost;
+      if (queue.waiting.length > 0 && this.#turnCost < turnCostMin) return input;
+      this.#turnCost = 0;
       this.#queues.delete(name);
       if (queue.waiting.length > 0) this.#queues.set(name, queue);
       return input;

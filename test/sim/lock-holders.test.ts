@@ -1,15 +1,22 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { nodeHeader } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
-import { put } from '../node/machine.ts';
-import { allHolderKinds, LockHolder, overlapTooLong, type HolderPlace } from '../support/lock-holders.ts';
+import { semaphoreFlags } from '../../src/state/kv/semaphore.ts';
+import { kvOp, put } from '../node/machine.ts';
+import {
+  allHolderKinds,
+  LockHolder,
+  overlapTooLong,
+  type HolderAnswer,
+  type HolderPlace,
+} from '../support/lock-holders.ts';
 import type { Fleet } from './lib/fleet.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import type { Cut, Host } from './lib/network.ts';
 import { cutOff, prefix } from './lib/scene.ts';
 import type { HttpAnswer } from './lib/sim-http.ts';
 import { atSite, type Site } from './lib/site.ts';
-import { eu, ThreeRegions, us } from './lib/three-regions.ts';
+import { ap, creating, eu, ThreeRegions, us } from './lib/three-regions.ts';
 
 // The table of docs/consistency.md, in virtual time. `npm run drills -- holders-` measures it with processes, beside Consul.
 
@@ -153,6 +160,108 @@ describe('locks that a group grants', () => {
       expect(pairs.filter(([holder, rival]) => holder.lastAnswer ?? rival.sinceMs < Infinity)).toEqual([]);
     },
   );
+
+  test.each([
+    ['small values, which wait in one queue with all other keys', 60_000, 0],
+    ['larger values, at gateways that have just started and wait for the order of a log', 0, 600],
+  ])(
+    'of a semaphore are kept while contenders come and go behind an import of %s',
+    async (_what, ageMs, valueBytes) => {
+      world = await ThreeRegions.start([true, true, false]);
+      const { quiet } = world;
+      // They would only make the test slower.
+      for (const spare of world.of(ap)) if (spare !== world.actor(ap)) quiet.fleet.leave(spare);
+      await quiet.pass(ageMs);
+      const others = client(world.actor(eu));
+      const write = async ({ ask }: HolderPlace, path: string, body = ''): Promise<string> =>
+        (await quiet.result(ask('PUT', `/v1/${path}`, body))).text;
+      const enter = async (place: HolderPlace): Promise<string> => {
+        const { ID } = JSON.parse(await write(place, 'session/create')) as { ID: string };
+        await write(place, `kv/sem/${ID}?acquire=${ID}&flags=${semaphoreFlags}`);
+        await write(place, `kv/sem/.lock?flags=${semaphoreFlags}`, ID);
+        return ID;
+      };
+      const holders: { id: string; answer?: HolderAnswer }[] = [];
+      for (const place of world.of(us).map((gateway) => client(gateway))) {
+        const holder: (typeof holders)[number] = { id: await enter(place) };
+        holders.push(holder);
+        // As Go's client: any error of this read ends the hold.
+        void (async () => {
+          while ((holder.answer?.status ?? 200) === 200)
+            holder.answer = await place.ask(
+              'GET',
+              `/v1/kv/sem?recurse&consistent&index=${holder.answer?.index ?? 0}`,
+            );
+        })();
+      }
+      for (const gateway of world.of(us)) gateway.putMs = 4;
+      for (let n = 0; n < 250; n++) {
+        const ops = Array.from({ length: 40 }, (_, i) => ({
+          ...kvOp('set', `job/${n}/${i}`),
+          value: new Uint8Array(valueBytes),
+        }));
+        await quiet.do(world.actor(eu), { kind: 'txn', ops });
+      }
+      for (let round = 0; round < 12; round++) {
+        const id = await enter(others);
+        await quiet.pass(150 * round);
+        await write(others, round % 2 === 0 ? `kv/sem/${id}?release=${id}` : `session/destroy/${id}`);
+        await quiet.pass(100 * round);
+      }
+      const last = await enter(others);
+      await quiet.pass(15_000);
+      expect(lagMsAt(quiet.at(us))).toBeGreaterThan(25_000);
+      const shows = (text: string | undefined, id: string): boolean =>
+        text?.includes(`"Session":"${id}"`) === true;
+      expect(
+        holders.filter(({ id, answer }) => !shows(answer?.text, id) || !shows(answer?.text, last)),
+      ).toEqual([]);
+    },
+  );
+
+  test('are shown to consistent reads of a lagging copy while their key keeps changing', async () => {
+    world = await ThreeRegions.start();
+    const { quiet } = world;
+    const [owner, session] = [world.actor(eu), '00000000-0000-4000-8000-000000000001'];
+    await quiet.do(owner, creating(session, owner.name, { ttl: '' }));
+    await quiet.pass(60_000);
+    await importInEu();
+    const reads: Promise<number>[] = [];
+    for (let n = 0; n < 100; n++) {
+      await quiet.do(owner, put('app/busy', `${n}`, { kind: 'acquire', session }));
+      await quiet.pass(n % 20);
+      if (n >= 50)
+        reads.push(
+          client(quiet.at(us))
+            .ask('GET', '/v1/kv/app/busy?consistent')
+            .then(({ status }) => status),
+        );
+    }
+    expect(new Set(await quiet.result(Promise.all(reads)))).toEqual(new Set([200]));
+  });
+
+  test('in a long list cost a lagging gateway a few questions, and not one each', async () => {
+    world = await ThreeRegions.start();
+    const { quiet } = world;
+    const [gateway, session] = [quiet.at(us), '00000000-0000-4000-8000-000000000001'];
+    await quiet.do(gateway, creating(session, gateway.name, { ttl: '' }));
+    for (let n = 0; n < 5; n++) {
+      const ops = Array.from({ length: 60 }, (_, i) => ({ ...kvOp('lock', `many/${n}/${i}`), session }));
+      expect(await quiet.do(gateway, { kind: 'txn', ops })).toMatchObject({ errors: [] });
+    }
+    await importInEu();
+    await quiet.pass(20_000);
+    const { counts } = gateway.process.machine.rpc.consistentReads;
+    const list = async (folder: string): Promise<readonly number[]> => {
+      const before = counts.asked;
+      const { status } = await quiet.result(client(gateway).ask('GET', `/v1/kv/${folder}?recurse`));
+      return [status, counts.asked - before];
+    };
+    expect(await list('many/')).toEqual([500, 1]);
+    expect(await list('many/0/')).toEqual([200, 60]);
+    await quiet.until(() => lagMsAt(gateway) < 5000, 120_000);
+    expect(await list('many/')).toEqual([200, 0]);
+  });
 
   test('are not shown to their old holders while the backlog of a cut arrives', async () => {
     world = await ThreeRegions.start();

@@ -62,6 +62,8 @@ interface Round {
   readonly terms: Map<string, number>;
   /** The number of owners whose log this replica does not yet have up to the position that they reported. */
   open: number;
+  /** A digest has differed, and a further round was started beside this one. */
+  isRepeated?: true;
 }
 
 /** A read to one owner that was not answered yet. */
@@ -312,6 +314,9 @@ export class ConsistentReads {
       return;
     }
     zones.forEach((zone, i) => round.terms.set(zone, terms[i] ?? 0));
+    const isSame = (): boolean => digest !== undefined && digest === this.#options.digest(read.purpose);
+    const wasSame = isSame();
+    const late = (): Unconfirmed => this.#unconfirmed(zones[0] ?? '', owner, lateText);
     const wait = (ms: number, since: Instant): void =>
       this.#options.waiters.add(
         position,
@@ -319,11 +324,16 @@ export class ConsistentReads {
         Math.min(read.dueMs, since.monoMs + ms),
         since,
         (reached, at) => {
-          if (reached || (digest !== undefined && digest === this.#options.digest(read.purpose))) {
+          if (read.isDone) return;
+          if (reached || wasSame || isSame()) {
             round.open -= 1;
             if (round.open === 0) this.#finishRound(round);
-          } else if (at.monoMs < read.dueMs) wait(2 * ms, at);
-          else this.#fail(read, this.#unconfirmed(zones[0] ?? '', owner, lateText));
+          } else if (at.monoMs < read.dueMs) {
+            // The copy may be ahead of the digest by now, and would then never match it.
+            if (!round.isRepeated) this.#retry(read, late());
+            round.isRepeated = true;
+            wait(2 * ms, at);
+          } else this.#fail(read, late());
         },
       );
     wait(digest === undefined ? Infinity : lagMs, now);
