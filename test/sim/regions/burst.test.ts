@@ -109,7 +109,8 @@ test('a burst in eu only makes the copy in us lag: its memory is bounded, and it
   const backlogs = world.of(us).map(({ process }) => process.loop.copyBacklog);
   await quiet.pass(3000);
   const { machine } = quiet.at(us).process;
-  expect(machine.ageMs(quiet.at(eu).nodeId, quiet.at(us).now)).toBeGreaterThan(4000);
+  // In 6.1 s, us can have stored 6,100 keys, which are the first 1.6 s of the burst at most.
+  expect(machine.ageMs(quiet.at(eu).nodeId, quiet.at(us).now)).toBeGreaterThan(4500);
   expect(Math.max(...backlogs.map(({ length }) => length))).toBeLessThan(150);
   expect(Math.max(...backlogs.map(({ dropped }) => dropped))).toBeGreaterThan(0);
   expect(await harm(12_000)).toEqual([]);
