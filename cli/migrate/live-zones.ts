@@ -23,7 +23,7 @@ export function registerZones(migrate: Command): void {
       .command('zones')
       .summary('Who uses which keys, and the zones that would suit them')
       .description(
-        'Shows who has read and written under which prefix since the gateways were started, and suggests zones that keep\n' +
+        'Shows who has read and written under which prefix, and suggests zones that keep\n' +
           'writes and held locks in the region of their clients. A lock with a standby in another region stays where it is.\n' +
           'Only requests through the gateways are seen. It works during and after a migration.',
       )

@@ -531,6 +531,8 @@ export const calls = {
         .max(tiesMax)
         .readonly(),
       isTieLost: z.boolean(),
+      /** Left out by release 0.8, which counts only since its start. */
+      countedSinceMs: z.number().optional(),
       /** Left out by release 0.7, which counts only keys that are being migrated. */
       displaced: z.array(displacedHostForm).readonly().optional(),
     }),

@@ -1,4 +1,5 @@
 import { flat } from '../../../src/kernel/flat-text.ts';
+import type { SavedUsage } from './saved-usage.ts';
 import { addUses, noUses, parentPrefix, rowsMax, tiesMax, type Tie, type Usage, type Uses } from './usage.ts';
 
 /** Who made a request. */
@@ -20,7 +21,7 @@ export interface Recent {
 export interface ClientRow extends Client {
   /** Undefined: the requests name no key. */
   readonly prefix: string | undefined;
-  /** Since the gateway's start. */
+  /** Since the gateway began to count. */
   readonly uses: Uses;
   /** It also has requests for deeper prefixes. */
   isFolded: boolean;
@@ -35,10 +36,12 @@ const minuteMs = 60_000;
 const hostLengthMax = 256;
 /** A client with more rows gives up the detail of its prefixes before its name. */
 const rowsOfClientMax = 32;
+/** What has not been seen for so long is forgotten at a restart. It covers a monthly job. */
+const keptMinutes = 35 * 24 * 60;
 
 /**
  * Counts the requests of a gateway's clients by token, host and prefix, always, and in bounded memory. `grapevine top` reads the last
- * two minutes. `migrate zones` and `status` read the uses of keys since the start.
+ * two minutes. `migrate zones` and `status` read the uses of keys, which survive a restart.
  *
  * When the rows are full, the quietest ones are merged, so no request is lost from the sums. A client with many prefixes keeps its
  * name, because `top` must name it. Any other keeps its prefix, because a standby is quiet, and its lock must not move.
@@ -47,16 +50,25 @@ export class ClientCounts {
   readonly #monoMs: () => number;
   readonly #startMs: number;
   readonly #rows = new Map<string, ClientRow>();
-  readonly #ties = new Map<string, Tie>();
-  #isTieLost = false;
+  /** With the minute of the last such request. */
+  readonly #ties = new Map<string, { readonly tie: Tie; minute: number }>();
+  /** When there was last no room for a tie. */
+  #tieLostMinute: number | undefined;
+  #countedBeforeMs = 0;
 
   constructor(monoMs: () => number) {
     this.#monoMs = monoMs;
     this.#startMs = monoMs();
   }
 
+  /** Since the start of this process. */
   get observedMs(): number {
     return this.#monoMs() - this.#startMs;
+  }
+
+  /** Since the gateway began to count, with its restarts. */
+  get countedMs(): number {
+    return this.#countedBeforeMs + this.observedMs;
   }
 
   /** The row of a client under a prefix, to be added to at once. */
@@ -73,9 +85,10 @@ export class ClientCounts {
     const tie = { prefixes: [...new Set(prefixes)].toSorted(), trees: [...new Set(trees)].toSorted() };
     if (tie.prefixes.length < 2 && tie.trees.length === 0) return;
     const id = JSON.stringify(tie);
-    if (this.#ties.has(id)) return;
-    if (this.#ties.size < tiesMax) this.#ties.set(id, structuredClone(tie));
-    else this.#isTieLost = true;
+    const [known, minute] = [this.#ties.get(id), this.#minute];
+    if (known !== undefined) known.minute = minute;
+    else if (this.#ties.size < tiesMax) this.#ties.set(id, { tie: structuredClone(tie), minute });
+    else this.#tieLostMinute = minute;
   }
 
   usage(): Usage {
@@ -94,7 +107,40 @@ export class ClientCounts {
               idleMs: (minute - last) * minuteMs,
             },
     );
-    return { rows, ties: [...this.#ties.values()], isTieLost: this.#isTieLost };
+    const ties = [...this.#ties.values()].map(({ tie }) => tie);
+    return { rows, ties, isTieLost: this.#tieLostMinute !== undefined };
+  }
+
+  saved(): SavedUsage {
+    const now = this.#minute;
+    const rows = [...this.#rows.values()].flatMap(
+      ({ token, host, address, prefix, uses, isFolded, minute }) =>
+        prefix === undefined || uses.reads + uses.writes === 0
+          ? []
+          : { token, host, address, prefix, uses: { ...uses }, isFolded, idleMinutes: now - minute },
+    );
+    return {
+      countedMs: this.countedMs,
+      rows,
+      ties: [...this.#ties.values()].map(({ tie, minute }) => ({ ...tie, idleMinutes: now - minute })),
+      ...(this.#tieLostMinute !== undefined && { lostTie: { idleMinutes: now - this.#tieLostMinute } }),
+    };
+  }
+
+  /** To be called before the first request. `downMs`: the time since `saved`. */
+  restore({ countedMs, rows, ties, lostTie }: SavedUsage, downMs: number): void {
+    const fresh = <T extends { readonly idleMinutes: number }>(all: readonly T[]): (readonly [T, number])[] =>
+      all
+        .map((each) => [each, -each.idleMinutes - Math.ceil(downMs / minuteMs)] as const)
+        .filter(([, minute]) => minute >= -keptMinutes);
+    for (const [saved, minute] of fresh(rows)) {
+      const row = Object.assign(this.#row(saved, saved.prefix), { isFolded: saved.isFolded, minute });
+      addUses(row.uses, saved.uses);
+    }
+    for (const [{ prefixes, trees }, minute] of fresh(ties))
+      this.#ties.set(JSON.stringify({ prefixes, trees }), { tie: { prefixes, trees }, minute });
+    this.#tieLostMinute = fresh(lostTie ? [lostTie] : [])[0]?.[1];
+    if (this.#rows.size > 0) this.#countedBeforeMs = countedMs + downMs;
   }
 
   /** The counts of the last one to two minutes. */
@@ -186,7 +232,8 @@ function advanced(row: ClientRow, minute: number): ClientRow {
 
 /** The counts of this minute and the last one. */
 function recentOf({ minute: last, present, previous }: ClientRow, minute: number): readonly Recent[] {
-  if (last < minute - 1) return [];
+  // A row from before a restart has no recent counts.
+  if (last < Math.max(0, minute - 1)) return [];
   return last === minute && previous !== undefined ? [present, previous] : [present];
 }
 
