@@ -20,9 +20,10 @@ export interface Attachment {
   readonly home: string;
   /** False for an agent of release 0.7. */
   readonly choosesRegion: boolean;
-  /** These two are from the last heartbeat. */
+  /** These three are from the last heartbeat. */
   regions?: number | undefined;
   roundTripMs?: number | undefined;
+  hasHomeSeed?: boolean | undefined;
   readonly keepsNode: boolean;
   readonly hasOwnName: boolean;
   /** What the agent has sent, blocked entries included. */

@@ -162,6 +162,15 @@ export class Attachments {
     return [...this.#byId.values()].flatMap((each) => displacement(each, this.region, regions) ?? []);
   }
 
+  /**
+   * Whether the files of any host name a gateway of this region. One is enough, since running hosts keep the seeds of their start.
+   * Undefined: no host has told.
+   */
+  get hasHomeSeed(): boolean | undefined {
+    const told = [...this.#byId.values()].flatMap(({ hasHomeSeed }) => hasHomeSeed ?? []);
+    return told.length === 0 ? undefined : told.includes(true);
+  }
+
   /** See `AskingHost`. */
   needsNames(node: string): boolean {
     return this.#byNode.get(catalogKey(node))?.readsDigests === false;
@@ -366,6 +375,7 @@ export class Attachments {
     attachment.heardMs = [attachment.heardMs[1], this.#options.ports.monoMs()];
     attachment.regions = request.regions;
     attachment.roundTripMs = request.roundTripMs;
+    attachment.hasHomeSeed = request.hasHomeSeed;
     void this.#checkToken(attachment);
     // A token that was refused, or could not be resolved, may be accepted by now.
     if (attachment.isIncomplete) this.#compare(attachment);

@@ -107,6 +107,7 @@ const heartbeat = z.object({
   changes: z.optional(changes),
   regions: z.optional(count),
   roundTripMs: z.optional(count),
+  hasHomeSeed: z.optional(z.boolean()),
   // Counts with names of a later release must not cost the host its heartbeat.
   // oxlint-disable-next-line promise/valid-params -- this is no promise
   responses: z.catch(z.optional(listOf(responses)), undefined),

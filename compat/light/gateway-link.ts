@@ -411,6 +411,7 @@ export class GatewayLink {
       const beat = {
         id,
         regions: isAtHome ? gateways.regions.length : 0,
+        ...(isAtHome && { hasHomeSeed: gateways.hasHomeSeed }),
         ...(beats >= beatsToMeasure && { roundTripMs: Math.round(shortestMs) }),
         ...(responses.length > 0 && { responses }),
       };

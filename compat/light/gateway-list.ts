@@ -80,6 +80,12 @@ export class GatewayList {
     return home !== undefined && (this.regionOf(url) ?? home) !== home;
   }
 
+  /** Whether a new host with the same seeds would find a gateway of this host's home. Undefined: no seed's region is known. */
+  get hasHomeSeed(): boolean | undefined {
+    const regions = this.#seeds.flatMap((url) => this.regionOf(url) ?? []);
+    return regions.length === 0 ? undefined : regions.some((region) => region === this.home);
+  }
+
   tell(url: string, region: string): void {
     this.#told.set(url, region);
   }

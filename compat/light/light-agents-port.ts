@@ -32,6 +32,7 @@ export interface LightAgentsPort {
     /** The nodes of the agents that have `verify_outgoing` and use plain HTTP. */
     readonly violatingTls: readonly string[];
     readonly displaced: readonly DisplacedHost[];
+    readonly hasHomeSeed: boolean | undefined;
     needsNames(node: string): boolean;
     attach(request: AttachRequest, isHostListener?: boolean): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;

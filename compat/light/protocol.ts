@@ -127,6 +127,8 @@ export interface HeartbeatRequest {
   readonly regions?: number | undefined;
   /** The shortest time of a heartbeat in this attachment, once there were a few. */
   readonly roundTripMs?: number | undefined;
+  /** See `GatewayList.hasHomeSeed`. Not sent by release 0.8. */
+  readonly hasHomeSeed?: boolean | undefined;
   /** Replaces the token of the attachment, if it has `node:write`. */
   readonly token?: string | undefined;
 }

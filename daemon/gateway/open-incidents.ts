@@ -16,6 +16,7 @@ import { countResponses } from '../../compat/incident/clients/count-request.ts';
 import { ownDependencies, dependenciesForm } from '../../compat/incident/clients/cut-costs.ts';
 import type { LightAgentsPort } from '../../compat/light/light-agents-port.ts';
 import type { Log } from '../../src/io/host/logging.ts';
+import { keepUsage } from './kept-usage.ts';
 import type { State } from './open-state.ts';
 import { Task } from '../../src/kernel/task.ts';
 
@@ -48,8 +49,8 @@ const describeMsMax = 2000;
 export function openIncidents(parts: IncidentParts): Incidents {
   const { config, fleet, journal, space, log, serve } = parts;
   const { clock } = fleet.port;
-  const file =
-    config.stateInMemory || config.dataDir === undefined ? ':memory:' : join(config.dataDir, 'history.db');
+  const dataDir = config.stateInMemory ? undefined : config.dataDir;
+  const file = dataDir === undefined ? ':memory:' : join(dataDir, 'history.db');
   const keys =
     config.history &&
     new KeyRecorder({ ...config.history, file, clock, log, roomBytes: () => space.roomBytes });
@@ -85,6 +86,7 @@ export function openIncidents(parts: IncidentParts): Incidents {
   };
 
   const counts = new ClientCounts(clock.monoMs);
+  const usage = dataDir === undefined ? undefined : keepUsage(counts, dataDir, clock, log);
   const ofAgents: ResponseSink = {
     add: (responses, asker) => asker && countResponses(counts, responses, asker.host),
   };
@@ -99,12 +101,7 @@ export function openIncidents(parts: IncidentParts): Incidents {
   const gateways = new AllGateways(fleet.port, async (call) => {
     if (call.kind === 'purge') return purge(call.prefix);
     if (call.kind === 'top') return look();
-    return ownDependencies(
-      fleet.machine.replica.view,
-      fleet.port,
-      counts,
-      parts.lightAgents().attachments.displaced,
-    );
+    return ownDependencies(fleet.machine.replica.view, fleet.port, counts, parts.lightAgents().attachments);
   });
   return {
     port: {
@@ -118,8 +115,8 @@ export function openIncidents(parts: IncidentParts): Incidents {
     counts,
     agentResponses: () => (isLookedAt() ? ofAgents : undefined),
     answer: gateways.answer,
-    start: () => [contact, keys].forEach((each) => each?.start()),
-    stop: () => Promise.all([contact.stop(), keys?.stop()]),
+    start: () => [contact, keys, usage].forEach((each) => each?.start()),
+    stop: () => Promise.all([contact.stop(), keys?.stop(), usage?.stop()]),
   };
 }
 

@@ -13,7 +13,7 @@ import {
   type GatewayBasis,
   type Region,
 } from './new-gateways.ts';
-import { zonesStep, type Way } from './way.ts';
+import { zonesStep, type Step, type Way } from './way.ts';
 
 // `migrate init -region`, sent to a gateway: new regions join a fleet that no longer needs Consul.
 
@@ -131,8 +131,20 @@ export async function addRegions(
             },
           ]),
       ...(hasAcls && !hasLocalApi(basis) ? [dnsTokenStep(basis, added)] : []),
+      ...regions.map(newHostsStep),
       zonesStep(grapevine),
     ],
+  };
+}
+
+/** Running hosts learn of the region by themselves. A new one knows only what its files name. */
+function newHostsStep({ name, addresses }: Region): Step {
+  return {
+    text:
+      `Add ${addresses.map((address) => JSON.stringify(address)).join(', ')} to retry_join in the files that hosts in ${name} get, ` +
+      `or their URLs to grapevine.gateways if those files have that key. Otherwise no new host can start while ${name} is cut off. ` +
+      'Running hosts need no restart.',
+    commands: [],
   };
 }
 

@@ -2,15 +2,17 @@ import * as z from 'zod/mini';
 import { Kind } from '../../../src/state/kinds.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
-import { zoneOfKey } from '../../../src/state/zones/zones.ts';
+import { externalNodes, zoneOfKey } from '../../../src/state/zones/zones.ts';
 import type { Caller } from '../../acl/access-control.ts';
 import type { FleetPort } from '../../fleet/fleet-port.ts';
-import { displacedHostForm, type DisplacedHost } from '../../light/displaced-host.ts';
+import { displacedHostForm } from '../../light/displaced-host.ts';
+import type { LightAgentsPort } from '../../light/light-agents-port.ts';
 import type { Replies } from '../all-gateways.ts';
 import { hostName } from '../client-host.ts';
 import type { ClientCounts } from './client-counts.ts';
 import { farFrom, type CutCost, type Cuts, type Listed } from './cut-text.ts';
-import { farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
+import { externalNodeNames, farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
+import { usagePrefix, watches } from './usage.ts';
 
 // What would fail in each region if it were cut off from all others. A client needs three things in its own region: its host's
 // gateway, its session, and the zone of its keys.
@@ -24,6 +26,10 @@ export const dependenciesForm = z.object({
   prefixes: z.array(
     z.object({ place: z.string(), prefix: z.string(), needs: z.string(), requests: z.number() }),
   ),
+  /** The folders of held locks that a place keeps reading, as a standby does. Release 0.8 leaves out this field and the next. */
+  watched: z.optional(z.array(z.object({ place: z.string(), prefix: z.string() }))),
+  /** See `Attachments.hasHomeSeed`. */
+  hasHomeSeed: z.optional(z.boolean()),
 });
 
 /** What the clients of one gateway need of other regions. */
@@ -36,21 +42,27 @@ export function ownDependencies(
   view: ReadView,
   fleet: Fleet,
   counts: ClientCounts,
-  hosts: readonly DisplacedHost[],
+  { displaced: hosts, hasHomeSeed }: LightAgentsPort['attachments'],
 ): Dependencies {
   const { region } = fleet.self('lan').facts;
   const [placeOf, ownerRegion] = [placesOf(view, fleet, farNodes(hosts)), ownerRegions(fleet)];
   const sums = new Map<string, Dependencies['prefixes'][number]>();
-  for (const { host = '', prefix, uses } of counts.usage().rows) {
+  const lockFolders = new Set(heldLocks(view).map(({ key }) => usagePrefix(key)));
+  const watched = new Map<string, { place: string; prefix: string }>();
+  for (const row of counts.usage().rows) {
+    const { host = '', prefix, uses } = row;
     const requests = uses.writes + uses.consistent;
-    if (requests === 0) continue;
+    const isStandby = lockFolders.has(prefix) && watches(row);
+    if (requests === 0 && !isStandby) continue;
     const [place, needs] = [placeOf(hostName(host)) ?? region, ownerRegion(prefix)];
     if (needs === undefined || needs === place) continue;
     const id = `${place} ${prefix}`;
-    sums.set(id, { place, prefix, needs, requests: requests + (sums.get(id)?.requests ?? 0) });
+    if (isStandby && watched.size < reportedMax) watched.set(id, { place, prefix });
+    if (requests > 0)
+      sums.set(id, { place, prefix, needs, requests: requests + (sums.get(id)?.requests ?? 0) });
   }
   const prefixes = [...sums.values()].toSorted((a, b) => b.requests - a.requests).slice(0, reportedMax);
-  return { region, hosts: [...hosts], prefixes };
+  return { region, hosts: [...hosts], prefixes, watched: [...watched.values()], hasHomeSeed };
 }
 
 /** Names that the caller may not read are hidden. Without other regions or far hosts the result has no region. */
@@ -76,11 +88,24 @@ export function cutsOf(
   if (places.length < 2) return { Regions: [], Missed: [] };
 
   const ownerRegion = ownerRegions(fleet);
-  const locks = heldLocks(view).flatMap(({ key, node = '' }) => {
+  const held = heldLocks(view);
+  const locks = held.flatMap(({ key, node = '' }) => {
     const [place, needs] = [placeOf(node), ownerRegion(key)];
     if (place === undefined || needs === undefined || place === needs) return [];
     const Node = rights.allows('session', node, 'read') ? nodeName(node) : hidden;
     return { place, item: { Key: keyName(key), Node, Needs: needs } };
+  });
+  const watchers = Map.groupBy(
+    told.flatMap(({ watched = [] }) => watched),
+    ({ prefix }) => prefix,
+  );
+  const standbys = held.flatMap(({ key, node = '' }) => {
+    const needs = ownerRegion(key);
+    if (needs === undefined) return [];
+    // A holder watches its own lock, which is listed as lost.
+    return [...new Set(watchers.get(usagePrefix(key))?.map(({ place }) => place))]
+      .filter((place) => place !== needs && place !== placeOf(node))
+      .map((place) => ({ place, item: { Key: keyName(key), Needs: needs } }));
   });
   const sessionRegion = sessionRegions(fleet);
   const sessions = [...view.live(Kind.session)].flatMap((row) => {
@@ -111,6 +136,17 @@ export function cutsOf(
     }));
 
   const root = fleet.zones().find(({ prefix }) => prefix === '')?.region ?? '';
+  const catalog = fleet.zones().find(({ prefix }) => prefix === externalNodes)?.region ?? root;
+  const external = externalNodeNames(view).map((node) => ({ Node: nodeName(node), Needs: catalog }));
+  const addressesToAdd = (place: string): readonly string[] => {
+    const said = told.flatMap(({ region, hasHomeSeed }) => (region === place ? (hasHomeSeed ?? []) : []));
+    if (said.length === 0 || said.includes(true)) return [];
+    return fleet
+      .members('lan')
+      .filter(({ state, facts }) => state !== 'left' && facts.region === place)
+      .map(({ facts }) => (rights.allows('node', facts.name, 'read') ? facts.endpoint.address : hidden))
+      .toSorted();
+  };
   const costOf = (place: string): CutCost => ({
     Region: place,
     HasGateways: regions.includes(place),
@@ -119,6 +155,9 @@ export function cutsOf(
     Locks: listed(locks, place),
     Sessions: listed(sessions, place),
     Prefixes: listed(prefixes, place),
+    Standbys: listed(standbys, place),
+    ExternalNodes: firstOf(catalog === '' || catalog === place ? [] : external),
+    NewHostsLack: addressesToAdd(place),
   });
   return { Regions: places.map(costOf), Missed: missed };
 }
@@ -126,7 +165,10 @@ export function cutsOf(
 const hidden = '<hidden>';
 
 function listed<T>(all: readonly { readonly place: string; readonly item: T }[], place: string): Listed<T> {
-  const items = all.filter((each) => each.place === place).map(({ item }) => item);
+  return firstOf(all.filter((each) => each.place === place).map(({ item }) => item));
+}
+
+function firstOf<T>(items: readonly T[]): Listed<T> {
   return { Count: items.length, First: items.slice(0, listedMax) };
 }
 

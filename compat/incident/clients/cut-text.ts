@@ -32,8 +32,13 @@ export interface CutCost {
     readonly Keys: readonly string[];
     readonly Needs: string;
   }>;
-  /** `Requests`: writes and consistent reads since the gateways were started. */
+  /** `Requests`: writes and consistent reads since the gateways began to count. */
   readonly Prefixes: Listed<{ readonly Prefix: string; readonly Requests: number; readonly Needs: string }>;
+  /** Locks of other regions that clients of this one keep reading. Release 0.8 leaves out this field and the following ones. */
+  readonly Standbys?: Listed<{ readonly Key: string; readonly Needs: string }>;
+  readonly ExternalNodes?: Listed<{ readonly Node: string; readonly Needs: string }>;
+  /** The addresses of the region's gateways, if the files of its hosts name none of them. */
+  readonly NewHostsLack?: readonly string[];
 }
 
 export interface Cuts {
@@ -78,16 +83,22 @@ function farLines({ Hosts, Locks }: CutCost): readonly string[] {
   ];
 }
 
-function regionLines({ Region, RootZoneIn, Hosts, Locks, Sessions, Prefixes }: CutCost): readonly string[] {
+const none = { Count: 0, First: [] };
+
+function regionLines(cost: CutCost): readonly string[] {
+  const { Region, RootZoneIn, Hosts, Locks, Sessions, Prefixes } = cost;
+  const { Standbys = none, ExternalNodes = none, NewHostsLack = [] } = cost;
   const needing = (text: string, region: string): string => `${text} (needs ${shownKey(region)})`;
   return [
     Hosts.Count > 0 &&
       `${plural(Hosts.Count, 'host')} may use the wrong region: ${names(Hosts, ({ Node, Why }) => `${shownKey(Node)} (${hostReasons[Why]})`)}.`,
     Locks.Count > 0 &&
       `${plural(Locks.Count, 'lock is', 'locks are')} lost: ${names(Locks, ({ Key, Node, Needs }) => needing(`${shownKey(Key)} of ${shownKey(Node)}`, Needs))}.`,
+    Standbys.Count > 0 &&
+      `No standby in this region can take over ${plural(Standbys.Count, 'lock')}: ${names(Standbys, ({ Key, Needs }) => needing(shownKey(Key), Needs))}.`,
     Prefixes.Count > 0 &&
       `Writes and consistent reads fail below ${names(Prefixes, ({ Prefix, Needs }) => needing(Prefix === '' ? 'the top level' : shownKey(Prefix), Needs))}.`,
-    Locks.Count + Prefixes.Count > 0 &&
+    Locks.Count + Standbys.Count + Prefixes.Count > 0 &&
       '`grapevine migrate zones -apply` moves keys to the region that uses them, and says why others stay.',
     Sessions.Count > 0 &&
       `${plural(Sessions.Count, 'session')} cannot be renewed: ${names(Sessions, ({ Node, Keys, Needs }) => needing(`${shownKey(Node)}${Keys.length > 0 ? ` with ${Keys.map(shownKey).join(' and ')}` : ''}`, Needs))}. ` +
@@ -95,6 +106,10 @@ function regionLines({ Region, RootZoneIn, Hosts, Locks, Sessions, Prefixes }: C
     RootZoneIn !== '' &&
       RootZoneIn !== Region &&
       `ACLs and keys outside all zones cannot be changed: the root zone is in ${shownKey(RootZoneIn)}.`,
+    ExternalNodes.Count > 0 &&
+      `${plural(ExternalNodes.Count, 'external node')} cannot be changed, and neither can the results of their checks: ${names(ExternalNodes, ({ Node, Needs }) => needing(shownKey(Node), Needs))}.`,
+    NewHostsLack.length > 0 &&
+      `A new host cannot start, because the files of the hosts name only gateways of other regions. Add ${NewHostsLack.map(shownKey).join(', ')} to their retry_join, or to grapevine.gateways.`,
   ].filter((line) => line !== false);
 }
 

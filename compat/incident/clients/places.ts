@@ -1,4 +1,6 @@
 import { attachedHealth, homeRegion } from '../../../src/state/catalog/attached-nodes.ts';
+import { getCheck, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { isGatewayVersion } from '../../../src/state/catalog/own-node-version.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
@@ -42,6 +44,13 @@ export function heldLocks(view: ReadView): readonly HeldLock[] {
     const row = getSession(view, session);
     return { key, session, node: row?.value ? sessionValue(row).node : undefined };
   });
+}
+
+/** The nodes that no agent runs, neither Grapevine's nor Consul's. They are in no region, and the owner of their zone writes them. */
+export function externalNodeNames(view: ReadView): readonly string[] {
+  return [...view.live(Kind.node)]
+    .filter((row) => !isGatewayVersion(row) && getCheck(view, row.key, 'serfHealth') === undefined)
+    .map((row) => nodeValue(row).node);
 }
 
 /** The hosts that have chosen their gateway, and are far from it, in lower case. */

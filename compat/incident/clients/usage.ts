@@ -46,6 +46,16 @@ const [depthMax, prefixLengthMax] = [3, 256];
 /** A gateway of release 0.7 accepts no more than these from another one. */
 export const [rowsMax, tiesMax] = [8_192, 1_024];
 
+/** A standby asks at least every ten minutes, which is the longest wait of a blocking query. */
+const standbyIdleMsMax = 15 * 60_000;
+/** So many reads are no longer an operator's look. */
+const pollsMin = 3;
+
+/** Whether a client keeps reading a prefix, as the standby of a lock there does. */
+export function watches({ uses, idleMs = 0 }: UsageRow): boolean {
+  return idleMs <= standbyIdleMsMax && (uses.blocking > 0 || uses.reads >= pollsMin);
+}
+
 export function noUses(): Uses {
   return { reads: 0, consistent: 0, stale: 0, blocking: 0, writes: 0, locks: 0, transactions: 0 };
 }
