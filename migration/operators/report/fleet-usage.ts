@@ -30,7 +30,9 @@ export function openFleetUsage(
     const { clientCounts: counts, lightAgents } = routeContext() ?? {};
     if (counts === undefined) throw new Error('it is starting');
     const displaced = lightAgents?.attachments.displaced ?? [];
-    return { sinceMs: gateway.clock.fleetMs() - counts.observedMs, ...counts.usage(), displaced };
+    const nowMs = gateway.clock.fleetMs();
+    const [sinceMs, countedSinceMs] = [nowMs - counts.observedMs, nowMs - counts.countedMs];
+    return { sinceMs, countedSinceMs, ...counts.usage(), displaced };
   });
 
   return async (caller, form) => {
@@ -77,6 +79,7 @@ export function openFleetUsage(
       ...summary,
       hosts: hostsByReason(hosts, (node) => form === 'full' && caller.rights.allows('node', node, 'read')),
       clients: form === 'full' ? summary.clients : [],
+      remote: form === 'full' ? summary.remote : undefined,
       isComplete: summary.isComplete && notes.length === 0,
       notes: [...notes, ...summary.notes],
     });
@@ -136,6 +139,7 @@ async function shown(
   const lists = {
     zones: visible(usage.zones),
     staying: visible(usage.staying ?? []),
+    remote: usage.remote?.filter(({ prefix, others }) => [prefix, ...others].every(sees)),
     shared: visible(usage.shared),
     tied: usage.tied.filter((group) => group.every(sees)).map((group) => group.map(name)),
     affected: affected.map(described),

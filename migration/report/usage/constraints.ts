@@ -20,6 +20,8 @@ export interface Constraints extends Pick<LayoutInput, 'pinned' | 'pulled' | 'ma
   /** The folders of programs, as further ties. */
   readonly programs: readonly Tie[];
   readonly staying: NonNullable<UsageSummary['staying']>;
+  /** For each pinned prefix, the folder of the lock that keeps it where it is. */
+  readonly keptBy: ReadonlyMap<string, string>;
 }
 
 /** Consul's guide puts the lock of every program at `service/NAME/leader`, and Patroni does so too. */
@@ -41,7 +43,11 @@ export function constraintsOf({ rows, folders, zones, regionOf, unobserved }: Co
     const why = whyStays(folder);
     return why === undefined ? [] : { ...folder, why };
   });
-  const pinned = new Set(stays.flatMap(({ written }) => written));
+  const keptBy = new Map([
+    ...stays.flatMap(({ prefix, written }) => written.map((each) => [each, prefix] as const)),
+    ...stays.map(({ prefix }) => [prefix, prefix] as const),
+  ]);
+  const pinned = new Set(keptBy.keys());
   const free = folders.filter(({ prefix, holders }) => holders.length === 1 && !pinned.has(prefix));
   const pulled = new Map(free.map(({ prefix, holders }) => [prefix, holders[0] ?? '']));
 
@@ -96,6 +102,7 @@ export function constraintsOf({ rows, folders, zones, regionOf, unobserved }: Co
   );
   return {
     pinned,
+    keptBy,
     pulled,
     mayCover,
     programs: [...distinct.values()].flatMap(({ region, movable }) => widened(movable, region)),

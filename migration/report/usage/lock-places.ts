@@ -1,5 +1,5 @@
 import { hostName } from '../../../compat/incident/client-host.ts';
-import { usagePrefix, type UsageRow } from '../../../compat/incident/clients/usage.ts';
+import { usagePrefix, watches, type UsageRow } from '../../../compat/incident/clients/usage.ts';
 import { groupBy } from '../counts.ts';
 
 // Where locks belong. A leader writes once, often before the gateways were started, so a held lock counts by itself.
@@ -26,10 +26,8 @@ export interface LockFolder {
   readonly written: readonly string[];
 }
 
-/** A standby asks at least every ten minutes, which is the longest wait of a blocking query. */
-const standbyIdleMsMax = 15 * 60_000;
-/** So many reads are no longer an operator's look, and so many writes no longer a stray one. */
-export const [pollsMin, strayWritesMax] = [3, 5];
+/** More writes than these are no longer stray ones. */
+export const strayWritesMax = 5;
 
 export const clientId = ({ accessor, host, address }: UsageRow): string => `${accessor} ${host ?? address}`;
 
@@ -93,11 +91,8 @@ export function lockFolders(rows: readonly PlacedRow[], locks: readonly PlacedLo
   });
 }
 
-function usesFolder({ uses, idleMs = 0 }: UsageRow): boolean {
-  return (
-    uses.writes > strayWritesMax ||
-    (idleMs <= standbyIdleMsMax && (uses.blocking > 0 || uses.reads >= pollsMin))
-  );
+function usesFolder(row: UsageRow): boolean {
+  return row.uses.writes > strayWritesMax || watches(row);
 }
 
 /** The longest folder that has all of the prefixes; '' if there is none. */

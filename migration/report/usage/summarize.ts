@@ -5,13 +5,17 @@ import { hostName } from '../../../compat/incident/client-host.ts';
 import { constraintsOf } from './constraints.ts';
 import { lockFolders, type PlacedLock, type PlacedRow as Row } from './lock-places.ts';
 import { addUses, noUses, type Usage } from '../../../compat/incident/clients/usage.ts';
+import { remotePrefixes } from './remote-prefixes.ts';
 import type { UsageSummary } from './usage-model.ts';
-import { ownerOf, suggestZones, tiedGroups, type Ownership } from './zone-layout.ts';
+import { candidatesOf, ownerOf, suggestZones, tiedGroups, type Ownership } from './zone-layout.ts';
 
-/** What one gateway counted since `sinceMs`. */
+/** What one gateway has counted. */
 export interface GatewayUsage extends Usage {
   readonly gateway: string;
+  /** The start of its process. */
   readonly sinceMs: number;
+  /** When it began to count, which may be before a restart. Release 0.8 does not tell. */
+  readonly countedSinceMs?: number | undefined;
 }
 
 export interface FleetFacts {
@@ -51,7 +55,7 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
     regionOf,
     unobserved,
   });
-  const zones = suggestZones({
+  const layout = {
     ...constraints,
     writes: written.map(({ prefix, gateway, region, uses }) => ({
       prefix,
@@ -63,13 +67,17 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
     zones: present,
     regions,
     preferred: [...servers.keys()],
-  });
+  };
+  const zones = suggestZones(layout);
   const suggested = [...present, ...zones];
+  const ownerRegion = (prefix: string): string => regionOf(ownerOf(suggested, prefix));
+  const tied = tiedGroups(seen, known);
+  const sinceMs = Math.min(...told.map((each) => each.countedSinceMs ?? each.sinceMs));
   const all = writesOf(written);
-  const localShare = (layout: readonly Ownership[]): number =>
+  const localShare = (owners: readonly Ownership[]): number =>
     all === 0
       ? 1
-      : writesOf(written.filter(({ prefix, region }) => regionOf(ownerOf(layout, prefix)) === region)) / all;
+      : writesOf(written.filter(({ prefix, region }) => regionOf(ownerOf(owners, prefix)) === region)) / all;
   const notes: string[] = [];
   const listed = <T>(what: string, list: readonly T[]): T[] => {
     if (list.length > listedMax) notes.push(`Only ${listedMax} of ${count(list.length)} ${what} are listed.`);
@@ -81,24 +89,34 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
       'There were more kinds of transactions than are kept: check that the suggested zones split none.',
     );
   return {
-    since: new Date(Math.min(...told.map(({ sinceMs }) => sinceMs))).toISOString(),
-    observedMs: Math.max(0, Math.round(nowMs - Math.min(...told.map(({ sinceMs }) => sinceMs)))),
+    since: new Date(sinceMs).toISOString(),
+    observedMs: Math.max(0, Math.round(nowMs - sinceMs)),
     writes: all,
     localShare: { present: localShare(present), suggested: localShare(suggested) },
     zones: zones.map((zone) => ({ ...zone, region: regionOf(zone.owner) })),
     staying: listed('staying locks', staying),
+    remote: listed(
+      'prefixes that other regions use',
+      remotePrefixes({
+        ...layout,
+        rows,
+        folders,
+        staying,
+        tied,
+        ownerRegion,
+        candidates: candidatesOf(layout),
+      }),
+    ),
     shared: listed('shared prefixes', sharedOf(written)),
     tied: listed(
       'ties',
-      tiedGroups(seen, known)
-        .map(outermost)
-        .filter((group) => group.length > 1),
+      tied.map(outermost).filter((group) => group.length > 1),
     ),
     affected: listed(
       'affected clients',
       affectedOf(
         rows,
-        (prefix) => regionOf(ownerOf(suggested, prefix)),
+        ownerRegion,
         (prefix, a, b) =>
           a === b || [a, b].every((name) => servers.get(ownerOf(suggested, prefix) ?? '')?.includes(name)),
       ),

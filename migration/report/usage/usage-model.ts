@@ -17,7 +17,7 @@ export const usesModel = z.object({
 
 export const usageModel = z
   .object({
-    since: z.string().describe('When the gateway that has counted longest was started.'),
+    since: z.string().describe('When the gateway that has counted longest began to count.'),
     observedMs: count.optional().describe('For how long that gateway has counted.'),
     writes: count,
     localShare: z
@@ -61,7 +61,23 @@ export const usageModel = z
   })
   .meta({
     id: 'usage',
-    description: 'Who uses which keys since the gateways were started, whatever the window.',
+    description: 'Who uses which keys since the gateways began to count, whatever the window.',
   });
 
-export type UsageSummary = z.infer<typeof usageModel>;
+/** A prefix that the suggested zones leave outside a region that needs its owner. */
+export interface RemotePrefix {
+  readonly prefix: string;
+  /** That of its owner. */
+  readonly region: string;
+  readonly usedFrom: string;
+  readonly why: 'top-level' | 'far' | 'tied' | 'lock' | 'holder' | 'read' | 'shared' | 'few';
+  /** For `tied`, the prefixes that must move with it. For `holder`, the folder of the lock. */
+  readonly others: readonly string[];
+  /** The gateway or group that would own it in `usedFrom`. Undefined: it cannot move there. */
+  readonly to: string | undefined;
+}
+
+/** Only `migrate zones` gets `remote`, and not from release 0.8. */
+export type UsageSummary = z.infer<typeof usageModel> & {
+  readonly remote?: readonly RemotePrefix[] | undefined;
+};

@@ -1,9 +1,17 @@
 import { addRegionCommand, hostReasons, inPlace } from '../../../compat/incident/clients/cut-text.ts';
-import { count, duration, percent, plural, shownKey } from '../../../compat/text/format.ts';
+import {
+  count,
+  duration,
+  percent,
+  plural,
+  shellWord,
+  shownKey,
+  terminalText,
+} from '../../../compat/text/format.ts';
 import { clientText } from '../client-text.ts';
 import type { Immutable } from '../model-values.ts';
 import type { Report } from '../model.ts';
-import type { UsageSummary } from './usage-model.ts';
+import type { RemotePrefix, UsageSummary } from './usage-model.ts';
 
 /** The suggested zones, and the clients and prefixes that need thought. Each list has `shownMax` lines at most. */
 export function usageLines(usage: Immutable<UsageSummary>, shownMax: number): readonly string[] {
@@ -46,12 +54,13 @@ export function sinceText({ since, observedMs }: Immutable<UsageSummary>): strin
   return `since ${since.slice(0, 16).replace('T', ' ')} UTC${observedMs === undefined ? '' : ` (${duration(observedMs)})`}`;
 }
 
-/** The locks that stay in another region, and the hosts that have yet to move. */
+/** The locks and keys that stay in another region, and the hosts that have yet to move. */
 export function leftLines(
-  { staying = [], hosts = [] }: Immutable<UsageSummary>,
+  { staying = [], remote = [], hosts = [] }: Immutable<UsageSummary>,
   shownMax: number,
 ): readonly string[] {
   const reasons = new Map(Object.entries(hostReasons));
+  const isLock = (prefix: string): boolean => staying.some((lock) => lock.prefix === prefix);
   return [
     ...listLines(
       'These locks stay where they are, with all that their holders write:',
@@ -62,8 +71,18 @@ export function leftLines(
             : why === 'unobserved'
               ? 'a gateway has only just started, and may not have seen a standby yet: repeat this command in 30 s'
               : 'a lock at the top level has no folder that could move';
-        return `${prefixText(prefix)} ${inPlace(region)}: ${reason}`;
+        return `${prefixText(prefix)} ${inPlace(region)}: ${reason}${why === 'standby' ? moveText(remote.find((each) => each.prefix === prefix)) : ''}`;
       }),
+      shownMax,
+    ),
+    ...listLines(
+      'These keys are not owned where they are used. A delegation also moves the keys below its prefix:',
+      remote
+        .filter(({ prefix }) => !isLock(prefix))
+        .map(
+          (each) =>
+            `${prefixText(each.prefix)} ${inPlace(each.region)}, used ${inPlace(each.usedFrom)}: ${remoteReason(each)}${moveText(each)}`,
+        ),
       shownMax,
     ),
     ...listLines(
@@ -76,6 +95,37 @@ export function leftLines(
       shownMax,
     ),
   ];
+}
+
+/** A command for more prefixes than this would not be read. */
+const namedMax = 8;
+
+function remoteReason({ why, others, usedFrom }: RemotePrefix): string {
+  const more =
+    others.length > namedMax ? `, and ${count(others.length - namedMax)} more that -json lists` : '';
+  const named = others.slice(0, namedMax).map(prefixText).join(', ') + more;
+  return {
+    'top-level': 'keys without a folder move only with the root zone',
+    far: `those hosts have no gateways near them; "${addRegionCommand}" adds a region`,
+    tied: `requests write it together with ${named}, and would get 409 with two owners`,
+    lock: 'it has a lock that several regions use, and only the region of its zone could take that lock in a cut',
+    holder: `its writer also uses the lock in ${named}, which stays, so a standby may need these keys`,
+    read: `${usedFrom} only reads it, with ?consistent`,
+    shared: 'another region writes it too, or other keys of its folder',
+    few: 'it has too few writes for a zone of its own',
+  }[why];
+}
+
+function moveText(remote: RemotePrefix | undefined): string {
+  if (remote?.to === undefined) return '';
+  const { prefix, why, others, to, usedFrom } = remote;
+  const prefixes = why === 'tied' ? [prefix, ...others] : [prefix];
+  const command = (words: string): string => `grapevine zone delegate ${words} ${shellWord(to)}`;
+  const text =
+    prefixes.length > namedMax + 1
+      ? `${command('PREFIX')}, for each of them`
+      : prefixes.map((each) => command(shellWord(each))).join(' && ');
+  return terminalText(`. To move it to ${usedFrom}: ${text}`);
 }
 
 function listLines(title: string, lines: readonly string[], shownMax: number): readonly string[] {

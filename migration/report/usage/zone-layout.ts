@@ -62,7 +62,7 @@ export function suggestZones(input: LayoutInput): readonly Ownership[] {
   const present = new Map(zones.map(({ prefix, owner }) => [prefix, owner]));
   const rootOwner = present.get('');
   if (rootOwner === undefined) return [];
-  const candidates = candidatesOf(input, rootOwner);
+  const candidates = candidatesOf(input);
   const nodes = treeOf(input);
   const fixed = fixedOwners(input, nodes, candidates).set('', rootOwner);
   const owners = [...new Set([...candidates.values(), ...fixed.values()])];
@@ -127,10 +127,12 @@ function priceOf({ prefix, below }: Node, region: string): number {
 }
 
 /** One owner for each region: its group, a gateway that owns a zone already, or else the gateway that takes the most writes. */
-function candidatesOf(
-  { writes, zones, regions, preferred = [] }: LayoutInput,
-  rootOwner: string,
-): ReadonlyMap<string, string> {
+export function candidatesOf({
+  writes,
+  zones,
+  regions,
+  preferred = [],
+}: LayoutInput): ReadonlyMap<string, string> {
   const taken = new Map<string, number>();
   for (const each of writes) add(taken, each.gateway, each.writes);
   const busiest = [...taken]
@@ -138,7 +140,7 @@ function candidatesOf(
     .map(([gateway]) => gateway);
   const candidates = new Map<string, string>();
   for (const gateway of [
-    rootOwner,
+    ownerOf(zones, '') ?? '',
     ...preferred,
     ...zones.map(({ owner }) => owner),
     ...busiest,

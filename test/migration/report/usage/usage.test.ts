@@ -5,9 +5,10 @@ import { seededChance } from '../../../../migration/report/evidence/statistics.t
 import { countKeyRequest } from '../../../../compat/incident/clients/count-request.ts';
 import { summarizeUsage } from '../../../../migration/report/usage/summarize.ts';
 import { ClientCounts } from '../../../../compat/incident/clients/client-counts.ts';
-import { rowsMax } from '../../../../compat/incident/clients/usage.ts';
+import { savedUsageForm } from '../../../../compat/incident/clients/saved-usage.ts';
+import { rowsMax, tiesMax } from '../../../../compat/incident/clients/usage.ts';
 import type { PlacedLock } from '../../../../migration/report/usage/lock-places.ts';
-import { usageLines } from '../../../../migration/report/usage/usage-text.ts';
+import { leftLines, usageLines } from '../../../../migration/report/usage/usage-text.ts';
 import type { Ownership } from '../../../../migration/report/usage/zone-layout.ts';
 import { apiRequest } from '../../../support/state.ts';
 
@@ -50,6 +51,16 @@ class Workload {
     this.locks.push(
       ...keys.map((key) => ({ key, session, node: `host of ${gateway}`, region: regions.get(gateway) })),
     );
+    return this;
+  }
+
+  /** All gateways restart, after this time. */
+  restart(downMs = 1000): this {
+    for (const [gateway, counts] of this.counts) {
+      const next = new ClientCounts(() => this.nowMs);
+      next.restore(savedUsageForm.parse(JSON.parse(JSON.stringify(counts.saved()))), downMs);
+      this.counts.set(gateway, next);
+    }
     return this;
   }
 
@@ -246,6 +257,61 @@ describe('programs and locks', () => {
     expect(workload.zones([...root, ...workload.summary().zones])).toEqual([]);
   });
 
+  test.each<readonly [what: string, workload: Workload, line: string]>([
+    [
+      "beside its writer's lock that has a standby",
+      new Workload()
+        .holds('us-1', 'jobs/nightly/.lock')
+        .ask('eu-1', 'GET', 'jobs/nightly/.lock?index=5')
+        .ask('us-1', 'PUT', 'shop/carts/1', 100),
+      'shop/carts/ in eu, used in us: its writer also uses the lock in jobs/nightly/, which stays, so a standby may need these keys. To move it to us: grapevine zone delegate shop/carts/ us-1',
+    ],
+    [
+      'with a lock that has a standby',
+      new Workload().holds('us-1', 'cron/lock').ask('eu-1', 'GET', 'cron/lock?index=5'),
+      'cron/ in eu: it is used from eu and us, and a standby could not take over if the region of its zone were lost. To move it to us: grapevine zone delegate cron/ us-1',
+    ],
+    [
+      'with the holder of its lock, away from a standby',
+      new Workload().holds('eu-1', 'cron/lock').ask('us-1', 'GET', 'cron/lock?index=5'),
+      'cron/ in eu, used in us: it has a lock that several regions use, and only the region of its zone could take that lock in a cut. To move it to us: grapevine zone delegate cron/ us-1',
+    ],
+    [
+      'for its few writes',
+      new Workload().ask('us-1', 'PUT', "it's/x", 3),
+      `it's/ in eu, used in us: it has too few writes for a zone of its own. To move it to us: grapevine zone delegate 'it'\\''s/' us-1`,
+    ],
+    [
+      'for another writer',
+      new Workload().ask('us-1', 'PUT', 'a/x', 520).ask('eu-1', 'PUT', 'a/y', 480),
+      'a/ in eu, used in us: another region writes it too, or other keys of its folder. To move it to us: grapevine zone delegate a/ us-1',
+    ],
+    [
+      'away from a consistent reader',
+      new Workload().ask('ap-1', 'GET', 'a/x?consistent').ask('us-1', 'GET', 'a/x', 100),
+      'a/ in eu, used in ap: ap only reads it, with ?consistent. To move it to ap: grapevine zone delegate a/ ap-1',
+    ],
+    [
+      'at the top level',
+      new Workload().ask('us-1', 'PUT', 'flat', 100),
+      '(top level) in eu, used in us: keys without a folder move only with the root zone',
+    ],
+  ])('a prefix that stays %s is named, with the reason and the command', (_, workload, line) => {
+    expect(leftLines(workload.summary(), Infinity)).toContain(`  ${line}`);
+  });
+
+  test('the command for a prefix of a transaction moves all of its prefixes', () => {
+    const workload = new Workload().ask('us-1', 'PUT', 'a/x', 10).ask('eu-1', 'PUT', 'b/x', 100);
+    workload.at('us-1').tie(['a/', 'b/'], []);
+    expect(leftLines(workload.summary(), Infinity).slice(1)).toEqual([
+      '  a/ in eu, used in us: requests write it together with b/, and would get 409 with two owners. To move it to us: grapevine zone delegate a/ us-1 && grapevine zone delegate b/ us-1',
+    ]);
+  });
+
+  test('a prefix that moves to its only user is not named as staying', () => {
+    expect(patroni('db', 'us-1').summary().remote).toEqual([]);
+  });
+
   test('a rare transaction keeps its keys with the busy ones of the same program', () => {
     const workload = new Workload()
       .ask('us-1', 'PUT', 'vault/logical/a/x', 100)
@@ -274,6 +340,38 @@ describe('programs and locks', () => {
       .ask('eu-1', 'GET', 'vault/core/lock?index=5', 1, 'standby');
     for (let at = 0; at < 3 * rowsMax; at += 1) workload.ask('eu-1', 'GET', 'config/x', 2, `host ${at}`);
     expect(workload.zones()).toEqual([]);
+  });
+});
+
+describe('after a restart', () => {
+  const dayMs = 24 * 3_600_000;
+
+  function used(): Workload {
+    const workload = new Workload()
+      .ask('us-1', 'PUT', 'orders/x', 100)
+      .holds('us-2', 'cron/lock')
+      .ask('ap-1', 'PUT', 'cron/lock?acquire=1');
+    workload.at('us-1').tie(['orders/', 'stock/'], []);
+    return workload;
+  }
+
+  test('writers, ties and contenders still count, but not as recent requests', () => {
+    const workload = used().restart().restart();
+    expect(workload.zones()).toEqual(['orders/ us-1', 'stock/ us-1']);
+    expect(workload.at('us-1').recent().rows).toEqual([]);
+  });
+
+  test('what was not seen for 35 days is forgotten, and what was seen again is kept', () => {
+    const workload = used().restart(30 * dayMs);
+    workload.ask('us-1', 'PUT', 'orders/x').restart(6 * dayMs);
+    expect(workload.zones()).toEqual(['cron/ us-1', 'orders/ us-1']);
+  });
+
+  test('a tie for which there was no room still makes the suggestion incomplete, for as long', () => {
+    const workload = used();
+    for (let at = 0; at < tiesMax; at += 1) workload.at('us-1').tie(['a/', `b/${at}/`], []);
+    expect(workload.restart().summary().isComplete).toBe(false);
+    expect(workload.restart(36 * dayMs).summary().isComplete).toBe(true);
   });
 });
 
