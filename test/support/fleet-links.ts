@@ -5,6 +5,8 @@ import { type PortBlock, takePortBlock } from './port-block.ts';
 export interface FleetLinksPlan {
   readonly delayMs: (fromRegion: string, toRegion: string) => number;
   readonly lossShare?: (fromRegion: string, toRegion: string) => number;
+  /** Of each pair of gateways. */
+  readonly megabitsPerSecond?: (fromRegion: string, toRegion: string) => number;
   readonly random?: () => number;
 }
 
@@ -52,7 +54,7 @@ async function open(places: readonly Place[], plan: FleetLinksPlan, block: PortB
   const regionOf = (name: string): string => places[indexOf(name) - 1]?.region ?? '';
   const bindAddress = (name: string): string => `${net}.${indexOf(name)}`;
   const advertiseAddress = (name: string): string => `${net}.${indexOf(name) + 100}`;
-  const { delayMs, lossShare, random } = plan;
+  const { delayMs, lossShare, megabitsPerSecond, random } = plan;
   const links = await openLinks({
     nodes: places.map(({ name }) => ({
       name,
@@ -64,6 +66,9 @@ async function open(places: readonly Place[], plan: FleetLinksPlan, block: PortB
     ...(lossShare === undefined
       ? {}
       : { lossShare: (from: string, to: string) => lossShare(regionOf(from), regionOf(to)) }),
+    ...(megabitsPerSecond && {
+      megabitsPerSecond: (from: string, to: string) => megabitsPerSecond(regionOf(from), regionOf(to)),
+    }),
     ...(random === undefined ? {} : { random }),
   });
   const names = places.map(({ name }) => name);

@@ -169,7 +169,7 @@ describe.each(Object.entries(bursts))('%s', (_, burst) => {
     expect(shares.filter((share) => share > 1)).toEqual([]);
   });
 
-  test('a region with empty disks fetches all about once', async () => {
+  test('a region with empty disks fetches all about once, and urgent entries pass that', async () => {
     const world = new TwoRegions({ ...burst, pace: 20 });
     const { fleet } = world.quiet;
     await world.start();
@@ -178,6 +178,9 @@ describe.each(Object.entries(bursts))('%s', (_, burst) => {
     await world.untilDone(world.write());
     const shares = await world.measure(async () => {
       while (world.us.length < 3) fleet.addGateway();
+      await world.quiet.until(() => world.us.some(({ process }) => process.machine.replication.isFetching()));
+      await world.quiet.pass(2000);
+      await world.sendUrgent();
     });
     expect(shares.filter((share) => share > 1)).toEqual([]);
   });
