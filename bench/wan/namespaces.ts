@@ -47,6 +47,10 @@ export async function openNamespaces(resources: RunResources): Promise<WanNetwor
       resources.spawn('ip', ['netns', 'exec', name(region), command, ...args], options),
     cutOff: (region) => forLinksOf('cut', region),
     heal: (region) => forLinksOf('heal', region),
+    narrow: async (mbit) => {
+      for (const [from, to] of directions) await order('rate', from, to, ` ${mbit}`);
+    },
+    bytesInto: async (region) => Number(await delayer.order(`bytes ${regions.indexOf(region)}`)),
     report: async () => {
       const [carried, lost, lateMicros] = (await delayer.order('stats')).split(' ').map(Number);
       return `${carried} packets carried, ${lost} lost, none later than ${((lateMicros ?? NaN) / 1000).toFixed(2)} ms after its time`;

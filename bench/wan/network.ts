@@ -70,6 +70,10 @@ export interface WanNetwork {
   cutOff(region: Region): Promise<void>;
   /** Resolves when packets pass again. */
   heal(region: Region): Promise<void>;
+  /** Limits each direction of each link to that many Mbit/s. */
+  narrow(mbit: number): Promise<void>;
+  /** The bytes that have reached a region from the others. Undefined: this network does not count them. */
+  bytesInto(region: Region): Promise<number | undefined>;
   /** How many packets were carried, lost and late, as text. */
   report(): Promise<string>;
   close(): Promise<void>;

@@ -10,6 +10,7 @@ export async function openRelays(resources: RunResources): Promise<WanNetwork> {
   const net = `127.${200 + (process.pid % 50)}.${Math.floor(process.pid / 50) % 250}`;
   const bindAddress = (region: Region): string => `${net}.${regions.indexOf(region) + 1}`;
   const advertiseAddress = (region: Region): string => `${net}.${regions.indexOf(region) + 101}`;
+  let rate = Infinity;
   const links = await openLinks({
     nodes: regions.map((region) => ({
       name: region,
@@ -18,6 +19,7 @@ export async function openRelays(resources: RunResources): Promise<WanNetwork> {
       ports: portsBetweenRegions,
     })),
     delayMs: (from, to) => delayMs(from as Region, to as Region),
+    megabitsPerSecond: (from, to) => (from === to ? Infinity : rate),
   });
   const others = (region: Region): readonly Region[] => regions.filter((other) => other !== region);
   return {
@@ -27,6 +29,8 @@ export async function openRelays(resources: RunResources): Promise<WanNetwork> {
     spawn: (_region, command, args, options) => resources.spawn(command, args, options),
     cutOff: (region) => Promise.resolve(others(region).forEach((other) => links.cut(region, other))),
     heal: (region) => Promise.resolve(others(region).forEach((other) => links.heal(region, other))),
+    narrow: (mbit) => Promise.resolve(void (rate = mbit)),
+    bytesInto: () => Promise.resolve(undefined),
     report: () => {
       const { datagramsCarried, datagramsLost, connectionsCarried } = links.counters;
       return Promise.resolve(

@@ -23,6 +23,7 @@ import {
   measureVisibility,
   type Visibility,
 } from './measure-writes.ts';
+import { measureNarrowLink } from './measure-narrow.ts';
 import { openNamespaces } from './namespaces.ts';
 import { delayMs, directions, ports, type Region, regions, type WanNetwork } from './network.ts';
 import { openRelays } from './relays.ts';
@@ -46,14 +47,16 @@ import { startEtcdFleet } from './etcd-fleet.ts';
 //   GRAPEVINE_BENCH_SECONDS   how long a region is cut off (60)
 //   GRAPEVINE_BENCH_CHANGES   how many keys are written on each side meanwhile (10,000)
 //   GRAPEVINE_BENCH_CUT       which region: A, B or C (C)
+//   GRAPEVINE_BENCH_MBIT      the rate of the narrow links, in whole Mbit/s (20)
 //   GRAPEVINE_BENCH_ONLY      `gateway` or `consul` alone
-//   GRAPEVINE_BENCH_PART      `regions` (one datacenter) or `datacenters` (a federation of two) alone
+//   GRAPEVINE_BENCH_PART      `regions` (one datacenter), `datacenters` (a federation of two) or `narrow` (an import) alone
 //   GRAPEVINE_BENCH_NETWORK   `relays`: also for root
 
 const samples = Number(process.env['GRAPEVINE_BENCH_SAMPLES'] ?? 200);
 const seconds = Number(process.env['GRAPEVINE_BENCH_SECONDS'] ?? 60);
 const changes = Number(process.env['GRAPEVINE_BENCH_CHANGES'] ?? 10_000);
 const cutOff = regions.find((region) => region === process.env['GRAPEVINE_BENCH_CUT']) ?? 'C';
+const mbit = Number(process.env['GRAPEVINE_BENCH_MBIT'] ?? 20);
 const only = process.env['GRAPEVINE_BENCH_ONLY'] ?? '';
 const part = process.env['GRAPEVINE_BENCH_PART'] ?? '';
 const asRoot = process.getuid?.() === 0 && process.env['GRAPEVINE_BENCH_NETWORK'] !== 'relays';
@@ -106,15 +109,22 @@ async function run(kept: RunResources, wan: WanNetwork): Promise<void> {
   const setup: Setup = { resources: kept, network: wan, clients };
   await printNetwork(setup);
   printDisk(kept.place);
-  if (part !== 'datacenters') await measureRegions(setup);
-  if (part !== 'regions') await measureFederation(setup, Math.ceil(samples / 2), only);
+  const runs = (name: string): boolean => part === '' || part === name;
+  const fleets = runs('regions') ? await measureRegions(setup) : [];
+  if (runs('datacenters')) await measureFederation(setup, Math.ceil(samples / 2), only);
+  // It comes last, so all other figures are those of wide links.
+  if (runs('narrow') && only !== 'consul') {
+    const gateways = fleets.find(({ name }) => name === 'Grapevine') ?? (await startGatewayFleet(setup));
+    await measureNarrowLink(setup, gateways, mbit);
+  }
   console.log(`Network: ${await wan.report()}.`);
 }
 
-async function measureRegions(setup: Setup): Promise<void> {
+async function measureRegions(setup: Setup): Promise<readonly Fleet[]> {
   const fleets = await startFleets(setup);
   try {
     await measure(setup, fleets);
+    return fleets;
   } catch (error) {
     for (const fleet of fleets) console.log(fleet.logs());
     throw error;

@@ -75,6 +75,11 @@ export function printUntil(
   );
 }
 
+export function printRatio(name: string, ratio: number, ratioMax: number): void {
+  const missed = ratio <= ratioMax ? [] : [`by ${overBy(ratio, ratioMax)}`];
+  printLine(name, [ratio.toFixed(2)], `≤ ${ratioMax}`, verdict(true, missed));
+}
+
 export function printCounts(name: string, figures: Figures<number>): void {
   printLine(
     name,

@@ -11,6 +11,8 @@
  * line on stdout, "ok" or "error WHY":
  *
  *   delay FROM TO MICROSECONDS   how long packets of that direction take from now on (0 at first)
+ *   rate FROM TO MBIT            limits that direction, behind a queue of 100 ms that loses what does not fit (0: no limit)
+ *   bytes TO                     "ok BYTES" that were carried into that region
  *   cut FROM TO                  loses all packets of that direction, those on their way included
  *   heal FROM TO                 carries again
  *   stats                        "ok CARRIED LOST LATE_MICROSECONDS_MAX", since the last such order
@@ -35,6 +37,7 @@
 #include <unistd.h>
 
 enum { REGIONS_MAX = 16, PACKET_BYTES_MAX = 65536, QUEUE_PACKETS_MAX = 65536, BURST_PACKETS_MAX = 64 };
+enum { QUEUE_NS_MAX = 100000000 };
 
 struct packet {
   struct packet *next;
@@ -48,6 +51,8 @@ struct link {
   struct packet *first, *last;
   uint32_t waiting;
   uint64_t delay_ns;
+  /* With a rate: when the last packet will have left the queue. */
+  uint64_t mbit, busy_until_ns;
   int cut;
 };
 
@@ -55,7 +60,7 @@ static int count;
 static struct pollfd devices[REGIONS_MAX + 1];
 static uint32_t addresses[REGIONS_MAX];
 static struct link links[REGIONS_MAX][REGIONS_MAX];
-static uint64_t carried, lost, late_ns_max;
+static uint64_t carried, lost, late_ns_max, bytes_into[REGIONS_MAX];
 
 static void die(const char *what) {
   fprintf(stderr, "wan-delay: %s: %s\n", what, strerror(errno));
@@ -110,13 +115,17 @@ static void receive(int from) {
     for (int to = 0; to < count; to++) {
       if (to == from || (addresses[to] != destination && addresses[to] != (destination & htonl(0xffffff00)))) continue;
       struct link *link = &links[from][to];
-      struct packet *packet = link->cut || link->waiting >= QUEUE_PACKETS_MAX ? NULL : malloc(sizeof *packet + length);
+      uint64_t now = now_ns();
+      if (link->busy_until_ns < now) link->busy_until_ns = now;
+      int is_full = link->waiting >= QUEUE_PACKETS_MAX || link->busy_until_ns - now > QUEUE_NS_MAX;
+      struct packet *packet = link->cut || is_full ? NULL : malloc(sizeof *packet + length);
       if (packet == NULL) {
         lost++;
         break;
       }
       packet->next = NULL;
-      packet->due_ns = now_ns() + link->delay_ns;
+      if (link->mbit > 0) link->busy_until_ns += (uint64_t)length * 8000 / link->mbit;
+      packet->due_ns = link->busy_until_ns + link->delay_ns;
       /* Where the delay was shortened meanwhile, packets still leave in their order. */
       if (link->last != NULL && link->last->due_ns > packet->due_ns) packet->due_ns = link->last->due_ns;
       packet->length = length;
@@ -141,7 +150,10 @@ static uint64_t deliver(void) {
         if (now - link->first->due_ns > late_ns_max) late_ns_max = now - link->first->due_ns;
         ssize_t written = write(devices[to].fd, link->first->bytes, link->first->length);
         if (written < 0) lost++;
-        else carried++;
+        else {
+          carried++;
+          bytes_into[to] += written;
+        }
         drop_first(link);
       }
       if (link->first != NULL && (next_ns == 0 || link->first->due_ns < next_ns)) next_ns = link->first->due_ns;
@@ -152,22 +164,28 @@ static uint64_t deliver(void) {
 
 static void obey(const char *line) {
   int from, to;
-  unsigned long long micros;
+  unsigned long long micros, mbit;
   if (strcmp(line, "stats") == 0) {
     printf("ok %llu %llu %llu\n", (unsigned long long)carried, (unsigned long long)lost,
            (unsigned long long)(late_ns_max / 1000));
     carried = lost = late_ns_max = 0;
     return;
   }
+  if (sscanf(line, "bytes %d", &to) == 1 && to >= 0 && to < count) {
+    printf("ok %llu\n", (unsigned long long)bytes_into[to]);
+    return;
+  }
+  int is_rate = sscanf(line, "rate %d %d %llu", &from, &to, &mbit) == 3;
   int is_delay = sscanf(line, "delay %d %d %llu", &from, &to, &micros) == 3;
   int is_cut = sscanf(line, "cut %d %d", &from, &to) == 2;
   int is_heal = sscanf(line, "heal %d %d", &from, &to) == 2;
-  if ((!is_delay && !is_cut && !is_heal) || from < 0 || to < 0 || from >= count || to >= count) {
+  if ((!is_rate && !is_delay && !is_cut && !is_heal) || from < 0 || to < 0 || from >= count || to >= count) {
     printf("error what is '%s'?\n", line);
     return;
   }
   struct link *link = &links[from][to];
   if (is_delay) link->delay_ns = micros * 1000;
+  if (is_rate) link->mbit = mbit;
   if (is_heal) link->cut = 0;
   if (is_cut) {
     link->cut = 1;
