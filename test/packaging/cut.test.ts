@@ -8,12 +8,12 @@ describeAsRoot('a datacenter with a host in another region', () =>
   describeWithTool('systemd-nspawn', 'under systemd', () =>
     describeWithTool('go', 'with the package', () =>
       describeRealConsul('is migrated by the printed commands', () => {
-        test('and the host then keeps its locks, writes, registrations and DNS through a cut', async () => {
+        test('and the host then keeps its locks, writes, registrations and DNS through an import, a cut and its backlog', async () => {
           const drill = ['--import=tsx', 'bench/drills/cut/run.ts', 'small'];
           const { code, stdout, stderr } = await runCommand(process.execPath, drill);
           expect(code === 0 ? '' : stdout + stderr).toBe('');
           expect(stdout).toMatch(
-            /\$ grapevine migrate init -region us=[^]*none of these failed[^]*PASSED small/,
+            /\$ grapevine migrate init -region us=[^]*An import of[^]*none of these failed[^]*A backlog of[^]*no job ran twice[^]*PASSED small/,
           );
         }, 900_000);
       }),

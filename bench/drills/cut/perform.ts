@@ -8,8 +8,9 @@ import { must } from '../../../src/kernel/assert.ts';
 import { patientFlags } from '../../../test/support/patience.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { patroniOf, vault } from '../leader-programs.ts';
+import { Job } from './job.ts';
 import { Operator, regionFlag } from './operator.ts';
-import { consulLock, Election, operationsAt, Traffic, type Operation } from './programs.ts';
+import { Election, importAt, operationsAt, Traffic, type Operation } from './programs.ts';
 import { Site, type Machine } from './site.ts';
 import { Wan } from './wan.ts';
 
@@ -20,6 +21,7 @@ const [form, directory] = process.argv.slice(2) as ['in-place' | 'separate' | 's
 const isSmall = form === 'small';
 const size = isSmall ? 1 : 3;
 const cutMs = isSmall ? 30_000 : 120_000;
+const linkMbit = 20;
 
 const wan = await Wan.open(tmpdir());
 const site = new Site(wan, tmpdir());
@@ -40,6 +42,7 @@ await site.close();
 process.exit();
 
 async function perform(): Promise<void> {
+  await wan.narrow(linkMbit);
   await site.startServers(size);
   const hosts = [
     site.addHost('app-1', 'us'),
@@ -50,7 +53,7 @@ async function perform(): Promise<void> {
   const us = await site.addMachines('us', size);
 
   // All programs have one token, and both Patronis have their primary on one host.
-  const job = await consulLock(first, 'jobs/nightly');
+  const job = await new Job(site, 'jobs/nightly').contend(first);
   const local = isSmall
     ? []
     : [
@@ -65,7 +68,7 @@ async function perform(): Promise<void> {
   for (const [name, operation] of Object.entries(operations)) traffic.repeat(name, operation);
   const holders = (): Promise<readonly unknown[]> =>
     Promise.all(
-      ['jobs/nightly/.lock', 'orders/leader', ...local.map(({ lockKey }) => lockKey)].map(async (key) => [
+      [job.key, 'orders/leader', ...local.map(({ lockKey }) => lockKey)].map(async (key) => [
         key,
         (await second.api.key(key))?.session,
       ]),
@@ -73,7 +76,7 @@ async function perform(): Promise<void> {
   const elected = await holders();
   const expectLeaders = async (when: string): Promise<void> => {
     assert.deepEqual(await holders(), elected, `the holders of the locks in us, ${when}`);
-    assert.ok(job.isRunning(), `consul lock runs ${when}`);
+    assert.deepEqual([job.runs, job.isAt(first)], [['us'], true], `the runs of the nightly job, ${when}`);
     for (const each of local) assert.equal(await each.leader(), 0, `the leader of ${each.name}, ${when}`);
   };
   const beforeMs = await medianMs(must(operations['write']));
@@ -90,14 +93,34 @@ async function perform(): Promise<void> {
   await expectLeaders('after the migration');
 
   // A lock's intent lasts about a minute, and its session moves after that.
-  let named = await costOfUs(us);
   await eventually(async () =>
-    (named = await costOfUs(us)).Sessions.First.every(({ Keys }) =>
+    (await costOf('us', us)).Sessions.First.every(({ Keys }) =>
       Keys.some((key) => key.startsWith('service/billing/')),
     ),
   );
   console.log(
     `${operator.typed} commands. During them ${traffic.take().failures.length} operations in us failed.`,
+  );
+  assert.deepEqual((await costOf('us', us)).Hosts.First, []);
+  const afterMs = await medianMs(must(operations['write']));
+  console.log(
+    `A write in us took ${beforeMs.toFixed(1)} ms with Consul, and takes ${afterMs.toFixed(1)} ms now (medians).`,
+  );
+
+  // Both jobs run in us, and get a standby in eu. The lock of the nightly one has moved to us, and that of the new one is in eu.
+  const gatewayInEu = must(eu[0] ?? site.servers[0]);
+  const inEu = abroad ?? gatewayInEu;
+  const report = await new Job(site, 'reports/daily').contend(first);
+  for (const each of [job, report]) await each.contend(inEu);
+  const standbysInEu = async (): Promise<readonly string[]> =>
+    must((await costOf('eu', us)).Standbys).First.map(({ Key }) => Key);
+  await eventually(async () => (await standbysInEu()).length > 0);
+  assert.deepEqual(await standbysInEu(), [job.key], 'the locks that no standby in eu could take over');
+  const named = await costOf('us', us);
+  assert.deepEqual(
+    named.NewHostsLack,
+    form === 'separate' ? [] : us.map(({ address }) => address).toSorted(),
+    'what new hosts in us lack',
   );
   const dependent = [
     ...named.Locks.First.map(({ Key }) => Key),
@@ -106,7 +129,7 @@ async function perform(): Promise<void> {
   // Each host has written the key `up` once, at the top level.
   assert.deepEqual(
     dependent.filter((name) => name !== '' && !name.startsWith('service/billing/')),
-    [],
+    [report.key, 'reports/daily/'],
     'what else needs eu',
   );
   assert.equal(
@@ -114,16 +137,32 @@ async function perform(): Promise<void> {
     spread !== undefined,
     'the lock with a standby in eu is named',
   );
-  assert.deepEqual(named.Hosts.First, []);
-  const afterMs = await medianMs(must(operations['write']));
-  console.log(
-    `A write in us took ${beforeMs.toFixed(1)} ms with Consul, and takes ${afterMs.toFixed(1)} ms now (medians).`,
+
+  /** Nothing in us may fail while a burst of eu crosses the link, and it may cross only about once. */
+  const expectToCross = async (what: string, begin: () => ReturnType<typeof importAt>): Promise<void> => {
+    const [bytesBefore, startMs] = [await wan.bytesIntoUs(), performance.now()];
+    const { bytes, isAt } = await begin();
+    for (const gateway of us) await eventually(() => isAt(gateway));
+    const times = ((await wan.bytesIntoUs()) - bytesBefore) / bytes;
+    const seconds = Math.round((performance.now() - startMs) / 1000);
+    console.log(
+      `${what} of ${bytes / 1e6} MB crossed ${linkMbit} Mbit/s in ${seconds} s, ${times.toFixed(2)} times.`,
+    );
+    assert.ok(times <= 1.6, `${what} crosses about once`);
+    assert.deepEqual([...new Set(traffic.take().failures)], [], `operations in us: ${what}`);
+  };
+  traffic.take();
+  await expectToCross('An import', () => importAt(gatewayInEu, 'import/before/'));
+  await expectLeaders('after the import');
+  assert.deepEqual(
+    [report.runs, report.isAt(first)],
+    [['us'], true],
+    'the job whose lock is in eu, after the import',
   );
 
   console.log(`eu is cut off for ${cutMs / 1000} s.`);
-  traffic.take();
   await wan.cut();
-  await delay(cutMs);
+  const [backlog] = await Promise.all([importAt(gatewayInEu, 'import/during/'), delay(cutMs)]);
   const { counts, failures } = traffic.take();
   assert.deepEqual([...new Set(failures)], [], 'operations in us during the cut');
   for (const name of Object.keys(operations)) assert.ok((counts.get(name) ?? 0) > 3, `${name} went on`);
@@ -141,9 +180,12 @@ async function perform(): Promise<void> {
   console.log(
     `No leader of a program that runs only in us has changed, and none of these failed: ${[...counts].map(([name, count]) => `${name} (${count})`).join(', ')}.`,
   );
-  await wan.heal();
+  await expectToCross('A backlog', () => wan.heal().then(() => backlog));
   await eventually(async () => (await second.api.put('/v1/kv/up')).status === 200);
   await expectLeaders('after the cut');
+  await eventually(async () => report.runs.length > 1);
+  assert.deepEqual(report.runs, ['us', 'eu'], 'the runs of the job whose lock status has named as lost');
+  console.log('The job whose lock was lost has moved to its standby in eu, and no job ran twice.');
 
   if (spread !== undefined) await loseUs(spread);
   assert.deepEqual(
@@ -184,10 +226,10 @@ async function untilCoordinatesShow(host: Machine): Promise<void> {
   });
 }
 
-async function costOfUs([gateway]: readonly Machine[]): Promise<CutCost> {
+async function costOf(region: string, [gateway]: readonly Machine[]): Promise<CutCost> {
   const { Cuts } = await must(gateway).api.json<{ Cuts: Cuts }>('/v1/grapevine/status?cuts');
   assert.deepEqual([Cuts.Missed, Cuts.Regions.filter(({ HasGateways }) => !HasGateways)], [[], []]);
-  return must(Cuts.Regions.find(({ Region }) => Region === 'us'));
+  return must(Cuts.Regions.find(({ Region }) => Region === region));
 }
 
 async function medianMs(operation: Operation): Promise<number> {

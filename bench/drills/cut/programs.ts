@@ -1,8 +1,7 @@
-import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
-import { consulBinary } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { leads, statusOf, type Contender, type Program } from '../leader-programs.ts';
 import type { Machine } from './site.ts';
@@ -51,20 +50,6 @@ export class Election {
   }
 }
 
-/** `consul lock`, which ends when it loses its lock. */
-export async function consulLock(
-  { url, api }: Machine,
-  prefix: string,
-): Promise<{ readonly isRunning: () => boolean }> {
-  const child = spawn(
-    consulBinary(),
-    ['lock', `-http-addr=${url}`, '-shell=false', prefix, 'sleep', '3600'],
-    { stdio: 'ignore' },
-  );
-  await eventually(async () => Boolean((await api.key(`${prefix}/.lock`))?.session));
-  return { isRunning: () => child.exitCode === null };
-}
-
 export type Operation = () => Promise<unknown>;
 
 /** What an application does at its host, by names. Each operation throws if it fails. Its session is made now. */
@@ -100,6 +85,21 @@ export async function operationsAt({ api, address }: Machine): Promise<Readonly<
       await eventually(async () => (await listed())[0]?.ServiceMeta.version === Meta.version, 10_000);
     },
     DNS: async () => must((await resolver.resolve4('orders.service.consul'))[0]),
+  };
+}
+
+/** Writes 25 MB below a prefix, as fast as the machine takes them. Returns their bytes, and a check of another machine's copy. */
+export async function importAt(
+  { api }: Machine,
+  prefix: string,
+): Promise<{ readonly bytes: number; readonly isAt: (machine: Machine) => Promise<boolean> }> {
+  const [count, valueBytes] = [100, 250_000];
+  for (let n = 0; n < count; n++)
+    await api.putKey(`${prefix}${n}`, randomBytes(valueBytes / 2).toString('hex'));
+  return {
+    bytes: count * valueBytes,
+    isAt: async (machine) =>
+      (await machine.api.json<string[]>(`/v1/kv/${prefix}?keys&stale`)).length === count,
   };
 }
 

@@ -131,6 +131,16 @@ export class Site {
     });
   }
 
+  /** The environment of a Consul client that asks this machine. At a host it has no token, as the host's programs. */
+  clientEnv({ url }: Machine): Readonly<Record<string, string>> {
+    const ofServer = {
+      CONSUL_HTTP_TOKEN: this.tokens.app,
+      CONSUL_CACERT: join(this.#place, 'consul-agent-ca.pem'),
+      CONSUL_TLS_SERVER_NAME: 'localhost',
+    };
+    return { CONSUL_HTTP_ADDR: url, ...(url.startsWith('https:') && ofServer) };
+  }
+
   /** Returns the command line of the playbook for all machines. */
   playbook(flags: string): string {
     const group = (name: string, machines: readonly Machine[]): string =>

@@ -69,6 +69,16 @@ export class Wan {
     return { address, network: `/run/netns/${name}` };
   }
 
+  /** Limits each direction of the links of us to that many Mbit/s. */
+  narrow(mbit: number): Promise<void> {
+    return this.#linksOf('us', 'rate', ` ${mbit}`);
+  }
+
+  /** The bytes that have reached us from other regions. */
+  async bytesIntoUs(): Promise<number> {
+    return Number(await this.#delayer.order(`bytes ${regions.indexOf('us')}`));
+  }
+
   /** Cuts us off from the other regions. */
   cut(): Promise<void> {
     return this.#linksOf('us', 'cut');
