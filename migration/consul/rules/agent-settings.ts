@@ -108,7 +108,7 @@ export function apiSettingsOf(shown: Fields, isFederated: boolean): ApiSettings 
     blockEndpoints: z.array(z.string()).catch([]).parse(valueOf('http_config.block_endpoints')),
     ...(isFederated && { translatesWanAddrs: valueOf('translate_wan_addrs') === true }),
     validatesKeys: shown('DisableKVKeyValidation') === false,
-    discoveryStaleMsMax: stale.ok ? Number(stale.value) / nsPerMs : 0,
+    discoveryStaleMsMax: stale.ok ? stale.value / nsPerMs : 0,
   };
 }
 

@@ -73,13 +73,13 @@ describeBuiltBy('mvn', 'Micronaut', (directory) => {
   });
 
   test('does so after a rollback', async () => {
-    await migrate('shadow');
+    expect(await migrate('shadow')).toContain('shadow');
     await expectFollowed('rolled back');
   });
 
   test('does so after `finish`, without Consul', async () => {
     await migrate('cutover');
-    await server.run('migrate', 'finish', '-yes');
+    expect(await server.command('migrate', 'finish', '-yes')).toMatchObject({ code: 0 });
     await server.endConsul();
     await expectFollowed('finished');
   });

@@ -117,6 +117,7 @@ describeRealConsul('a site in place whose clients act as Micronaut, Celery and T
     await expectSettingsFollow('compared');
     await site.migrate('local-reads', 'config/shop/');
     await expectSettingsFollow('merged');
+    expect((await settings()).values).toEqual(['hi', 'merged']);
     await site.migrate('local-reads');
     await expectSettingsFollow('local');
     await expectOwnLimits();

@@ -37,9 +37,10 @@ function endSessionsAndKeys(): void {
   all.source.sessionIndex = all.source.delete(...keys);
 }
 
-async function expectQuestion(fixture: ReplicationFixture): Promise<void> {
+/** Resolves once the breaker asks, with the number of keys that the gateway has kept. */
+async function keptAtQuestion(fixture: ReplicationFixture): Promise<number> {
   await until(() => fixture.replication.progress('kv', '')?.breaker !== undefined);
-  expect(Object.keys(fixture.keys()).length).toBeGreaterThan(100);
+  return Object.keys(fixture.keys()).length;
 }
 
 test.each([
@@ -60,14 +61,14 @@ test('the breaker asks about deleted keys whose sessions are alive', async () =>
   store('delete');
   const fixture = await copied(await all.mirrored({ other: 'x' }));
   all.source.deleteTree('results/');
-  await expectQuestion(fixture);
+  expect(await keptAtQuestion(fixture)).toBeGreaterThan(100);
 });
 
 test('the breaker asks about deleted keys whose ended sessions only released them', async () => {
   store('release');
   const fixture = await copied(await all.mirrored({ other: 'x' }));
   endSessionsAndKeys();
-  await expectQuestion(fixture);
+  expect(await keptAtQuestion(fixture)).toBeGreaterThan(100);
 });
 
 test('the breaker asks if Consul was restored to a time before the keys and their sessions', async () => {
@@ -79,7 +80,7 @@ test('the breaker asks if Consul was restored to a time before the keys and thei
   all.source.sessionIndex = sessionIndex;
   all.source.restore(snapshot);
   all.source.set('after', 'x');
-  await expectQuestion(fixture);
+  expect(await keptAtQuestion(fixture)).toBeGreaterThan(100);
 });
 
 test('expired keys do not hide the loss of other keys', async () => {
@@ -88,7 +89,7 @@ test('expired keys do not hide the loss of other keys', async () => {
   const fixture = await copied(await all.mirrored(others));
   endSessionsAndKeys();
   all.source.deleteTree('app/');
-  await expectQuestion(fixture);
+  expect(await keptAtQuestion(fixture)).toBeGreaterThan(100);
 });
 
 test.each([
@@ -104,7 +105,7 @@ test.each([
     store(behavior);
     await copied(fixture);
     all.source.delete(...others.slice(40, 80));
-    await (asks ? expectQuestion(fixture) : all.caughtUp(fixture));
+    await (asks ? keptAtQuestion(fixture) : all.caughtUp(fixture));
     expect(fixture.marks.some((mark) => mark.startsWith('mass-delete'))).toBe(asks);
   },
 );
@@ -116,5 +117,5 @@ test('the breaker asks if Consul was emptied, although it has had new sessions s
   all.source.sessions.clear();
   all.source.restore(empty);
   all.source.sessionIndex = ++all.source.index;
-  await expectQuestion(fixture);
+  expect(await keptAtQuestion(fixture)).toBeGreaterThan(100);
 });
