@@ -315,7 +315,8 @@ export class ConsistentReads {
     }
     zones.forEach((zone, i) => round.terms.set(zone, terms[i] ?? 0));
     const isSame = (): boolean => digest !== undefined && digest === this.#options.digest(read.purpose);
-    const wasSame = isSame();
+    // A lagging list may yet pass through a key that the owner has created and deleted, so its match does not last.
+    const wasSame = read.purpose.locked !== 'prefix' && isSame();
     const late = (): Unconfirmed => this.#unconfirmed(zones[0] ?? '', owner, lateText);
     const wait = (ms: number, since: Instant): void =>
       this.#options.waiters.add(
