@@ -17,6 +17,8 @@ export interface RemoteInput extends Pick<Constraints, 'staying' | 'keptBy' | 'm
   readonly ownerRegion: (prefix: string) => string;
   /** By region: the gateway or group that would get its zones. */
   readonly candidates: ReadonlyMap<string, string>;
+  /** Shortens the list before the reasons are added, since each reason of a tie names all its other prefixes. */
+  readonly listed: <T>(list: readonly T[]) => readonly T[];
 }
 
 interface Need {
@@ -55,7 +57,7 @@ export function remotePrefixes(input: RemoteInput): readonly RemotePrefix[] {
   const remote = needs
     .filter(({ prefix, region }) => region !== ownerRegion(prefix))
     .toSorted((a, b) => b.requests - a.requests);
-  return groupBy(remote, ({ prefix }) => prefix).map(([need]) => {
+  return input.listed(groupBy(remote, ({ prefix }) => prefix)).map(([need]) => {
     const { why, others } = reasonOf(need);
     const { prefix, region } = need;
     // Keys at the top level move only with the root zone.

@@ -86,7 +86,7 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
   const isComplete = !told.some(({ isTieLost }) => isTieLost);
   if (!isComplete)
     notes.push(
-      'There were more kinds of transactions than are kept: check that the suggested zones split none.',
+      'There were more kinds of transactions than are kept: check that the suggested zones split none. To count anew, stop the gateways and delete usage.json in their data_dir.',
     );
   return {
     since: new Date(sinceMs).toISOString(),
@@ -95,18 +95,16 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
     localShare: { present: localShare(present), suggested: localShare(suggested) },
     zones: zones.map((zone) => ({ ...zone, region: regionOf(zone.owner) })),
     staying: listed('staying locks', staying),
-    remote: listed(
-      'prefixes that other regions use',
-      remotePrefixes({
-        ...layout,
-        rows,
-        folders,
-        staying,
-        tied,
-        ownerRegion,
-        candidates: candidatesOf(layout),
-      }),
-    ),
+    remote: remotePrefixes({
+      ...layout,
+      rows,
+      folders,
+      staying,
+      tied,
+      ownerRegion,
+      candidates: candidatesOf(layout),
+      listed: (list) => listed('prefixes that other regions use', list),
+    }),
     shared: listed('shared prefixes', sharedOf(written)),
     tied: listed(
       'ties',
