@@ -8,19 +8,20 @@ import { CostSite } from '../migration/cost-site.ts';
 import { sizesOf, type Size } from './sizes.ts';
 
 // `npm run bench -- growth`: makes one size of a site ten times as large, and prints the CPU of a server that is migrated in place,
-// beside that of Consul alone. A phase takes about three minutes.
+// beside that of Consul alone. A phase takes about four minutes.
 //
 //   --phase shadow,final       default: all phases
 //   --only tags,sessions       default: all sizes of sizes.ts
 
 const { values } = parseArgs({ options: { phase: { type: 'string' }, only: { type: 'string' } } });
 
-const [idleMs, changes] = [2000, 20];
+const [idleMs, idleWindowsMax, changes] = [2000, 15, 20];
 /** Replication and the copy of an agent's files gather changes for up to a second, and that work is part of their cost. */
 const settleMs = 1500;
 /** Smaller differences are within the noise of such short measurements. */
 const noise = { idlePercent: 5, changeMs: 5 };
 
+type Used = Readonly<Record<'cpuMs' | 'tookMs', number>>;
 type Cost = Readonly<Record<keyof typeof noise, number>>;
 type Growth = readonly [small: Cost, large: Cost];
 
@@ -78,8 +79,8 @@ async function row(name: string, size: Size, stage: string, ofConsul?: Growth): 
 }
 
 async function costOf(size: Size, firstTurn: number): Promise<Cost> {
-  await sleep(2 * settleMs);
-  const idle = await used(() => sleep(idleMs));
+  await sleep(settleMs);
+  const idle = await settledIdle();
   const busy = await used(async () => {
     for (let turn = 0; turn < changes; turn++) await Promise.all([size.change(firstTurn + turn), sleep(50)]);
     await sleep(settleMs);
@@ -91,9 +92,19 @@ async function costOf(size: Size, firstTurn: number): Promise<Cost> {
   };
 }
 
-async function used(
-  work: () => Promise<unknown>,
-): Promise<{ readonly cpuMs: number; readonly tookMs: number }> {
+/** Filling and clearing leave work behind, such as comparisons. It has ended when two windows in a row use the same CPU. */
+async function settledIdle(): Promise<Used> {
+  const percent = ({ cpuMs, tookMs }: Used): number => (100 * cpuMs) / tookMs;
+  let before = await used(() => sleep(idleMs));
+  for (let windows = 1; ; windows++) {
+    const last = await used(() => sleep(idleMs));
+    if (Math.abs(percent(before) - percent(last)) < noise.idlePercent || windows === idleWindowsMax)
+      return last;
+    before = last;
+  }
+}
+
+async function used(work: () => Promise<unknown>): Promise<Used> {
   const cpuMs = (): number =>
     [...site.consuls.values(), ...site.fronts].reduce((sum, { pid }) => sum + 1000 * cpuSecondsOf(pid), 0);
   const [before, startMs] = [cpuMs(), performance.now()];
