@@ -85,7 +85,8 @@ gateway, and names the keys that have no effect.
 - **Order.** A later value replaces an earlier one; lists are joined, and maps are merged. First come lists given by flags,
   then files in the order of \`-config-file\` and \`-config-dir\`, then other flags, and last \`-hcl\`. Of a directory, the
   \`.json\` and \`.hcl\` files are read, in the order of their names.
-- **JSON and HCL 1** are read. There is no interpolation, as in Consul.
+- **JSON and HCL 1** are read. There is no interpolation, as in Consul. The blocks \`grapevine\`, \`migration\` and \`sharing\`
+  may stand twice in an HCL file.
 - **Durations** are written as in Go (\`10s\`, \`1h30m\`).
 - **Addresses** may be go-sockaddr templates (\`{{ GetPrivateIP }}\`), with all its functions and with Go's \`if\`, \`with\`,
   \`range\` and variables. They see only interfaces that are up and have a carrier. \`printf\` takes no widths, and Go's functions
