@@ -166,7 +166,7 @@ test.each([
     await pass(waitMs);
     expect(lock.isKept()).toBe(true);
     await pass(15_000);
-    expect([source.holder(key), source.get(key)]).toEqual([null, 'Behavior' in fields ? undefined : first]);
+    expect([source.holder(key), source.get(key)]).toEqual([null, 'Behavior' in fields ? null : first]);
   }),
 );
 

@@ -153,7 +153,8 @@ export class SimSource {
 
   /** The session that holds a key's lock; null: none does. */
   holder(key: string): string | null {
-    return this.#state.store.get(Kind.kv, key)?.ix ?? null;
+    const row = this.#state.store.get(Kind.kv, key);
+    return row?.value ? row.ix : null;
   }
 
   entry(key: string): KvEntry | undefined {
