@@ -6,6 +6,14 @@ import { FleetClient } from '../support/fleet-client.ts';
 import { gatewayCommand, startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 
+/** A process of its own, since the test's process stands still while it starts commands, and the gateway would then rest. */
+const job = `
+  const [, url, body] = process.argv;
+  const send = () =>
+    require('node:http').request(url, { method: 'PUT' }, (response) => response.resume().on('end', send)).end(body);
+  for (let n = 0; n < 100; n++) send();
+`;
+
 describeRealConsul("a job that fills a gateway's core", () => {
   const ends: (() => unknown)[] = [];
   afterAll(async () => {
@@ -34,15 +42,14 @@ describeRealConsul("a job that fills a gateway's core", () => {
       Array.from({ length: 128 }, () => ({ KV: { Verb: 'get', Key: 'app/key' } })),
     );
     const over = new AbortController();
-    const repeat = async (work: () => Promise<unknown>): Promise<void> => {
-      while (!over.signal.aborted) await work();
-    };
     const renewals = new Set<number>();
+    const renew = async (): Promise<void> => {
+      while (!over.signal.aborted)
+        renewals.add((await sleep(1000).then(() => api.put(`/v1/session/renew/${ID}`))).status);
+    };
     const clients = Promise.all([
-      ...Array.from({ length: 100 }, () => repeat(() => api.put('/v1/txn', reads))),
-      repeat(async () =>
-        renewals.add((await sleep(1000).then(() => api.put(`/v1/session/renew/${ID}`))).status),
-      ),
+      runCommand(process.execPath, ['-e', job, `${busy.url}/v1/txn`, reads], { signal: over.signal }),
+      renew(),
     ]);
     ends.push(
       () => clients,
@@ -61,7 +68,7 @@ describeRealConsul("a job that fills a gateway's core", () => {
     await host.swap();
 
     over.abort();
-    await clients;
+    expect((await clients)[0].stderr).toBe('');
     expect([...renewals]).toEqual([200]);
     await far.untilAnswer('/v1/grapevine/status', ({ text }) => !text.includes(full));
   });
