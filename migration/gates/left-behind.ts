@@ -108,7 +108,7 @@ export function judgeClientAgents(left: LeftBehind | undefined): GateFinding {
     services.length > 0 &&
       `Services are registered at the agents of Consul's servers: ${listed(services, mark)}. ${frozen}. ` +
         (left.fitsInPlace === true
-          ? 'Swap the servers, which keeps these services: "grapevine migrate init" prints the commands. For separate gateways, see "Services on Consul\'s servers" in docs/light-agents.md'
+          ? 'Swap the servers, which keeps these services: "grapevine migrate init" prints the commands. For separate gateways, see "Services on Consul\'s servers" in docs/swap-a-server.md'
           : 'Start a light agent beside each server, with its own node_name, data_dir and ports. Register the services there, and deregister them at the server'),
   ];
   if (clients.length + services.length > 0) return red((mark) => problems(mark).filter(Boolean).join('. '));

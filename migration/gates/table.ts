@@ -268,7 +268,7 @@ export const gateTable: readonly Row[] = [
     requires:
       'No client agent of Consul is left, and no service is registered at a Consul server that is not swapped, because their health would be frozen.',
     remedy:
-      '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names. For servers, migrate [in place](runbook.md), or [move the services](light-agents.md#services-on-consuls-servers).',
+      '[Swap](light-agents.md#swap-consuls-agent) the hosts that the gate names. For servers, migrate [in place](runbook.md), or [move the services](swap-a-server.md#services-on-consuls-servers).',
   },
   {
     name: 'no-service-mesh',

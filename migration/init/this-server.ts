@@ -102,7 +102,7 @@ export async function checkThisServer(
       ...(here.hasUsualUnit || here.supervisor !== undefined
         ? []
         : [
-            'Warning: the steps assume that Consul runs as consul.service, and here it does not: see "Without systemd" in docs/light-agents.md.',
+            'Warning: the steps assume that Consul runs as consul.service, and here it does not: see "Without systemd" in docs/swap-a-server.md.',
           ]),
     ],
   };
