@@ -204,6 +204,7 @@ export const settings: readonly Setting[] = [
   ...rows({ of: 'hosts', refuses: false }, [
     ['check_update_interval', 'CheckUpdateInterval', '5m'],
     ['dns_config.use_cache', 'DNSUseCache', false],
+    ['http_config.use_cache', 'HTTPUseCache', true],
     ['acl.enable_token_persistence', 'ACLTokens.EnablePersistence ACLEnableTokenPersistence', false],
     ['advertise_reconnect_timeout', 'AdvertiseReconnectTimeout', '0s'],
     ['leave_on_terminate', 'LeaveOnTerm', true],

@@ -49,6 +49,11 @@ export const notCompared: Readonly<Record<string, readonly string[]>> = {
     'disable_keyring_file',
     ...['verify_outgoing', 'verify_server_hostname'].flatMap((key) => [key, `tls.defaults.${key}`]),
   ],
+  "it secures the port for Consul's agents, and a swapped machine reads it from Consul's own files": [
+    'tls.internal_rpc',
+    'verify_incoming_rpc',
+    'auto_encrypt',
+  ],
   "it is tuned to Consul's own log lines and metrics": [
     'log_level',
     'log_rotate_bytes',
