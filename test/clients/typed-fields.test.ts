@@ -1,5 +1,6 @@
-import { expect, test } from '@jest/globals';
+import { beforeAll, expect, test } from '@jest/globals';
 import { consulIsAtLeast, describeRealConsul } from '../support/real-consul.ts';
+import { until } from '../support/until.ts';
 import { bodyOf, httpClient } from './support/http.ts';
 import { serverUnderTest } from './support/servers.ts';
 
@@ -35,6 +36,9 @@ describeRealConsul('the fields that describe an agent', () => {
       path,
       needsAll,
     );
+
+  // Consul responds with 429 and without servers until the first round of its autopilot.
+  beforeAll(() => until(async () => (await consul.get('/v1/operator/autopilot/health')).status === 200));
 
   test.each([
     'agent/self',

@@ -93,7 +93,7 @@ describe('?consistent', () => {
   test('a consistent read is answered after the owners confirm, with a last contact of 0', async () => {
     expect(headersOf(await get('/v1/catalog/nodes?consistent'))).toEqual(['true', '0', 'consistent']);
     await get('/v1/kv/eu/?recurse&consistent');
-    expect(asked).toEqual([{ kind: 'catalog' }, { kind: 'prefix', prefix: 'eu/' }]);
+    expect(asked).toEqual([{ kind: 'catalog' }, { kind: 'prefix', prefix: 'eu/', isOfClient: true }]);
   });
 
   test('a consistent read contains writes that arrive while the owners are asked', async () => {
@@ -206,8 +206,8 @@ describe('a transaction', () => {
     const consistent = await gateway.request('/v1/txn?consistent', { method: 'PUT', body });
     expect(consistent.status).toBe(200);
     expect(asked).toEqual([
-      { kind: 'key', key: 'eu/a' },
-      { kind: 'prefix', prefix: 'us/' },
+      { kind: 'key', key: 'eu/a', isOfClient: true },
+      { kind: 'prefix', prefix: 'us/', isOfClient: true },
     ]);
     confirm = ({ kind }) => Promise.resolve(kind === 'key' ? unconfirmed : confirmed);
     const { status, text } = await gateway.request('/v1/txn?consistent', { method: 'PUT', body });
