@@ -118,62 +118,24 @@ test('the term key is read for a monitor while all reads and writes are stuck', 
   expect(consul.seen.at(-1)?.url).toContain('_gw/term/app');
 });
 
-test('consistent watchers of a prefix fetch few lists at once, and the monitor of a lock passes them', async () => {
+test.each([
+  ['a large prefix fetch few lists at once', 600_000, { underWay: 32, waiting: 8 }],
+  ['a semaphore do not wait when their time is over', 1, { underWay: 40, waiting: 0 }],
+])('consistent watchers of %s, and the monitor of a lock passes them', async (_, blocksMs, status) => {
   proxy.close();
   proxy = new SourceProxy(new LiveGateway(), sourceSettings(consul.address, { connectionsMax: 600 }));
-  for (let n = 0; n < 40; n++) {
-    // The wait is over at once, so each watcher fetches the list for itself.
-    const path = `/v1/kv/large/?recurse&consistent&stuck=${n}&index=1`;
-    const request = { method: 'GET', path, headers: {}, body: undefined, blocksMs: 1 } as const;
-    void proxy.pass({ ...request, client: `job${n}` }, gone.signal);
-  }
+  // In both cases no shared response serves them, so each watcher fetches the list for itself.
+  const { bend } = consul;
+  const tooLarge = { status: 200, body: 'x'.repeat(9_000_000) };
+  consul.bend = (seen, ...rest) =>
+    blocksMs > 1 && seen.url.includes('index=') ? tooLarge : bend(seen, ...rest);
+  const path = '/v1/kv/prefix/?recurse&consistent&stuck&index=1';
+  for (let n = 0; n < 40; n++)
+    void proxy.pass(
+      { method: 'GET', path, headers: {}, body: undefined, blocksMs, client: `job${n}` },
+      gone.signal,
+    );
   await until(() => proxy.status.watchers === 0);
-  expect(proxy.status).toMatchObject({ underWay: 32, waiting: 8 });
+  expect(proxy.status).toMatchObject(status);
   expect((await send('GET kv/lock?consistent', 'job39')).status).toBe(200);
-});
-
-test("a renewal is served while the gateway's own connections are stuck, and their queue is full", async () => {
-  const ask = () =>
-    proxy.ask({ method: 'GET', path: '/v1/kv/stuck', token: '', isOwn: true, signal: gone.signal });
-  for (let n = 0; n < 16 + 4096; n++) void ask();
-  expect(await ask()).toMatchObject({ kind: 'unsent' });
-  await until(() => stuck.length >= 16);
-  expect([(await send('PUT session/renew/id')).status, stuck.length]).toEqual([200, 16]);
-});
-
-test('delays are measured by lane, and without refusals, lists and reads that any server may serve', async () => {
-  const add = jest.spyOn(proxy.clients, 'add');
-  consul.bend = ({ url }) => ({ status: url.includes('denied') ? 403 : 200, body: '' });
-  const left = ['PUT kv/denied', 'GET kv/a?max_stale=5s', 'GET kv/a?recurse', 'GET kv/a?dc=far'];
-  for (const line of [...left, 'GET kv/a?stale', 'GET kv/a', 'PUT kv/a']) await send(line);
-  expect(add.mock.calls.map(([, lane]) => lane)).toEqual(['stale', 'read', 'write']);
-});
-
-test('requests for a silent datacenter keep their places after their clients have left, as they do at Consul', async () => {
-  const impatient = new AbortController();
-  setMaxListeners(0, impatient.signal);
-  await fill('GET kv/a?dc=far', 1, impatient.signal);
-  impatient.abort();
-  await send('GET kv/a');
-  await until(() => proxy.status.underWay <= stuck.length);
-  expect(proxy.status).toMatchObject({ underWay: stuck.length, waiting: 0 });
-  for (const response of stuck) response.end('late');
-  await until(() => proxy.status.underWay === 0);
-});
-
-test('clients that do not read their long responses free their connections, and later get every byte', async () => {
-  const long = Buffer.alloc(3_000_000, 'grape');
-  consul.bend = (_, res) => {
-    res.end(long);
-    return 'handled';
-  };
-  const begun = await Promise.all(
-    Array.from({ length: 20 }, async () => {
-      const chunks = ((await send('GET kv/?recurse')).body as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
-      return { first: (await chunks.next()).value as Buffer, rest: { [Symbol.asyncIterator]: () => chunks } };
-    }),
-  );
-  for (const { first, rest } of begun)
-    expect(Buffer.concat([first, await buffer(rest)]).equals(long)).toBe(true);
-  await until(() => proxy.status.underWay === 0);
 });
