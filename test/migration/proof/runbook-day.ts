@@ -8,6 +8,7 @@ import type { Report } from '../../../migration/report/model.ts';
 import { valuesOf } from '../../../migration/report/responses.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
+import { saveSnapshot } from '../../support/consul-snapshot.ts';
 import { placeholdersIn } from '../../support/placeholder.ts';
 import { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
@@ -166,12 +167,16 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
       ? reports.expectNothingWorse('before-swaps', 'before-cutover')
       : reports.save('before-cutover'));
 
+    const saveConsul = async (file: string, at?: Machine): Promise<void> => {
+      const words = ['snapshot', 'save', join(leader.directory, file)];
+      expect(await saveSnapshot(() => consul.command(words, at))).toMatchObject({ code: 0, stderr: '' });
+    };
     const backUp = async (): Promise<void> => {
-      await consul.run(['snapshot', 'save', join(leader.directory, 'consul.snap')]);
+      await saveConsul('consul.snap');
       await fleet.run(['snapshot', 'save', join(leader.directory, 'gateways.snap')]);
     };
     commands.push('snapshot save');
-    await consul.run(['snapshot', 'save', join(leader.directory, 'forwarded.snap')], eu1);
+    await saveConsul('forwarded.snap', eu1);
     await backUp();
     const { responses = [], coverage } = JSON.parse(
       await type('migrate', 'report', '-evidence=2s', '-json'),

@@ -9,6 +9,7 @@ import { MachineClients, pauseAbout } from '../../migration/in-place/machine-cli
 import { DayLeaders } from '../../migration/proof/day-leaders.ts';
 import { isInstalled } from '../../migration/proof/day-tasks.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
+import { saveSnapshot } from '../../support/consul-snapshot.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import type { Machines, SiteMachine } from './machines.ts';
@@ -123,12 +124,9 @@ export class Programs {
     await Promise.all([this.#leaders.close(), ...this.clients.map((each) => each.stop())]);
   }
 
-  /** Consul 1.8 resets about one in 200 snapshots on the TLS connection between two of its servers. Only that failure is repeated. */
-  async #backUp(): Promise<CommandResult> {
+  #backUp(): Promise<CommandResult> {
     const words = ['snapshot', 'save', join(this.#site.place, 'backup.snap')];
-    const save = (): Promise<CommandResult> => runCommand(consulBinary(), words, { env: this.#site.env() });
-    const first = await save();
-    return first.stderr.includes(':8300: read: connection reset by peer') ? save() : first;
+    return saveSnapshot(() => runCommand(consulBinary(), words, { env: this.#site.env() }));
   }
 
   #launch(name: string, program: string, ...args: readonly string[]): void {
