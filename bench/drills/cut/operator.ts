@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { metricsIntervalMs } from '../../../migration/consul/rules/server-metrics.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { shortenBypassWindow } from '../../../test/support/short-waits.ts';
 import type { Machine, Site } from './site.ts';
@@ -14,6 +16,11 @@ export class Operator {
   readonly #flagsOfRun: readonly string[];
   /** New machines in us, for the step that adds a region. */
   readonly #spare: readonly Machine[];
+  /**
+   * `migrate init` reads Consul's catalog. A migration that begins within seconds finds that request in Consul's metrics, and its
+   * `finish` then waits ten minutes for that client. An operator's 30 minutes of evidence would cover that wait.
+   */
+  #initForgotten: Promise<unknown> | undefined;
 
   constructor(site: Site, spare: readonly Machine[], flagsOfRun: readonly string[]) {
     [this.#site, this.#spare, this.#flagsOfRun] = [site, spare, flagsOfRun];
@@ -36,7 +43,9 @@ export class Operator {
       : line.includes('migrate finish')
         ? ['-yes']
         : [];
+    if (line.includes('migrate run')) await this.#initForgotten;
     const said = await this.#run([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '), at);
+    if (line.includes('migrate init')) this.#initForgotten = sleep(2 * metricsIntervalMs);
     // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
     const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
     if (setting !== undefined && line.includes('migrate init')) {
