@@ -57,3 +57,10 @@ export function log(line: string): void {
 
 /** How long most faults last: longer than a session's TTL. */
 export const faultMs = 20_000;
+
+/** What a stall of all servers for 12 s may cost, with Consul too. */
+export const lostInStall: NonNullable<Drill['mayLoseLocks']> = {
+  keys: /no renewal for a TTL$/,
+  because:
+    'these holders step down by themselves after 15 s, which the stall, their own pause and the servers catching up can use up. They must keep their sessions',
+};

@@ -8,7 +8,7 @@ import {
 } from '../../test/support/lock-holders.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { until } from '../../test/support/until.ts';
-import { type Drill, log, type Scene } from './drill.ts';
+import { type Drill, log, lostInStall, type Scene } from './drill.ts';
 
 // The table of docs/consistency.md: when a holder that is cut off gives up its lock, and when a successor gets it.
 
@@ -74,6 +74,7 @@ function cutDrill(
 const stallDrill: Drill = {
   name: 'holders-servers-stalled',
   isOfOneMachine: false,
+  mayLoseLocks: lostInStall,
   async run(scene) {
     const { fleet, hosts, standby, clients } = scene;
     const machines = [must(hosts[0]), must(hosts.at(-1)), standby];

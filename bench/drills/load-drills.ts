@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { must } from '../../src/kernel/assert.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
-import { type Drill, faultMs, log, type Scene } from './drill.ts';
+import { type Drill, faultMs, log, lostInStall, type Scene } from './drill.ts';
 import type { LoadOrder } from './loads.ts';
 
 const stallMs = 12_000;
@@ -39,11 +39,7 @@ const loads: readonly Omit<Drill, 'isOfOneMachine'>[] = [
   { name: 'herd', setUp: storeLargePrefix, run: (scene) => runLoad('herd', scene.leader, scene) },
   {
     name: 'stall',
-    mayLoseLocks: {
-      keys: /no renewal for a TTL$/,
-      because:
-        'these holders step down by themselves after 15 s, which the stall, their own pause and the servers catching up can use up. They must keep their sessions',
-    },
+    mayLoseLocks: lostInStall,
     async run({ fleet, leader, clients }) {
       const before = await leader.api.keys('eu/locks/');
       for (const server of fleet.servers) server.signal('SIGSTOP');
