@@ -139,3 +139,49 @@ test.each([
   expect(proxy.status).toMatchObject(status);
   expect((await send('GET kv/lock?consistent', 'job39')).status).toBe(200);
 });
+
+test("a renewal is served while the gateway's own connections are stuck, and their queue is full", async () => {
+  const ask = () =>
+    proxy.ask({ method: 'GET', path: '/v1/kv/stuck', token: '', isOwn: true, signal: gone.signal });
+  for (let n = 0; n < 16 + 4096; n++) void ask();
+  expect(await ask()).toMatchObject({ kind: 'unsent' });
+  await until(() => stuck.length >= 16);
+  expect([(await send('PUT session/renew/id')).status, stuck.length]).toEqual([200, 16]);
+});
+
+test('delays are measured by lane, and without refusals, lists and reads that any server may serve', async () => {
+  const add = jest.spyOn(proxy.clients, 'add');
+  consul.bend = ({ url }) => ({ status: url.includes('denied') ? 403 : 200, body: '' });
+  const left = ['PUT kv/denied', 'GET kv/a?max_stale=5s', 'GET kv/a?recurse', 'GET kv/a?dc=far'];
+  for (const line of [...left, 'GET kv/a?stale', 'GET kv/a', 'PUT kv/a']) await send(line);
+  expect(add.mock.calls.map(([, lane]) => lane)).toEqual(['stale', 'read', 'write']);
+});
+
+test('requests for a silent datacenter keep their places after their clients have left, as they do at Consul', async () => {
+  const impatient = new AbortController();
+  setMaxListeners(0, impatient.signal);
+  await fill('GET kv/a?dc=far', 1, impatient.signal);
+  impatient.abort();
+  await send('GET kv/a');
+  await until(() => proxy.status.underWay <= stuck.length);
+  expect(proxy.status).toMatchObject({ underWay: stuck.length, waiting: 0 });
+  for (const response of stuck) response.end('late');
+  await until(() => proxy.status.underWay === 0);
+});
+
+test('clients that do not read their long responses free their connections, and later get every byte', async () => {
+  const long = Buffer.alloc(3_000_000, 'grape');
+  consul.bend = (_, res) => {
+    res.end(long);
+    return 'handled';
+  };
+  const begun = await Promise.all(
+    Array.from({ length: 20 }, async () => {
+      const chunks = ((await send('GET kv/?recurse')).body as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
+      return { first: (await chunks.next()).value as Buffer, rest: { [Symbol.asyncIterator]: () => chunks } };
+    }),
+  );
+  for (const { first, rest } of begun)
+    expect(Buffer.concat([first, await buffer(rest)]).equals(long)).toBe(true);
+  await until(() => proxy.status.underWay === 0);
+});
