@@ -3,9 +3,11 @@ export const adaptiveRateLimits = {
   /** The event loop is busy above this share of its time, and free below the other. */
   busyLoad: 0.8,
   freeLoad: 0.6,
-  /** Admitted however busy the loop is: too few for clients to notice. */
-  slowestPerSecond: 25,
+  /** Admitted however busy the loop is. Comparing the 30 instances of a service takes ten times as long as forwarding them. */
+  slowestPerSecond: 1,
   fastestPerSecond: 50_000,
+  /** So a quiet gateway misses no read for one busy moment. */
+  burstMin: 25,
   /** How much the rate grows each time that the loop is found free. */
   growthPerSecond: 50,
 } as const;
@@ -15,7 +17,7 @@ const windowMs = 100;
 
 /**
  * Decides how many of the clients' reads are looked at. That is all of them while the event loop has time to spare. While
- * it is busy the rate falls to a quarter each tenth of a second, down to a few reads a second, and then grows back slowly.
+ * it is busy the rate falls to a quarter each tenth of a second, down to one read a second, and then grows back slowly.
  */
 export class AdaptiveRate {
   readonly #monoMs: () => number;
@@ -69,6 +71,6 @@ export class AdaptiveRate {
 
   /** How many reads may be admitted at once, so that a crowd at the start of a second is not refused. */
   get #burst(): number {
-    return Math.max(adaptiveRateLimits.slowestPerSecond, this.#perSecond / 10);
+    return Math.max(adaptiveRateLimits.burstMin, this.#perSecond / 10);
   }
 }
