@@ -165,7 +165,8 @@ export class GatewayClient implements GatewayCalls {
     };
     const sent = new Promise<Sent>((resolve) => {
       outgoing.once('socket', (socket) => {
-        if (outgoing.reusedSocket) connected();
+        // Node does not call a connection reused if the request has waited for it in the pool.
+        if (outgoing.reusedSocket || socket.bytesRead > 0) connected();
         else socket.once(isTls(gateway) ? 'secureConnect' : 'connect', connected);
       });
       outgoing.once('response', (stream) => {
