@@ -1,12 +1,13 @@
 // Keeps the rounds of the event loop short, however many requests arrive.
 //
-// Node reads all ready sockets in each round, but accepts only one new connection. If 150 busy clients made each round last 50 ms,
-// a renewal on a new connection would wait 45 s behind 900 others. So requests begin only while the round's slice lasts. The rest
-// wait for later rounds, where their clients take turns. Signs of life have a slice and a queue of their own. So have blocking
-// queries, of which one change brings thousands back at once.
+// Requests begin only while the round's slice lasts. The rest wait for later rounds, where their clients take turns. Signs of life
+// have a slice and a queue of their own, and do not wait for new connections to be accepted. Blocking queries have their own too,
+// since one change brings thousands back at once.
 
+import type { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
+import { acceptingLoop, nodeLoop } from '../../../src/runtime/scheduler.ts';
 import { clientKey } from '../../wire/client-key.ts';
 import { nodeHeader } from '../../wire/http.ts';
 import { signOfLife } from '../../wire/signs-of-life.ts';
@@ -15,24 +16,22 @@ import type { HttpRequest } from '../exchange.ts';
 /** The count also bounds the work that a request causes in later rounds. */
 const [sliceMs, sliceRequests] = [4, 256];
 
-/** While connections keep arriving, up to so many rounds in a row only accept them. */
-const acceptingRoundsMax = 32;
-
 export class RequestTurns {
+  readonly #accepting: AcceptingLoop;
   readonly #signsOfLife: Lane;
   readonly #blocking: Lane;
   readonly #others: Lane;
 
-  constructor(loop: EventLoop = { monoMs: () => performance.now(), defer: setImmediate }) {
+  constructor(loop = nodeLoop, accepting = acceptingLoop) {
+    this.#accepting = accepting;
     this.#signsOfLife = new Lane(loop);
-    this.#blocking = new Lane(loop);
-    this.#others = new Lane(loop);
+    this.#blocking = new Lane(accepting);
+    this.#others = new Lane(accepting);
   }
 
   /** To be called for each new connection, since more may be waiting behind it. */
   accepted(): void {
-    this.#blocking.shouldYield = true;
-    this.#others.shouldYield = true;
+    this.#accepting.accepted();
   }
 
   /** Calls `begin` now if this round has room, and otherwise in the client's turn. */
@@ -53,12 +52,9 @@ export class RequestTurns {
 
 class Lane {
   readonly waiting = new FairQueue<() => void>();
-  /** The waiting requests are asked to skip a round. */
-  shouldYield = false;
   readonly #loop: EventLoop;
   /** Undefined while the lane is idle. Otherwise the end of the round is scheduled. */
   #slice: Slice | undefined;
-  #skippedRounds = 0;
 
   constructor(loop: EventLoop) {
     this.#loop = loop;
@@ -72,11 +68,8 @@ class Lane {
   }
 
   readonly #endRound = (): void => {
-    const skips = this.shouldYield && this.#skippedRounds < acceptingRoundsMax;
-    this.shouldYield = false;
     if (this.waiting.size === 0) return void (this.#slice = undefined);
-    this.#skippedRounds = skips ? this.#skippedRounds + 1 : 0;
-    if (!skips) this.#scheduleSlice();
+    this.#scheduleSlice();
     return this.#loop.defer(this.#endRound);
   };
 

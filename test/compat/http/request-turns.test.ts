@@ -1,15 +1,16 @@
 import { expect, test } from '@jest/globals';
 import type { HttpRequest } from '../../../compat/http/exchange.ts';
 import { RequestTurns } from '../../../compat/http/request/request-turns.ts';
+import { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
+import { Scheduler, type EventLoop } from '../../../src/kernel/scheduler.ts';
 
 /** A loop in which each request takes a millisecond, and a job has sent a thousand. */
 function busyLoop() {
   const deferred: (() => void)[] = [];
   const begun: string[] = [];
-  const turns = new RequestTurns({
-    monoMs: () => begun.length,
-    defer: (callback) => deferred.push(callback),
-  });
+  const loop: EventLoop = { monoMs: () => begun.length, defer: (callback) => deferred.push(callback) };
+  const accepting = new AcceptingLoop(loop);
+  const turns = new RequestTurns(loop, accepting);
   const send = (line: string, token = 'job', headers = {}): void => {
     const [method, url] = line.split(' ');
     turns.run({ method, url, headers, socket: {} } as HttpRequest, token, () => begun.push(line));
@@ -21,7 +22,7 @@ function busyLoop() {
     return begun.length - before;
   };
   for (let n = 0; n < 1000; n++) send('PUT /v1/txn');
-  return { turns, begun, deferred, send, round };
+  return { turns, accepting, begun, deferred, send, round };
 }
 
 test('a round begins only a slice of the requests, and the loop rests after the last', () => {
@@ -60,5 +61,30 @@ test('a crowd of connections is accepted in rounds that do little else, but star
     turns.accepted();
     return round();
   });
-  expect(counts.filter((count) => count > 0)).toHaveLength(27);
+  expect(counts.filter((count) => count > 0)).toHaveLength(14);
+});
+
+test('long tasks wait for such a crowd too, while a renewal does not', async () => {
+  const { turns, accepting, begun, send, round } = busyLoop();
+  const scheduler = new Scheduler(accepting, { sliceSteps: 1 });
+  let slices = 0;
+  function* longTask(): Generator<void, void> {
+    for (; slices < 100; slices++) yield;
+  }
+  const task = scheduler.run('comparing', longTask());
+  const run = async (rounds: number, arrive: () => void): Promise<void> => {
+    for (let n = 0; n < rounds; n++) {
+      arrive();
+      round();
+      await new Promise(setImmediate);
+    }
+  };
+  await run(900, () => {
+    turns.accepted();
+    send('PUT /v1/session/renew/id');
+  });
+  expect(begun.filter((line) => line.includes('renew'))).toHaveLength(900);
+  expect(slices).toBe(15);
+  await run(100, () => undefined);
+  await task;
 });

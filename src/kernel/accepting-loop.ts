@@ -1,0 +1,46 @@
+import type { EventLoop } from './scheduler.ts';
+
+/** While connections keep arriving, up to so many rounds in a row only accept them. */
+const acceptingRoundsMax = 64;
+
+/**
+ * An event loop for work that can wait while new connections arrive.
+ *
+ * Node reads all ready sockets in each round, but accepts only one connection. If each round also gave 5 ms to waiting requests and
+ * long tasks, a gateway with a fifth of a core would need 20 s to reach a renewal behind 900 other connections.
+ */
+export class AcceptingLoop implements EventLoop {
+  readonly monoMs: () => number;
+  readonly #loop: EventLoop;
+  /** Undefined while no connections arrive. */
+  #held: (() => void)[] | undefined;
+  #hasAccepted = false;
+  #rounds = 0;
+
+  constructor(loop: EventLoop) {
+    this.#loop = loop;
+    this.monoMs = loop.monoMs;
+  }
+
+  /** To be called for each new connection, since more may be waiting behind it. */
+  accepted(): void {
+    this.#hasAccepted = true;
+    if (this.#held !== undefined) return;
+    this.#held = [];
+    this.#rounds = 0;
+    this.#loop.defer(this.#endRound);
+  }
+
+  readonly defer = (callback: () => void): void => {
+    if (this.#held === undefined) this.#loop.defer(callback);
+    else this.#held.push(callback);
+  };
+
+  readonly #endRound = (): void => {
+    const goesOn = this.#hasAccepted && ++this.#rounds < acceptingRoundsMax;
+    this.#hasAccepted = false;
+    if (goesOn) return this.#loop.defer(this.#endRound);
+    for (const callback of this.#held ?? []) this.#loop.defer(callback);
+    this.#held = undefined;
+  };
+}
