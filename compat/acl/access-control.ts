@@ -36,8 +36,11 @@ export type Resolution =
 
 /** Resolves tokens to permissions. */
 export interface AccessControl {
-  /** `secret` is '' for a request without a token. A recently used token resolves synchronously. */
-  resolve(secret: string): Resolution | Promise<Resolution>;
+  /**
+   * `secret` is '' for a request without a token. A recently used token resolves synchronously. `mayQueue`: no lock and no check
+   * depends on the result, so a new token waits behind other new ones.
+   */
+  resolve(secret: string, mayQueue?: boolean): Resolution | Promise<Resolution>;
   /** Applies where no rule matches. Every response names it in a header. */
   readonly defaultPolicy: DefaultPolicy;
   /** The token that is used for requests without one, or '' if none is configured. */

@@ -251,7 +251,7 @@ export function openAcl(parts: AclParts): Acl {
       get defaultToken() {
         return tokens.get('default');
       },
-      resolve: (secret) => (isOn ? own.resolve(secret) : source.resolve(secret)),
+      resolve: (secret, mayQueue) => (isOn ? own : source).resolve(secret, mayQueue),
     },
     port,
     sealingKey: (body, from) => {

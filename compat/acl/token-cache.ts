@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import type { AclSettings } from './acl-settings.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
+import { Slots } from '../../src/kernel/slots.ts';
 import { callerWith, type Resolution } from './access-control.ts';
 import { authorizerOf } from './authorizer.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
@@ -62,6 +63,9 @@ const unknownMs = 1000;
 /** How long a request waits for the store where it is known what its token could do last. Guess. */
 const patienceMs = 5000;
 
+/** Look-ups of new tokens at once. More would wait inside a busy Consul, where a renewal cannot overtake them. */
+const newTokensMax = 16;
+
 const defaultTokensMax = 50_000;
 /** Distinct policies, and as many roles. The one that was read first goes first. */
 const lastingMax = 50_000;
@@ -77,6 +81,7 @@ export class TokenCache {
   readonly #options: TokenCacheOptions;
   readonly #tokens = new Map<string, Resolved>();
   readonly #asked = new Map<string, Promise<Resolution>>();
+  readonly #newTokens = new Slots(newTokensMax);
   /** For each look-up under way, the IDs that have changed since it began. */
   readonly #changesMeanwhile = new Set<Set<string>>();
   readonly #policies: Lasting<PolicyRecord | null>;
@@ -93,10 +98,12 @@ export class TokenCache {
     this.#roles = new Lasting((id) => store.role(id), roleTtlMs, monoMs);
   }
 
-  resolve(secret: string): Resolution | Promise<Resolution> {
+  /** See `AccessControl.resolve`. */
+  resolve(secret: string, mayQueue = false): Resolution | Promise<Resolution> {
     const { monoMs, expiryClockMs, downPolicy } = this.#options;
     const held = this.#tokens.get(keyOf(secret));
-    if (held === undefined) return this.#ask(secret);
+    if (held === undefined)
+      return mayQueue && !this.#asked.has(secret) ? this.#inTurn(secret) : this.#ask(secret);
     // Expiry counts at once, whether the store answers or not.
     if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
     if (monoMs() < held.untilMs) return held.resolution;
@@ -115,6 +122,17 @@ export class TokenCache {
 
   policyWarnings(): readonly PolicyWarning[] {
     return [...this.#warnings.values()];
+  }
+
+  /** While the store is silent nobody waits for a turn, because each turn would last until a timeout. */
+  async #inTurn(secret: string): Promise<Resolution> {
+    const release = this.#newTokens.tryTake() ?? (await this.#newTokens.take());
+    if (this.#isSilent) release?.();
+    try {
+      return await this.resolve(secret);
+    } finally {
+      release?.();
+    }
   }
 
   async #readPolicy(id: string): Promise<PolicyRecord | null> {

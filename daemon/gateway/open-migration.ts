@@ -95,11 +95,11 @@ export function openMigration(parts: MigrationOptions): Migration {
       get defaultPolicy() {
         return running?.access.defaultPolicy ?? noAccessControl.defaultPolicy;
       },
-      resolve: (secret) => {
-        if (running !== undefined) return running.access.resolve(secret);
+      resolve: (secret, mayQueue) => {
+        if (running !== undefined) return running.access.resolve(secret, mayQueue);
         if (loading === undefined) return noAccessControl.resolve(secret);
         // Something is migrated, as of just now: no request is answered before it is known how.
-        return loading.then(({ access }) => access.resolve(secret));
+        return loading.then(({ access }) => access.resolve(secret, mayQueue));
       },
     },
     port: {

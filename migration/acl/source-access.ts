@@ -114,8 +114,8 @@ export class SourceAccess implements AccessControl {
     return this.#cache?.tokens.policyWarnings() ?? [];
   }
 
-  resolve(secret: string): Resolution | Promise<Resolution> {
-    return this.#resolve(secret, this.#cached);
+  resolve(secret: string, mayQueue = false): Resolution | Promise<Resolution> {
+    return this.#resolve(secret, this.#cached, mayQueue);
   }
 
   /** Resolves by tokens and policies as they are now. Without a response a token is `unavailable`. */
@@ -124,24 +124,28 @@ export class SourceAccess implements AccessControl {
     return (secret) => this.#resolve(secret, (acl) => (tokens ??= this.#newCache(acl)));
   }
 
-  #resolve(secret: string, tokensOf: (acl: DefaultPolicy) => TokenCache): Resolution | Promise<Resolution> {
+  #resolve(
+    secret: string,
+    tokensOf: (acl: DefaultPolicy) => TokenCache,
+    mayQueue = false,
+  ): Resolution | Promise<Resolution> {
     const { phases, acl: settings } = this.#options;
     // A fleet without rules has no data that Consul's ACLs protect. But a gateway that has just joined may not have received the
     // rules yet.
     if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
     const confirming = this.#confirmStored();
-    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf));
+    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf, mayQueue));
     const acl = this.#acl;
     if (acl === 'off') return noAccessControl.resolve(secret);
     if (secret !== '' && secret === settings.recoveryToken) return recovery;
-    if (acl !== undefined) return tokensOf(acl).resolve(secret);
+    if (acl !== undefined) return tokensOf(acl).resolve(secret, mayQueue);
     if (this.#endedUnenforced) return noAccessControl.resolve(secret);
     return this.#ask().then(
-      () => this.#resolve(secret, tokensOf),
+      () => this.#resolve(secret, tokensOf, mayQueue),
       (error: Error): Resolution | Promise<Resolution> =>
         this.#stored === undefined
           ? { kind: 'unavailable', message: error.message, standsAlone: true }
-          : this.#resolve(secret, tokensOf),
+          : this.#resolve(secret, tokensOf, mayQueue),
     );
   }
 

@@ -259,3 +259,27 @@ test('a token that is deleted while its look-up hangs does not get its last resu
   endPatience();
   expect(await Promise.race([asked, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe('waits');
 });
+
+test('a crowd of new tokens is looked up 16 at a time, and neither a sign of life nor a known token waits behind it', async () => {
+  const cache = cacheWith('extend-cache');
+  store.tokens.set('known', plain);
+  await cache.resolve('known');
+  nowMs += 31_000;
+  [store.hangs, store.questions] = [true, []];
+  for (let n = 0; n < 1000; n++) void cache.resolve(`new-${n}`, true);
+  expect(store.questions).toHaveLength(16);
+  void cache.resolve('new-999');
+  void cache.resolve('known', true);
+  expect(store.questions.slice(16)).toEqual(['token new-999', 'token known']);
+});
+
+test('every token of such a crowd gets its result, also from a store that is down', async () => {
+  const cache = cacheWith('extend-cache');
+  const kinds = async (): Promise<ReadonlySet<string>> => {
+    const all = Array.from({ length: 100 }, async (_, n) => cache.resolve(`${store.isDown}-${n}`, true));
+    return new Set((await Promise.all(all)).map(({ kind }) => kind));
+  };
+  expect(await kinds()).toEqual(new Set(['refused']));
+  store.isDown = true;
+  expect(await kinds()).toEqual(new Set(['unavailable']));
+});
