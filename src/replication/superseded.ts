@@ -27,6 +27,13 @@ const batchesPerOriginMax = 8;
 /** Ranges that a context tells of one log. */
 const toldRangesMax = 32;
 
+/** Whole entries are merged in one step, so each of their records counts for at least so many bytes. */
+const wholeRecordBytesMin = 512;
+
+function keptBytesOf(body: EntryBody): number {
+  return Math.max(bodyBytes(body), body.size === undefined ? wholeRecordBytesMin * body.records.length : 0);
+}
+
 /** Entries of one origin that wait for the same context. */
 class WaitingBatch {
   readonly origin: OriginId;
@@ -53,8 +60,8 @@ class WaitingBatch {
     this.seqs = missingRanges(this.seqs, seqs);
     for (const body of bodies) {
       if (!this.bodies.delete(body.seq)) continue;
-      this.bytes -= bodyBytes(body);
-      if (body.size === undefined) this.wholeBytes -= bodyBytes(body);
+      this.bytes -= keptBytesOf(body);
+      if (body.size === undefined) this.wholeBytes -= keptBytesOf(body);
     }
   }
 
@@ -150,7 +157,7 @@ export class SupersededEntries {
     nowMs: number,
     bytesMax = keptBytesMax,
   ): boolean {
-    const bytes = bodyBytes(body);
+    const bytes = keptBytesOf(body);
     if (this.#keptBytes + bytes > bytesMax) return false;
     this.#keptBytes += bytes;
     const batch = this.#batchFor(origin, context, nowMs);

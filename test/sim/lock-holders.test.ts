@@ -163,6 +163,7 @@ describe('locks that a group grants', () => {
 
   test.each([
     ['small values, which wait in one queue with all other keys', 60_000, 0],
+    ['small values, at gateways that have just started', 0, 0],
     ['larger values, at gateways that have just started and wait for the order of a log', 0, 600],
   ])(
     'of a semaphore are kept while contenders come and go behind an import of %s',
