@@ -13,6 +13,10 @@ if (problem === undefined) {
   // Only now: the rest needs a newer Node to be loaded at all, and is what the cache is for.
   void import('../cli/run.ts').then(({ run }) => run(process.argv.slice(2)));
 } else {
-  console.error(problem);
-  process.exitCode = 1;
+  import('./own-node.ts')
+    .then(({ runWithOwnNode }) => runWithOwnNode())
+    .catch(() => {
+      console.error(problem);
+      process.exitCode = 1;
+    });
 }

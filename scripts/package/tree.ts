@@ -22,7 +22,7 @@ export const manifest = JSON.parse(readFileSync('package.json', 'utf8')) as {
 };
 
 /** The release of Node that the tests run on. */
-export const nodeRelease = (arch: Arch): string => foreignPackage(`node-linux-${arch}`, 'node');
+export const nodeRelease = (arch: Arch): string => foreignPackage(`node-linux-${arch}`, `node-linux-${arch}`);
 
 /** Makes the directory that a host gets as /opt/grapevine: what npm would pack, with Node and one platform's addons. */
 export function layOut(tree: string, arch: Arch, sqliteAddon: string): void {

@@ -6,6 +6,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -28,9 +29,14 @@ let clone: string;
 /** Where `npm install -g` put the program, and the link to it. */
 let installed: string;
 let program: string;
+/** The directory of the Node that many machines have. Installations and the program find it first. */
+let node20: string;
+const onNode20 = (): { PATH: string } => ({ PATH: `${node20}:${process.env['PATH']}` });
 
 beforeAll(async () => {
   place = await mkdtemp(join(tmpdir(), 'packaging-'));
+  node20 = join(place, 'old/node_modules/.bin');
+  await run('npm', ['install', '--prefix', 'old', `node-linux-${process.arch}@20.19.4`], place);
   clone = join(place, 'clone');
   cloneTo(clone);
   symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'));
@@ -61,15 +67,15 @@ async function run(command: string, args: readonly string[], cwd: string): Promi
     if (/^npm_(config_local|package|lifecycle)/.test(name)) delete env[name];
   // npm has the locked packages in its cache, and need not ask the registry about each again.
   env['npm_config_prefer_offline'] = 'true';
-  const ran = await runCommand(command, args, { cwd, env });
+  const ran = await runCommand(command, args, { cwd, env: { ...env, ...onNode20() } });
   if (ran.code !== 0) throw new Error(`${command} ${args.join(' ')}: ${ran.stdout}${ran.stderr}`);
   return ran.stdout;
 }
 
 describe('the program, installed from a package', () => {
-  test('is one package that needs no other', () => {
+  test('is one package, which brings only a Node', () => {
     expect(readdirSync(dirname(installed)).filter((name) => !name.startsWith('.'))).toEqual(['grapevine']);
-    expect(existsSync(join(installed, 'node_modules'))).toBe(false);
+    expect(readdirSync(join(installed, 'node_modules'))).toEqual(['.bin', `node-linux-${process.arch}`]);
     expect(readdirSync(installed).toSorted()).toEqual(
       [
         'CHANGELOG.md',
@@ -79,6 +85,7 @@ describe('the program, installed from a package', () => {
         'deploy',
         'dist',
         'docs',
+        'node_modules',
         'package.json',
       ].toSorted(),
     );
@@ -115,7 +122,9 @@ describe('the program, installed from a package', () => {
   });
 });
 
-describeRealConsul('the program, installed from a package, beside a real Consul', () => {
+describeRealConsul('the program, installed from a package, beside a real Consul', migrates);
+
+function migrates(): void {
   let consul: AgentProcess;
   let gateway: AgentProcess;
 
@@ -123,12 +132,19 @@ describeRealConsul('the program, installed from a package, beside a real Consul'
     consul = await startRealConsul();
     for (let i = 0; i < 50; i++) await put(consul, `app/key-${i}`, `value ${i}`);
     gateway = await startAgent({
-      command: program,
+      command: 'env',
       namePrefix: 'packed',
       startMsMax: 60_000,
       isServing: async (url, signal) =>
         (await fetch(`${url}/v1/kv/app/key-0`, { signal }).catch(() => undefined))?.ok === true,
-      args: (configFile) => ['agent', '-server', '-bootstrap', `-config-file=${configFile}`],
+      args: (configFile) => [
+        `PATH=${onNode20().PATH}`,
+        program,
+        'agent',
+        '-server',
+        '-bootstrap',
+        `-config-file=${configFile}`,
+      ],
       config: ({ ports, dataDir, nodeName }) => ({
         node_name: nodeName,
         data_dir: dataDir,
@@ -161,11 +177,22 @@ describeRealConsul('the program, installed from a package, beside a real Consul'
     expect(values).toEqual(wanted.toSorted());
   }, 180_000);
 
+  test('runs on its own Node in the process that was started, and exits with its own codes', async () => {
+    expect(readlinkSync(`/proc/${gateway.pid}/exe`)).toBe(
+      join(installed, `node_modules/node-linux-${process.arch}/bin/node`),
+    );
+    const nothing = ['report', 'show', 'missing.json'];
+    expect(await runCommand(program, nothing, { env: onNode20() })).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining('missing.json'),
+    });
+  });
+
   test('shows the pages that come with it', async () => {
     const page = await fetch(`${gateway.url}/ui/migration`);
     expect([page.status, await page.text()]).toEqual([200, expect.stringMatching(/^<!doctype html>/i)]);
   });
-});
+}
 
 describeRealConsul(
   'the first look of getting-started.md, from an installed package against a real Consul with ACLs',
@@ -225,6 +252,8 @@ describe('the program, installed from a repository', () => {
   }, 900_000);
 });
 
+describeRealConsul('the program, installed from a repository, beside a real Consul', migrates);
+
 describe('the image', () => {
   test('has a program that runs, made as its first stage makes it of what that copies', async () => {
     const [build = [], image = []] = readDockerStages();
@@ -246,14 +275,14 @@ describe('the image', () => {
   }
 });
 
-describe('an older Node', () => {
+describe('an older Node, where the package of a newer one is missing,', () => {
   test('ends the program in one line that says what to do', async () => {
-    const older = join(place, 'older.cjs');
-    writeFileSync(older, `Object.defineProperty(process.versions, 'node', { value: '20.19.4' });`);
-    const ran = await runCommand(process.execPath, ['--require', older, program, 'agent', '-dev']);
+    const bare = join(place, 'bare');
+    cpSync(join(installed, 'dist'), bare, { recursive: true });
+    const ran = await runCommand(join(node20, 'node'), [join(bare, 'bin/grapevine.js'), 'agent', '-dev']);
     expect(ran.code).toBe(1);
     expect(ran.stdout + ran.stderr).toMatch(
-      /^grapevine needs Node 22\.14 or later, and this is Node 20\.19\.4: install .+\n$/,
+      /^grapevine needs Node 22\.14 or later, and this is Node 20\.\d+\.\d+: install .+\n$/,
     );
   });
 });

@@ -49,7 +49,10 @@ export function startSocksProxy(): Promise<TestProxy> {
     socket.write(Buffer.from([1, 0]));
     const wanted = await next();
     const port = wanted.readUInt16BE(wanted.length - 2);
-    asked.push(`SOCKS ${wanted.subarray(5, -2).toString()}:${port}`);
+    const isIpv4 = wanted[3] === 1;
+    asked.push(
+      `SOCKS ${isIpv4 ? wanted.subarray(4, -2).join('.') : wanted.subarray(5, -2).toString()}:${port}`,
+    );
     socket.write(Buffer.from([5, 0, 0, 1, 127, 0, 0, 1, 0, 0]));
     join(socket, port);
   };
