@@ -35,87 +35,93 @@ interface Rule {
   readonly term: number;
 }
 
-describe.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85'])(
-  'what gateways of %s stored',
-  (commit) => {
-    const stored = join(import.meta.dirname, commit);
-    const read = async <T>(file: string): Promise<T> =>
-      JSON.parse(await readFile(join(stored, file), 'utf8')) as T;
-    let place: string;
-    let eu: GatewayProcess;
-    let us: GatewayProcess;
-    let source: Server;
+describe.each([
+  'de4e47c',
+  '64beaa3b',
+  'f88db4f2',
+  '3bf09e90',
+  '1aedc18e',
+  'eda9dbd6',
+  '93767d85',
+  '0d4cca37',
+])('what gateways of %s stored', (commit) => {
+  const stored = join(import.meta.dirname, commit);
+  const read = async <T>(file: string): Promise<T> =>
+    JSON.parse(await readFile(join(stored, file), 'utf8')) as T;
+  let place: string;
+  let eu: GatewayProcess;
+  let us: GatewayProcess;
+  let source: Server;
 
-    beforeAll(async () => {
-      source = await leaderlessConsul();
-      const { port } = source.address() as AddressInfo;
-      place = await mkdtemp(join(tmpdir(), 'grapevine-test-released-'));
-      await cp(stored, place, { recursive: true });
-      const start = (name: string, more: object): Promise<GatewayProcess> =>
-        startGateway({
-          dataDir: join(place, name),
-          config: {
-            node_name: name,
-            grapevine: { region: name },
-            migration: { source: `http://127.0.0.1:${port}` },
-            ...more,
-          },
-        });
-      eu = await start('eu', {});
-      us = await start('us', { retry_join: [`127.0.0.1:${eu.ports.serfLan}`], retry_interval: '1s' });
-      // Just started, it asks the others first how far the migration is.
-      for (const { url } of [eu, us])
-        await new FleetClient(url).untilAnswer('/v1/kv/app/k1', ({ status }) => status === 200);
-    }, 120_000);
-    afterAll(async () => {
-      await Promise.all([eu?.stop(), us?.stop()]);
-      source?.close();
-      await rm(place, { recursive: true, force: true });
-    });
-
-    test('has all keys, at both gateways', async () => {
-      const keys = await read<Pair[]>('app.kv.json');
-      expect(keys.length).toBeGreaterThan(30);
-      for (const { url } of [eu, us]) {
-        const pairs = (await ask(`${url}/v1/kv/app/?recurse`)) as Pair[];
-        expect(pairs.map(({ Key, Value, Flags }) => ({ Key, Value, Flags }))).toEqual(keys);
-      }
-    });
-
-    test('has the same zones', async () => {
-      const told = ({ Prefix, Owner, Term, Cause }: Zone): Zone => ({ Prefix, Owner, Term, Cause });
-      const zones = (await ask(`${us.url}/v1/grapevine/zones`)) as Zone[];
-      // The zone of rehearsals is no longer listed.
-      const before = (await read<Zone[]>('zones.json')).filter(({ Prefix }) => Prefix !== '_gw/rehearsal/');
-      expect(zones.map(told)).toEqual(before.map(told));
-    });
-
-    test('has the same phases of the migration', async () => {
-      const told = ({ of, prefix, phase, step, term }: Rule): Rule => ({ of, prefix, phase, step, term });
-      const status = (await ask(`${us.url}/v1/grapevine/migration/status`)) as { readonly rules: Rule[] };
-      const { rules } = await read<{ readonly rules: Rule[] }>('migration-status.json');
-      expect(status.rules.map(told)).toEqual(rules.map(told));
-    });
-
-    test('is written on: a key of each zone, through the other gateway', async () => {
-      expect(await put(`${us.url}/v1/kv/app/k1`, 'newer')).toBe('true');
-      expect(await put(`${eu.url}/v1/kv/app/us/k1`, 'newer')).toBe('true');
-    });
-
-    test('has a report that can be shown and compared with one of today', async () => {
-      const old = join(stored, 'report.json');
-      expect(await grapevine('report', 'show', old)).toMatchObject({ code: 0, stderr: '' });
-      // The requests that failed while the gateways started would rightly count as harm.
-      await put(`${eu.url}/v1/grapevine/migration/report/restart`, JSON.stringify({ reason: 'started' }));
-      const today = join(place, 'today.json');
-      await writeFile(today, JSON.stringify(await ask(`${eu.url}/v1/grapevine/migration/report`)));
-      expect(await grapevine('report', 'diff', old, today)).toMatchObject({
-        code: tooLittleData,
-        stderr: '',
+  beforeAll(async () => {
+    source = await leaderlessConsul();
+    const { port } = source.address() as AddressInfo;
+    place = await mkdtemp(join(tmpdir(), 'grapevine-test-released-'));
+    await cp(stored, place, { recursive: true });
+    const start = (name: string, more: object): Promise<GatewayProcess> =>
+      startGateway({
+        dataDir: join(place, name),
+        config: {
+          node_name: name,
+          grapevine: { region: name },
+          migration: { source: `http://127.0.0.1:${port}` },
+          ...more,
+        },
       });
+    eu = await start('eu', {});
+    us = await start('us', { retry_join: [`127.0.0.1:${eu.ports.serfLan}`], retry_interval: '1s' });
+    // Just started, it asks the others first how far the migration is.
+    for (const { url } of [eu, us])
+      await new FleetClient(url).untilAnswer('/v1/kv/app/k1', ({ status }) => status === 200);
+  }, 120_000);
+  afterAll(async () => {
+    await Promise.all([eu?.stop(), us?.stop()]);
+    source?.close();
+    await rm(place, { recursive: true, force: true });
+  });
+
+  test('has all keys, at both gateways', async () => {
+    const keys = await read<Pair[]>('app.kv.json');
+    expect(keys.length).toBeGreaterThan(30);
+    for (const { url } of [eu, us]) {
+      const pairs = (await ask(`${url}/v1/kv/app/?recurse`)) as Pair[];
+      expect(pairs.map(({ Key, Value, Flags }) => ({ Key, Value, Flags }))).toEqual(keys);
+    }
+  });
+
+  test('has the same zones', async () => {
+    const told = ({ Prefix, Owner, Term, Cause }: Zone): Zone => ({ Prefix, Owner, Term, Cause });
+    const zones = (await ask(`${us.url}/v1/grapevine/zones`)) as Zone[];
+    // The zone of rehearsals is no longer listed.
+    const before = (await read<Zone[]>('zones.json')).filter(({ Prefix }) => Prefix !== '_gw/rehearsal/');
+    expect(zones.map(told)).toEqual(before.map(told));
+  });
+
+  test('has the same phases of the migration', async () => {
+    const told = ({ of, prefix, phase, step, term }: Rule): Rule => ({ of, prefix, phase, step, term });
+    const status = (await ask(`${us.url}/v1/grapevine/migration/status`)) as { readonly rules: Rule[] };
+    const { rules } = await read<{ readonly rules: Rule[] }>('migration-status.json');
+    expect(status.rules.map(told)).toEqual(rules.map(told));
+  });
+
+  test('is written on: a key of each zone, through the other gateway', async () => {
+    expect(await put(`${us.url}/v1/kv/app/k1`, 'newer')).toBe('true');
+    expect(await put(`${eu.url}/v1/kv/app/us/k1`, 'newer')).toBe('true');
+  });
+
+  test('has a report that can be shown and compared with one of today', async () => {
+    const old = join(stored, 'report.json');
+    expect(await grapevine('report', 'show', old)).toMatchObject({ code: 0, stderr: '' });
+    // The requests that failed while the gateways started would rightly count as harm.
+    await put(`${eu.url}/v1/grapevine/migration/report/restart`, JSON.stringify({ reason: 'started' }));
+    const today = join(place, 'today.json');
+    await writeFile(today, JSON.stringify(await ask(`${eu.url}/v1/grapevine/migration/report`)));
+    expect(await grapevine('report', 'diff', old, today)).toMatchObject({
+      code: tooLittleData,
+      stderr: '',
     });
-  },
-);
+  });
+});
 
 describe('an archive of de4e47c', () => {
   const stored = join(import.meta.dirname, 'de4e47c');

@@ -25,7 +25,7 @@ const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const appToken = '22222222-aaaa-bbbb-cccc-222222222222';
 const acl = { enabled: true, default_policy: 'deny', tokens: { agent: root } };
 
-describe.each(['f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85'])(
+describe.each(['f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85', '0d4cca37'])(
   'what a group and a light agent of %s stored',
   (commit) => {
     const stored = join(import.meta.dirname, commit, 'group');

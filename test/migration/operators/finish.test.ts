@@ -15,7 +15,7 @@ test('finish does not take a missing count of sessions for 0, unless the gateway
   expect(problemOf({ ...status, hasSource: false })).toBeUndefined();
 });
 
-test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85'])(
+test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85', '0d4cca37'])(
   'finish finds the count in the status of release %s',
   (release) => {
     const { gateways } = JSON.parse(
