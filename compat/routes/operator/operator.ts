@@ -210,7 +210,13 @@ export const operatorRoutes: readonly Route[] = [
   {
     path: '/v1/operator/raft/transfer-leader',
     guard: needsOperator,
-    methods: { POST: noRaft },
+    methods: {
+      POST: () =>
+        failure(
+          501,
+          'Grapevine has no Raft: a leader that is stopped hands over first, and "grapevine zone delegate" gives keys to another owner',
+        ),
+    },
     common: 'none',
     state: 'refused',
     note: 'Responds with 501. A leader that is stopped hands over first.',
