@@ -55,6 +55,14 @@ unpack_prometheus() {
     PATH="$PATH:$work/debian/usr/bin"
 }
 
+# The machines of a drill reach each other by ssh. Its server is taken out of its package too.
+need_ssh() {
+  need openssh-client:ssh sudo:sudo libwrap0:/usr/share/doc/libwrap0 || return
+  command -v sshd >/dev/null && return
+  (cd "$work" && apt-get download -qq -o APT::Sandbox::User="$(id -un)" openssh-server && dpkg -x openssh-server_*.deb debian) &&
+    PATH="$PATH:$work/debian/usr/sbin"
+}
+
 # Puts the oldest supported Node on the PATH, and an npm that does not look for a compiler. What Debian has is older.
 install_oldest_node() {
   local tools="$work/tools" oldest
@@ -67,7 +75,7 @@ install_oldest_node() {
 # Installs what all stages need, and builds the program. Ends the script if that fails.
 install_and_build() {
   need nodejs:node npm:npm git:git gcc:cc libc6-dev:/usr/include/errno.h openssl:openssl curl:curl iproute2:ip procps:/bin/kill \
-    chromium:chromium systemd:systemd-analyze python3-consul:/usr/lib/python3/dist-packages/consul &&
+    chromium:chromium shellcheck:shellcheck systemd:systemd-analyze python3-consul:/usr/lib/python3/dist-packages/consul &&
     unpack_prometheus && install_oldest_node && npm ci --prefer-offline && CONSUL_BIN=$(scripts/real-consul.sh) ||
     { printf 'FAIL the installation\n0 passed, 1 failed\n' && exit 1; }
   export CONSUL_BIN

@@ -16,6 +16,9 @@
 #
 # `swap -finish` writes the file `finished`. From then on there is no stand-in: the generator writes a drop-in by which the site's own
 # consul.service runs Grapevine, with the user, the flags and the environment that Consul had.
+#
+# Lists of units and of their files are split into words on purpose.
+# shellcheck disable=SC2046
 set -eu
 export PATH=/usr/sbin:/usr/bin:/sbin:/bin
 umask 022
@@ -39,6 +42,8 @@ kept_settings=/etc/systemd/system/$agent.d/consul-settings
 derived=$agent.d/00-consul.conf
 prepare=grapevine-agent-prepare.service
 prepared=/run/grapevine-agent-prepared
+complete=grapevine-agent-complete.service
+completed=/run/grapevine-agent-completed
 running=/run/grapevine-agent-running
 unit_path='/etc/systemd/system /run/systemd/system /usr/local/lib/systemd/system /lib/systemd/system /usr/lib/systemd/system'
 
@@ -94,11 +99,29 @@ service_settings() {
   fi
 }
 
-# Filters settings. How the process is started, watched and ended stays ours. So does a higher limit of open files.
+# Filters settings. How the process is started, watched and ended stays ours. So does a higher limit of open files. A log file is
+# appended to, because Consul writes it too until the swap.
 inherited() {
-  sed -E '/^(Exec|Restart|Kill|Timeout|Watchdog|Standard|Syslog)[A-Za-z]*=/d; /^LimitNOFILE=[0-9]{1,5}(:[0-9]{1,5})?$/d
-    /^(Type|PIDFile|NotifyAccess|RemainAfterExit|SuccessExitStatus|SendSIG[A-Z]*|UnsetEnvironment)=/d; s|^EnvironmentFile=/|EnvironmentFile=-/|'
+  sed -E '/^(Exec|Restart|Kill|Timeout|Watchdog|StandardInput|StandardError)[A-Za-z]*=/d; /^LimitNOFILE=[0-9]{1,5}(:[0-9]{1,5})?$/d
+    /^(Type|PIDFile|NotifyAccess|RemainAfterExit|SuccessExitStatus|SendSIG[A-Z]*|UnsetEnvironment|MemoryDenyWriteExecute)=/d
+    s|^EnvironmentFile=/|EnvironmentFile=-/|; s/^StandardOutput=(file|truncate):/StandardOutput=append:/'
   echo RuntimeDirectoryPreserve=yes
+}
+
+names() { sed -n 's/^\([A-Za-z]*\)=..*/\1/p' | LC_ALL=C sort -u; }
+
+# Prints the names of the settings of Consul's unit that do not apply to the agent's.
+left_out() {
+  fragment=$(unit_file consul.service) || return 0
+  cat "$fragment" >/dev/null
+  carried=$(
+    printf '%s\n' Description Documentation ExecStart WantedBy
+    if settings=$(service_settings); then
+      printf '%s\n' ExecStartPre ExecStartPost
+      { site_order && printf '%s\n' "$settings" | inherited; } | names
+    fi
+  )
+  site_lines | names | grep -vxF "$carried" | paste -sd , - | sed 's/,/, /g'
 }
 
 # Writes into the current directory. The files may have secrets of Consul's unit.
@@ -112,12 +135,24 @@ derive() (
     of_consul | inherited
     # An empty setting of Consul's unit has reset these.
     grep -E '^(Environment|StateDirectory|CacheDirectory)=' "$(unit_file $agent)"
-    # Node compiles to memory.
-    printf '%s\n' MemoryDenyWriteExecute=no StateDirectoryMode=0700 EnvironmentFile=-/etc/default/grapevine-agent ExecStart= \
+    # Node compiles to memory. The reason of a refusal must reach the journal.
+    printf '%s\n' MemoryDenyWriteExecute=no StandardError=journal StateDirectoryMode=0700 EnvironmentFile=-/etc/default/grapevine-agent ExecStart= \
       "ExecStart=$program swap \$SWAP_FLAGS $(of_consul | sed -n 's/^ExecStart=[^ ]* *agent *//p' | tail -n 1) -config-file=$own_file"
   } >$derived
-  # Consul's ExecStartPre runs once in each boot. Beside a running Consul it could do harm, and in a restart it could cost a lock.
-  is_swapped && of_consul | grep -q '^ExecStartPre=.' || exit 0
+  is_swapped || exit 0
+  # Consul's ExecStartPost runs once in each boot. What it has set up, such as a redirect of DNS, outlasts restarts of the agent.
+  if of_consul | grep -q '^ExecStartPost=.'; then
+    {
+      printf '%s\n' '[Unit]' "Description=ExecStartPost of Consul's unit" "ConditionPathExists=!$completed" "After=$agent" \
+        "ConditionPathExists=$running" '[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
+      of_consul | inherited
+      of_consul | grep '^ExecStartPost='
+      echo "ExecStartPost=+/bin/touch $completed"
+    } >$complete
+    printf '%s\n' '[Unit]' "Wants=$complete" >>$derived
+  fi
+  # So does its ExecStartPre. Beside a running Consul it could do harm, and in a restart it could cost a lock.
+  of_consul | grep -q '^ExecStartPre=.' || exit 0
   {
     printf '%s\n' '[Unit]' "Description=ExecStartPre of Consul's unit" "ConditionPathExists=!$prepared" Wants=network-online.target \
       After=network-online.target "$(site_order)" "Before=$agent $behind" '[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
@@ -168,6 +203,10 @@ generate_finished() {
     EnvironmentFile=-/etc/default/grapevine-agent 'Environment=NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576' \
     StateDirectory=grapevine-agent StateDirectoryMode=0700 CacheDirectory=grapevine-agent MemoryDenyWriteExecute=no \
     RestartPreventExitStatus=3 RestartKillSignal=SIGALRM KillMode=process >consul.service.d/zzz-grapevine.conf
+  # A unit of its own, because Consul's user can often write the environment of consul.service.
+  printf '%s\n' '[Unit]' "Description=Let Consul's user read $own_file" StartLimitIntervalSec=0 '[Service]' Type=oneshot \
+    "ExecStart=-$generator share_own_file" >grapevine-agent-file.service
+  printf '%s\n' '[Unit]' Wants=grapevine-agent-file.service After=grapevine-agent-file.service >>consul.service.d/zzz-grapevine.conf
   printf '%s\n' '[Unit]' Wants=consul.service After=consul.service "ConditionPathExists=!$finished" >$agent.d/zzz-grapevine.conf
   # Only the gateway's user may open that socket.
   printf '%s\n' '[Service]' "User=$(site_setting User)" "Group=$(site_setting Group)" \
@@ -249,7 +288,8 @@ share_directories() {
 prevent_restart() {
   {
     # systemd would delete the pid file, which the light agent may have written by then.
-    printf '[Service]\nRestartPreventExitStatus=SIGKILL\nPIDFile=\n'
+    # ExecStopPost would undo what the light agent still needs, and ExecStop might reach it.
+    printf '%s\n' '[Service]' RestartPreventExitStatus=SIGKILL PIDFile= ExecStop= ExecStopPost=
     if share_directories; then echo RuntimeDirectoryPreserve=yes; fi
   } | replace $no_restart 644
   systemctl daemon-reload
@@ -329,7 +369,7 @@ reloading() {
 # A file that only root may read becomes readable for the agent's group, which only Consul's unit knows.
 share_own_file() {
   case $(stat -c %u:%g:%a $own_file) in 0:0:6[04]0) ;; *) return 0 ;; esac
-  user=$(own User) group=$(own Group)
+  if [ -e $finished ]; then user=$(consul User) group=$(consul Group); else user=$(own User) group=$(own Group); fi
   chgrp "${group:-$(id -g "${user:-0}")}" $own_file && chmod 640 $own_file &&
     echo "The group $(stat -c %G $own_file) can now read $own_file, because the agent needs it"
 }
@@ -344,6 +384,7 @@ starting() {
   fi
   # As After=consul.service, which would make a cycle with the stand-in.
   while consul Job | grep -q '^[1-9]'; do sleep 0.5; done
+  [ "$(consul MainPID)" = 0 ] || touch $completed
   note_bound_units
   prevent_restart
 }
@@ -401,6 +442,7 @@ started() {
   until_consul_ends
   allow_restart
   start_dependents
+  systemctl --no-block start $complete 2>/dev/null || true
   save_files || true
 }
 
@@ -488,18 +530,18 @@ check_finish() {
     refuse 'ExecStart of consul.service must be "consul agent" itself, and no shell, script or container, because Grapevine takes its flags'
   fi
   has_systemd && [ ! -e $finished ] || return 0
-  if is_swapped; then
-    ! systemctl is-active --quiet $behind || refuse "Consul still runs: run \"systemctl disable --now $behind\""
-  elif [ "$(consul MainPID)" != 0 ] || systemctl is-active --quiet $agent; then
+  if ! is_swapped && { [ "$(consul MainPID)" != 0 ] || systemctl is-active --quiet $agent; }; then
     refuse 'an agent runs on this machine, and is not swapped: follow the steps of "grapevine migrate init"'
   fi
 }
 
+stop_consul() { [ ! -e $behind_file ] || systemctl --quiet disable --now $behind; }
+
 # The agent ends without leaving, and starts again as consul.service. The job mode keeps units that require that one running. A slow
-# ExecStartPre would cost the machine its locks, so this start has none.
+# ExecStartPre would cost the machine its locks, so this start has none. Nor does it repeat an ExecStartPost.
 hand_over() {
   note_bound_units
-  printf '[Service]\nExecStartPre=\n' | replace $no_restart 644
+  { printf '[Service]\nExecStartPre=\n' && if [ -e $completed ]; then echo ExecStartPost=; fi; } | replace $no_restart 644
   systemctl daemon-reload
   # Without the drop-in, the real Consul would start with its old data.
   consul ExecStart | grep -q 'grapevine swap' || return
@@ -538,8 +580,8 @@ finish() {
 }
 
 case "${1:-}" in
-  starting | started | reloading | stopped | check_server | return_ports | check_finish | finish | default_unit) "$1" ;;
+  starting | started | reloading | stopped | left_out | share_own_file | check_server | return_ports | check_finish | stop_consul | finish | default_unit) "$1" ;;
   take_ports) take_ports "$2" ;;
   /*) generate "${2:-$1}" ;;
-  *) echo "usage: $0 starting|started|reloading|stopped|check_server|take_ports HCL|return_ports|check_finish|finish|default_unit" >&2 && exit 2 ;;
+  *) echo "$0 is run by Grapevine's units and by \"grapevine swap\", and has no step \"${1:-}\"" >&2 && exit 2 ;;
 esac

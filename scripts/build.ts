@@ -49,6 +49,7 @@ await bundle.close();
 chmodSync(join(out, 'bin/grapevine.js'), 0o755);
 cpSync('bin/consul-unit.sh', join(out, 'bin/consul-unit.sh'));
 chmodSync(join(out, 'bin/consul-unit.sh'), 0o755);
+cpSync('bin/script-functions.sh', join(out, 'bin/script-functions.sh'));
 // The package around `dist` has ES modules.
 writeFileSync(join(out, 'package.json'), `${JSON.stringify({ type: 'commonjs' })}\n`);
 

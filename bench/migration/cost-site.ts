@@ -136,7 +136,7 @@ export class CostSite {
       Promise.resolve(this.fronts.every((each) => each.output().includes('is running'))),
     );
     for (const server of this.#servers) {
-      const takePorts = (): Promise<string> => this.#run([...swap, '-take-ports', '-force'], server);
+      const takePorts = (): Promise<string> => this.#run([...swap, '-take-ports'], server);
       const flag = must(/^ {2}'(-hcl=.*)'$/m.exec(await takePorts())?.[1]);
       await this.consuls.get(server)?.kill();
       await this.#startConsul(server, movedPort, flag);

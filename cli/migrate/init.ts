@@ -4,15 +4,15 @@ import { addClientFlags, type ClientFlags } from '../../compat/client/client-fla
 import { CommandFailure, exitCodeOf, Misuse } from '../../compat/client/failure.ts';
 import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
 import { terminalText } from '../../compat/text/format.ts';
-import type { Region } from '../../migration/init/new-gateways.ts';
+import type { Made } from '../../migration/init/init.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import type { Step } from '../../migration/init/way.ts';
+import type { Region } from '../../migration/init/way.ts';
 
 export function registerInit(migrate: Command): void {
   addClientFlags(
     migrate
       .command('init')
-      .summary("Write the gateways' files from a running Consul, and print the next commands")
+      .summary("Write the gateways' files and the scripts of a migration, and print the next commands")
       .description(
         'Send it to Consul, with a management token. It creates the migration token with its policy, and in a federation the key _gw/gossip-key.\n' +
           "It overwrites no file, and can be repeated. Without -region the gateways take the place of Consul's servers.\n" +
@@ -58,7 +58,7 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
             throw new CommandFailure(`Error: ${errorText(error)}`);
           });
           if (flags.json === true) console.log(JSON.stringify(made, null, 2));
-          else for (const line of stepLines(made.steps)) say(line);
+          else for (const line of stepLines(made)) say(line);
           if (isRefused)
             throw new CommandFailure(
               "Error: this server's dry run was refused, so the steps would fail. Fix what it names first. A loss, but no error, can be accepted: " +
@@ -70,7 +70,7 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
     );
 }
 
-function stepLines(steps: readonly Step[]): readonly string[] {
+function stepLines({ steps, commands: withScripts }: Made): readonly string[] {
   return [
     '',
     'Install the package of Grapevine on every machine. Then:',
@@ -79,6 +79,13 @@ function stepLines(steps: readonly Step[]): readonly string[] {
       `${at + 1}. ${text}`,
       ...commands.map((command) => `  ${command}`),
     ]),
+    ...(withScripts.length === 0
+      ? []
+      : [
+          '',
+          'With the scripts, this is all that you type. A script lists the machines and asks, before it changes any:',
+          ...withScripts.map((command) => `  $ ${command}`),
+        ]),
   ];
 }
 

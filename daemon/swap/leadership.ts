@@ -8,7 +8,13 @@ import { z } from 'zod';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
 import type { Api } from '../../compat/client/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
-import { lacksTransfer, slowElectionText, transferPath } from '../../migration/swap/server/election.ts';
+import {
+  hasSlowElections,
+  quickMultiplier,
+  restartsAsLeader,
+  transferPath,
+} from '../../migration/swap/server/election.ts';
+import { readStatus } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
 import { urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { say } from './findings-text.ts';
@@ -20,16 +26,36 @@ const snapshotMinutesMax = 5;
 /** What the restart of a leader would cost, as far as that is known without changing anything. */
 export async function leaderFindings(files: ServerFiles, place: Place): Promise<readonly Finding[]> {
   const consul = apiOf(files, place);
-  if (!(await leads(consul)) || !(files.gateway.bootstrap || (await lacksTransfer(consul)))) return [];
-  const { fleetAcl, given } = files.consul;
-  const slow = slowElectionText(given.performance?.raft_multiplier);
-  const lacksToken = fleetAcl.enabled && snapshotToken(files) === undefined;
+  if (!(await leads(consul)) || !(await restartsAsLeader(files, consul))) return [];
+  const slow = await slowElectionText(files, place);
+  const lacksToken = files.consul.fleetAcl.enabled && snapshotToken(files) === undefined;
   return [
     slow !== undefined && ((await hasExpiringSessions(consul)) ? loses : note)(slow),
     lacksToken &&
       !(await hasRecentSnapshot(files)) &&
       lacksSnapshot(files, place, "Consul's files have no management token"),
   ].filter((each) => each !== false);
+}
+
+/** Behind its gateway, such a Consul has a short timeout for elections. Undefined: the election will be quick. */
+async function slowElectionText(files: ServerFiles, place: Place): Promise<string | undefined> {
+  if (!hasSlowElections(files.consul)) return undefined;
+  const { nodeName, bootstrap } = files.gateway;
+  const slow =
+    "Consul's leader cannot hand over before its restart, and the election can take so long that Vault and other clients give up their locks";
+  if (bootstrap)
+    return place === 'front'
+      ? undefined
+      : `${slow}. To shorten it, first set "performance { raft_multiplier = ${quickMultiplier} }" in Consul's files. Do not restart or reload Consul for that`;
+  const { gateways = [] } = (await readStatus(apiOf(files, 'gateway')).catch(() => undefined)) ?? {};
+  const others = gateways.filter(
+    ({ name, status }) => name !== nodeName && status?.parts?.server?.state === 'joined',
+  );
+  if (others.length === 0) return undefined;
+  const names = others.map(({ name }) => name).join(', ');
+  return place === 'front'
+    ? `${slow}. A swapped server calls it sooner, so swap ${names} first`
+    : `${slow}. To shorten it, set "performance { raft_multiplier = ${quickMultiplier} }" in the files of ${names}, and restart Consul there first`;
 }
 
 /** Hands over the leadership, or takes a snapshot. That can take some seconds, so `findProblem` is asked after it. */
@@ -69,19 +95,18 @@ async function hasExpiringSessions(consul: Api): Promise<boolean> {
   return sessions.some(({ Name, TTL }) => TTL !== '' && !Name.startsWith('grapevine'));
 }
 
-/** The files of a secondary datacenter have no management token. Its token for replication has acl:write if it replicates tokens. */
+/**
+ * The files of a secondary datacenter have no management token. Its token for replication has acl:write if it replicates tokens.
+ * The script of `migrate init` passes the operator's.
+ */
 function snapshotToken({ consul: { fleetAcl, given } }: ServerFiles): string | undefined {
   const replicating = given.acl?.enable_token_replication === true ? fleetAcl.replicationToken : '';
-  return fleetAcl.initialManagementToken || replicating || undefined;
+  return fleetAcl.initialManagementToken || replicating || process.env['CONSUL_HTTP_TOKEN'] || undefined;
 }
 
 async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
-  const token = snapshotToken(files);
-  const failure = await requestSnapshot(apiOf(files, place, token));
-  if (failure === undefined)
-    return note(
-      `Consul restarts from a snapshot that this command took${token ? " with a token in Consul's files" : ''}`,
-    );
+  const failure = await requestSnapshot(apiOf(files, place, snapshotToken(files)));
+  if (failure === undefined) return note('Consul restarts from a snapshot that this command took');
   return (await hasRecentSnapshot(files))
     ? note(
         `this command could take no snapshot (${failure}). Consul restarts from one of the last ${snapshotMinutesMax} minutes, and may for a moment not find newer tokens and sessions`,

@@ -13,6 +13,7 @@ import {
   inspectUnits,
   restartConsul,
 } from '../../migration/swap/server/consul-units.ts';
+import { hasSlowElections, quickMultiplier, restartsAsLeader } from '../../migration/swap/server/election.ts';
 import {
   fleetProblem,
   quorumProblem,
@@ -75,6 +76,7 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
+  const flag = await flagOf(files, place);
   if (consul !== undefined && files.gateway.bootstrap) {
     const hosts = (await liveMembers(consul)).filter(({ role }) => role === 'node');
     if (!passes(rememberHosts(files.consul, hosts), force)) return refusedCode;
@@ -98,8 +100,8 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     record.sessions = sessions.map(sessionText);
     await delay(2 * idleMs);
   }
-  if (hasUnits()) await restartConsul(undo ? undefined : flagOf(files));
-  else if (place !== goal) return done(byHandText(files, undo));
+  if (hasUnits()) await restartConsul(undo ? undefined : flag);
+  else if (place !== goal) return done(byHandText(files, flag, undo));
   const returns = !undo && hasUnits() && (place === 'front' || before !== 'swapped');
   await untilMoved(files, goal, options.timeoutMs, returns).finally(async () =>
     nameEndedSessions(files, await findConsul(files)),
@@ -145,7 +147,7 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
     );
   if (!passes((await inspectUnits()).findings, false)) return refusedCode;
   if (dryRun) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
-  await restartConsul(flagOf(files));
+  await restartConsul(await flagOf(files, undefined));
   return done(
     'The gateway takes the ports. Run "grapevine migrate finish" again: it says when to turn Consul off.',
   );
@@ -249,15 +251,19 @@ async function returnPorts(files: ServerFiles, timeoutMs: number): Promise<strin
   return 'The swap was undone';
 }
 
-function flagOf(files: ServerFiles): string {
-  return behindHcl(files, consulFilesMax(files.consul));
+/** A short timeout makes a busy Consul elect more often, so only one whose leader cannot hand over gets it. */
+async function flagOf(files: ServerFiles, place: Place | undefined): Promise<string> {
+  const hcl = behindHcl(files, consulFilesMax(files.consul));
+  const isTooSlow =
+    hasSlowElections(files.consul) && (await restartsAsLeader(files, apiOf(files, place ?? 'behind')));
+  return isTooSlow ? `${hcl} performance { raft_multiplier = ${quickMultiplier} }` : hcl;
 }
 
-function byHandText(files: ServerFiles, isUndo: boolean): string {
+function byHandText(files: ServerFiles, flag: string, isUndo: boolean): string {
   const found = findConsulProcess(files.consul);
   return [
     `The gateway is ready. Change the command that starts Consul, so that it ${isUndo ? 'no longer ends' : 'ends'} with this flag:`,
-    `  ${shellWord(`-hcl=${flagOf(files)}`)}`,
+    `  ${shellWord(`-hcl=${flag}`)}`,
     'Then end Consul by this signal, with which it stays a voter, and start it again at once:',
     `  kill -KILL ${found.ok ? found.value.pid : 'PID'}`,
     'Run this command again afterwards. It waits until this server is healthy.',

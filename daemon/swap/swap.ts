@@ -11,6 +11,7 @@ import { runAgent } from '../gateway/run-agent.ts';
 import { note } from '../../migration/swap/findings.ts';
 import { Gateways } from '../../migration/swap/gateways.ts';
 import { inspect, nodeIdOf, type Sides } from '../../migration/swap/inspect.ts';
+import { endOutlivedAgent, isOutlived } from '../../migration/swap/outlived-agent.ts';
 import { RunningAgent, type TokenFlags } from '../../migration/swap/running-agent.ts';
 import { isSwapped, takeOver } from '../../migration/swap/take-over.ts';
 import { undo, undoFindings } from '../../migration/swap/undo.ts';
@@ -66,7 +67,7 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   const agent = new RunningAgent(given, options, tokens);
   const isListening = await agent.isListening();
   const isLight = isListening && (await agent.isGrapevine());
-  const isConsulRunning = isListening && !isLight;
+  let isConsulRunning = isListening && !isLight;
   if (options.undo === true && isConsulRunning)
     return done("Consul's agent runs on this host: there is nothing to undo.");
   if (options.undo !== true && isLight)
@@ -78,8 +79,8 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
       `consul.service runs Grapevine on this host. To return to Consul, first delete ${finishedMarker}, and run "systemctl daemon-reload"`,
     );
   const waits = !isConsulRunning && !dryRun && options.undo !== true;
-  const find = (): ReturnType<typeof findGateways> =>
-    findGateways(given, isConsulRunning ? agent : undefined);
+  const servers = isConsulRunning ? await agent.servers() : [];
+  const find = (): ReturnType<typeof findGateways> => findGateways(given, servers);
   const found = given.gateways.length > 0 ? ok(given) : await (waits ? untilFound(find) : find());
   if (!found.ok) return refusal(found.error);
   const config = found.value;
@@ -109,6 +110,12 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
       () => 'This host may have no agent: run "grapevine swap -undo" again.',
       () => wholeStep(async () => done((await undo(sides, isLight, timeoutMs)).join('\n'))),
     );
+  }
+  if (isConsulRunning && servers.length === 0 && (await isOutlived(sides))) {
+    if (!passes(await endOutlivedAgent(sides, dryRun), isForced)) return refusedCode;
+    if (dryRun)
+      return done(`${config.nodeName} can be swapped. Consul's agent has no servers any more, and is ended.`);
+    isConsulRunning = false;
   }
   const placeholder = new Placeholder(config);
   if (!isConsulRunning && !dryRun) placeholder.assertOwner();

@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
-import { shellWord } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { apiPortsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
@@ -11,9 +10,8 @@ import {
   pathOf,
   startSteps,
   type GatewayBasis,
-  type Region,
 } from './new-gateways.ts';
-import { zonesStep, type Step, type Way } from './way.ts';
+import type { Region, Way } from './way.ts';
 
 // `migrate init -region`, sent to a gateway: new regions join a fleet that no longer needs Consul.
 
@@ -92,11 +90,8 @@ export async function addRegions(
     retry_join_wan: abroad.map(({ Addr, Port }) => joinHostPort(Addr, Port)).toSorted(),
     'grapevine.regional': true,
   };
-  const grapevine = (words: string): string => ['grapevine', words, ...flags].join(' ');
-  const groups = regions.flatMap(({ name, addresses: { length } }) => [
-    ...(length > 1 ? [grapevine(`group create -region=${shellWord(name)}`)] : []),
-    ...(length > 3 ? [grapevine(`group resize ${shellWord(name)} ${length}`)] : []),
-  ]);
+  const at = { datacenter, flags };
+  const grouped = regions.filter(({ addresses }) => addresses.length > 1);
   const { Regional } = await fleet.checked('/v1/grapevine/status', statusForm);
   return {
     files: new Map(
@@ -118,33 +113,15 @@ export async function addRegions(
     steps: [
       ...startSteps(
         basis,
+        at,
         added,
         [...others, ...abroad].map(({ Port }) => Port),
-        grapevine,
       ),
-      ...(groups.length === 0
-        ? []
-        : [
-            {
-              text: 'Make a group of each region right away. Hosts move to the nearest gateways by themselves, and until then their new sessions depend on one gateway.',
-              commands: groups,
-            },
-          ]),
-      ...(hasAcls && !hasLocalApi(basis) ? [dnsTokenStep(basis, added)] : []),
-      ...regions.map(newHostsStep),
-      zonesStep(grapevine),
+      ...(grouped.length > 0 ? [{ kind: 'make-groups', fleet: at, regions: grouped } as const] : []),
+      ...(hasAcls && !hasLocalApi(basis) ? [dnsTokenStep(basis, at, added)] : []),
+      ...regions.map((region) => ({ kind: 'name-gateways', region }) as const),
+      { kind: 'move-zones', fleet: at },
     ],
-  };
-}
-
-/** Running hosts learn of the region by themselves. A new one knows only what its files name. */
-function newHostsStep({ name, addresses }: Region): Step {
-  return {
-    text:
-      `Add ${addresses.map((address) => JSON.stringify(address)).join(', ')} to retry_join in the files that hosts in ${name} get, ` +
-      `or their URLs to grapevine.gateways if those files have that key. Otherwise no new host can start while ${name} is cut off. ` +
-      'Running hosts need no restart.',
-    commands: [],
   };
 }
 

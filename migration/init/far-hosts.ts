@@ -1,12 +1,15 @@
-import { addRegionCommand } from '../../compat/incident/clients/cut-text.ts';
 import { plural, shownKey } from '../../compat/text/format.ts';
 import type { Site as Place } from '../assess/model.ts';
 import { distancesOf, networkForms, siteMs } from '../consul/cluster/distances.ts';
 import type { Api } from '../../compat/client/api.ts';
-import type { Step } from './way.ts';
+import type { Site } from '../swap/server/site.ts';
 
 /** Hosts that are near each other, and far from all of Consul's servers. Undefined: Consul has no coordinates to tell. */
-export async function readFarPlaces(consul: Api, datacenter: string): Promise<readonly Place[] | undefined> {
+export async function readFarPlaces(
+  consul: Api,
+  datacenter: string,
+  { servers }: Site,
+): Promise<readonly Place[] | undefined> {
   // With `disable_coordinates` Consul responds with 401.
   const nodes = await consul
     .checked('/v1/coordinate/nodes', networkForms['/v1/coordinate/nodes'])
@@ -15,11 +18,12 @@ export async function readFarPlaces(consul: Api, datacenter: string): Promise<re
     datacenter,
     nodes,
     datacenters: [],
-    servers: await consul.checked('/v1/catalog/service/consul', networkForms['/v1/catalog/service/consul']),
-    leader: await consul.checked('/v1/status/leader', networkForms['/v1/status/leader']),
+    // Not from the catalog: `migrate finish` would find that request in Consul's metrics, and wait ten minutes for its client.
+    servers: servers.map(({ name, address }) => ({ Node: name, Address: address, ServicePort: 0 })),
+    leader: `${servers.at(-1)?.address}:0`,
   });
   if (leader === null) return undefined;
-  return sites.filter(({ servers, toLeaderMs }) => servers === 0 && toLeaderMs > siteMs);
+  return sites.filter((place) => place.servers === 0 && place.toLeaderMs > siteMs);
 }
 
 export const unknownDistances =
@@ -27,20 +31,4 @@ export const unknownDistances =
 
 export function placeText({ around, nodes, toLeaderMs }: Place): string {
   return `${plural(nodes, 'host')} around ${shownKey(around)}, ${Math.round(toLeaderMs)} ms from Consul's leader`;
-}
-
-/** The last step of a site whose hosts have no gateways near them. `grapevine`: makes a command for the gateways. */
-export function addRegionSteps(
-  places: readonly Place[],
-  grapevine: (words: string) => string,
-): readonly Step[] {
-  if (places.length === 0) return [];
-  return [
-    {
-      text:
-        `These hosts still depend on the gateways of another region: ${places.map(placeText).join('; ')}. ` +
-        'Give each such place three new machines, and fill in a name and their addresses. The command prints the remaining steps.',
-      commands: places.map(() => grapevine(addRegionCommand.replace('grapevine ', ''))),
-    },
-  ];
 }

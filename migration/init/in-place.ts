@@ -1,19 +1,9 @@
 import { join } from 'node:path';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
+import type { Fields } from '../consul/rules/settings-table.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
 import type { Member, Site, WanServer } from '../swap/server/site.ts';
-import { addRegionSteps } from './far-hosts.ts';
-import { apiServesHosts, hostPortText } from './hosts-way.ts';
-import {
-  asRoot,
-  cutoverStep,
-  hclList,
-  hostSteps,
-  ownFileCommand,
-  type Basis,
-  type Step,
-  type Way,
-} from './way.ts';
+import { addRegionSteps, hclList, hostSteps, type Basis, type Fleet, type Step, type Way } from './way.ts';
 
 export interface Datacenter {
   readonly name: string;
@@ -37,67 +27,57 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
   };
   const fileOf = (name: string): string =>
     join(basis.directory, federation ? name : '', 'grapevine-agent.hcl');
-  const grapevineIn =
-    (name: string) =>
-    (words: string): string =>
-      ['grapevine', words, ...(name === basis.datacenter ? flags : [])].join(' ');
   /** `finish` reaches Consul on loopback, and so all commands for a datacenter are typed on one of its servers. */
-  const inEach = (stepsOf: (datacenter: Datacenter) => readonly Step[]): readonly Step[] =>
-    datacenters.flatMap((datacenter) =>
-      stepsOf(datacenter).map((step) => {
-        if (federation === undefined) return step;
-        const { name, site } = datacenter;
-        const isLocal = step.commands.some((command) => command.startsWith('grapevine '));
-        const where = isLocal ? `On a server of ${name}, such as ${site.servers[0]?.address}` : `In ${name}`;
-        return { ...step, text: `${where}: ${step.text}`, datacenter: name };
-      }),
-    );
-  const lanPorts =
-    portsOf(datacenters.flatMap(({ site }) => site.servers)) || "Consul's ports.serf_lan plus 10";
-  // Another datacenter's settings are not known here, and a run there must write the same files.
-  const needsListener = ({ site }: Datacenter): boolean =>
-    site.hosts.length > 0 && (federation !== undefined || !apiServesHosts(basis.fields));
-  const steps = [
+  const fleetOf = ({ name, site }: Datacenter): Fleet => ({
+    datacenter: name,
+    flags: name === basis.datacenter ? flags : [],
+    typedAt: federation && site.servers[0]?.address,
+  });
+  const inEach = (stepsOf: (fleet: Fleet, site: Site) => readonly Step[]): readonly Step[] =>
+    datacenters.flatMap((each) => stepsOf(fleetOf(each), each.site));
+  const turnOf = ({ datacenter }: Fleet) =>
+    datacenters.length === 1 ? 'only' : datacenter === datacenters[0]?.name ? 'primary' : 'secondary';
+  const steps: readonly Step[] = [
     {
-      text:
-        `Start a gateway beside each server. Consul is not touched. The servers must reach each other on port ${lanPorts}` +
-        `${federation ? ` within a datacenter, and on port ${portsOf(wan)} of their WAN addresses between datacenters` : ''}, by TCP and UDP.` +
-        (datacenters.some(needsListener) ? ` ${hostPortText(basis.fields)}` : ''),
-      commands: datacenters.flatMap(({ name, site }) =>
-        site.servers.flatMap(({ address }) => [
-          ownFileCommand(address, fileOf(name)),
-          asRoot(address, 'systemctl start grapevine-agent'),
-        ]),
+      kind: 'start-beside-servers',
+      servers: datacenters.flatMap(({ name, site }) =>
+        site.servers.map((server) => ({ ...server, datacenter: name, file: fileOf(name) })),
       ),
+      gossipPorts:
+        portsOf(datacenters.flatMap(({ site }) => site.servers)) || "Consul's ports.serf_lan plus 10",
+      wanPorts: federation && portsOf(wan),
+      rpcPort: Number(basis.fields('ServerPort')),
+      // The settings of a host, or of this datacenter, say nothing about the other servers.
+      needsCertificate: federation === undefined && asksForCertificate(basis.fields),
     },
-    ...inEach(({ name, site }) => [takePortsStep(site), ...hostSteps(site, grapevineIn(name))]),
-    ...inEach(({ name }) => [cutoverStep(grapevineIn(name))]),
-    ...inEach(({ name }) => [
-      { text: finishText(datacenters, name), commands: [grapevineIn(name)('migrate finish')] },
+    ...inEach((fleet, site) => [
+      { kind: 'take-ports', fleet, servers: site.servers },
+      ...hostSteps(fleet, site),
     ]),
-    ...(federation === undefined
-      ? []
-      : [
-          ...inEach(({ name }) => [{ text: sharingText, commands: [grapevineIn(name)('share -services')] }]),
-          ...inEach(({ name }) => [
-            { text: followingText, commands: [grapevineIn(name)('follow -all -services')] },
-          ]),
-        ]),
-    ...addRegionSteps(basis.farPlaces, grapevineIn(basis.datacenter)),
+    ...inEach((fleet) => [{ kind: 'cut-over', fleet }]),
+    ...inEach((fleet, { servers, hosts }) => [
+      { kind: 'finish', fleet, turn: turnOf(fleet), from: undefined, servers, hosts },
+    ]),
+    ...(federation ? (['share', 'follow'] as const) : []).flatMap((kind) =>
+      inEach((fleet) => [{ kind, fleet }]),
+    ),
+    ...addRegionSteps({ datacenter: basis.datacenter, flags }, basis.farPlaces),
   ];
   return {
-    files: new Map(
-      datacenters.map((each) => [fileOf(each.name), fileLines(basis, each, wan, needsListener(each))]),
-    ),
+    files: new Map(datacenters.map((each) => [fileOf(each.name), fileLines(basis, each, wan)])),
     steps,
   };
+}
+
+function asksForCertificate(fields: Fields): boolean {
+  const names = ['TLS.InternalRPC.VerifyIncoming', 'VerifyIncoming', 'VerifyIncomingRPC'];
+  return fields('ServerMode') === true && names.some((name) => fields(name) === true);
 }
 
 function fileLines(
   { gossipKey, token }: Basis,
   { name, site }: Datacenter,
   wan: readonly WanServer[],
-  hasListener: boolean,
 ): readonly string[] {
   const isFederated = wan.length > 0;
   // A gateway joins an address at its own port. So a run in another datacenter, which cannot see these ports, writes the same file.
@@ -115,7 +95,7 @@ function fileLines(
     `retry_join       = ${hclList(peers.length > 1 ? peers.toSorted() : [])}`,
     ...(isFederated ? [`retry_join_wan   = ${hclList(abroad.toSorted())}`] : []),
     `encrypt          = "${gossipKey}"`,
-    `grapevine { region = "${name}", regional = true${hasListener ? ', listen_for_hosts = true' : ''} }`,
+    `grapevine { region = "${name}", regional = true, listen_for_hosts = true }`,
     ...(token === '' ? [] : [`migration { token = "${token}" }`]),
   ];
 }
@@ -131,31 +111,3 @@ function portsOf(servers: readonly Member[]): string {
     ),
   ].join(', ');
 }
-
-export const restartText =
-  ' From then on, systemd refuses "systemctl restart consul" on a swapped machine until the last step: let your automation run "systemctl reload consul".';
-
-function takePortsStep({ servers }: Site): Step {
-  return {
-    text:
-      'Give the client ports to the gateways, one server at a time. Consul restarts on loopback, and "grapevine swap -undo" reverses that.' +
-      (servers.length === 1
-        ? ' With one server, Consul then has no leader for about 10 s, so the command asks for -force.'
-        : '') +
-      restartText,
-    commands: servers.map(({ address }) => asRoot(address, 'grapevine swap -take-ports')),
-  };
-}
-
-function finishText([primary, ...others]: readonly Datacenter[], name: string): string {
-  if (others.length === 0)
-    return 'When you no longer need a rollback, finish on one of the servers. It prints the commands that turn Consul off.';
-  return name === primary?.name
-    ? 'When no datacenter needs a rollback any more, finish here first.'
-    : 'Finish right after that, since revoked tokens stay valid here until then. The last datacenter prints the commands that turn Consul off.';
-}
-
-const sharingText =
-  'If you choose to, offer all services to the other datacenters. Their ACLs still apply to every read.';
-const followingText =
-  'Keep a copy of the services of the other datacenters. DNS, failover queries and reads with ?stale or ?cached then survive a cut.';

@@ -1,33 +1,30 @@
 import { autopilotDefaults, type Autopilot } from '../../compat/wire/autopilot.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import type { ClientFlags } from '../../compat/client/client-flags.ts';
 import { settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
-import { plural, shellWord } from '../../compat/text/format.ts';
-import { must } from '../../src/kernel/assert.ts';
+import { plural, shellWord, shownKey } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
 import { agentApi, readerOf } from '../swap/agent-api.ts';
-import { lacksTransfer, slowElectionText } from '../swap/server/election.ts';
-import { meshFederationFindings, readSite, readWan, type Site } from '../swap/server/site.ts';
-import { blocks } from '../swap/findings.ts';
-import { hostsInContainers, hostsUnder, inPlaceUnder } from './by-hand.ts';
-import { checkThisServer, containerText, findThisServer } from './this-server.ts';
+import { meshFederationFindings, readSite, readWan, type Member, type Site } from '../swap/server/site.ts';
+import { checkThisServer, containerText, findThisServer, readOnlyText } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
 import { cpuLines, measureCpu } from './cpu-room.ts';
 import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
 import { inPlace, type Federation } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
-import type { Region } from './new-gateways.ts';
+import { printedStep, type PrintedStep, type Runner } from './printed-steps.ts';
+import { commandsWith, isPlainAddress, scriptsOf } from './scripts.ts';
 import { separate, type SeparateBasis } from './separate.ts';
-import type { Basis, Step, Way } from './way.ts';
+import type { Basis, Region, Way } from './way.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;
@@ -35,9 +32,13 @@ export interface InitOptions extends ClientFlags {
   readonly regions: readonly Region[];
 }
 
-interface Made {
+export interface Made {
   readonly files: readonly string[];
-  readonly steps: readonly Step[];
+  readonly steps: readonly PrintedStep[];
+  /** Empty where Consul does not run as consul.service. */
+  readonly scripts: readonly string[];
+  /** What is left to type with the scripts, in its order. */
+  readonly commands: readonly string[];
   /** By the dry run on this server. */
   readonly isRefused?: boolean;
 }
@@ -51,38 +52,63 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   const body = await consul.checked('/v1/agent/self', z.looseObject({ Stats: z.looseObject({}) }));
   const self = agentSelfOf(JSON.stringify(body));
   if (self === undefined) throw new StartupError('that address does not respond as an agent of Consul');
-  const written = ({ files, steps, warnings = [] }: Way): Made => {
-    for (const [path, lines] of files) say(writeOnce(path, `${lines.join('\n')}\n`));
-    for (const warning of warnings) say(`Warning: ${warning}.`);
-    return { files: [...files.keys()], steps };
+  const written = (way: Way, runner: Runner, scriptDirectory: string, accessor?: string): Made => {
+    for (const [path, lines] of way.files) say(writeOnce(path, `${lines.join('\n')}\n`));
+    const scripts =
+      runner.kind === 'systemd'
+        ? scriptsOf(way.steps, {
+            directory: scriptDirectory,
+            functions: readFileSync(
+              join(dirname(realpathSync(process.argv[1] ?? '')), 'script-functions.sh'),
+              'utf8',
+            ),
+            hasAcls: self.fields('ACLsEnabled') === true,
+            tokenFile: options.tokenFile,
+            accessor,
+          })
+        : [];
+    for (const { path, text } of scripts) say(writeOnce(path, text, 0o700));
+    for (const warning of way.warnings ?? []) say(`Warning: ${warning}.`);
+    const steps = way.steps.map((step) => printedStep(step, runner));
+    return {
+      files: [...way.files.keys()],
+      steps,
+      scripts: scripts.map(({ path }) => path),
+      commands: commandsWith(scripts, steps),
+    };
   };
   if ('grapevine' in body.Stats && regions.length > 0) {
     const way = await addRegions(consul, self, { directory, regions, flags: connectionFlags(options) });
     say('A gateway responds at that address, so these files add to its fleet.');
-    return written(way);
+    return written(way, { kind: 'systemd' }, join(directory, String(self.fields('Datacenter'))));
   }
   if ('grapevine' in body.Stats && !existsSync(join(directory, 'gossip.key')))
     throw new StartupError(
       'a gateway responds at that address, so the migration has begun. New files would have another gossip key. After "migrate finish", -region adds a region',
     );
-  const [site, datacenter] = [await readSite(consul), String(self.fields('Datacenter'))];
-  const others = await readOthers(consul, datacenter);
+  const [site, datacenter] = [forSsh(await readSite(consul), say), String(self.fields('Datacenter'))];
+  const others = (await readOthers(consul, datacenter)).map((each) => ({
+    ...each,
+    site: each.site && forSsh(each.site, say),
+  }));
   if (others.length > 0 && !self.isServer)
     throw new StartupError(
       `only a server knows the other datacenters' servers: point -http-addr at one, such as ${site.servers[0]?.address}`,
     );
   const here = 'grapevine' in body.Stats ? undefined : await findThisServer(self);
   const container = containerText(self, here);
-  const ofMachine = container === undefined ? [] : [blocks(container)];
-  const against = [...site.findings, ...meshFederationFindings(self.fields), ...ofMachine]
-    .filter(({ level }) => level !== 'note')
-    .map(({ text }) => text);
+  const against = [
+    ...[...site.findings, ...meshFederationFindings(self.fields)].flatMap(({ level, text }) =>
+      level === 'note' ? [] : text,
+    ),
+    ...[container, readOnlyText(here)].filter((text) => text !== undefined),
+  ];
   for (const each of [{ name: datacenter, site }, ...others])
     if (each.site !== undefined)
       say(
         `Consul has ${plural(each.site.servers.length, 'server')} and ${plural(each.site.hosts.length, 'host')} in ${each.name}.`,
       );
-  const farPlaces = site.hosts.length === 0 ? [] : await readFarPlaces(consul, datacenter);
+  const farPlaces = site.hosts.length === 0 ? [] : await readFarPlaces(consul, datacenter, site);
   if (farPlaces === undefined) say(unknownDistances);
   for (const place of farPlaces ?? [])
     say(`Far from the servers: ${placeText(place)}. They need gateways of their own to work during a cut.`);
@@ -140,7 +166,18 @@ export async function init(options: InitOptions, say: (line: string) => void): P
           departures: self.departures,
           abroad: otherGateways(directory, datacenter),
         });
-  const result = written({ ...way, warnings: cautionsOf(reached ? self.departures : []) });
+  const runner: Runner =
+    container !== undefined
+      ? { kind: 'container' }
+      : here?.supervisor === undefined
+        ? { kind: 'systemd' }
+        : { kind: 'supervisor', name: here.supervisor, user: here.user, flags: here.flags };
+  const result = written(
+    { ...way, warnings: cautionsOf(reached ? self.departures : []) },
+    runner,
+    reached ? join(directory, datacenter) : directory,
+    made?.accessor,
+  );
   // In place the gateways read Consul's files.
   const ofFiles = Object.entries(autopilotDefaults).map(([field, value]) => [
     field,
@@ -157,10 +194,6 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     !result.files.some((path) => readFileSync(path, 'utf8').includes('small_index_prefixes'))
   )
     say(`Warning: ${smallIndexesAdvice}.`);
-  // That timeout is one second times `raft_multiplier`.
-  const slow = slowElectionText(Number.parseInt(String(self.fields('ConsulRaftHeartbeatTimeout')), 10));
-  if (!reached && slow !== undefined && (site.servers.length === 1 || (await lacksTransfer(consul))))
-    say(`Warning: ${slow}.`);
   for (const { name, against: reasons } of reached ? [] : others)
     if (reasons.length > 0)
       say(
@@ -173,19 +206,24 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     );
   if (!('grapevine' in body.Stats))
     for (const line of cpuLines(here && (await measureCpu(here.pid)), !reached)) say(line);
-  const supervisor = here?.supervisor;
-  if (reached) {
-    const hostsFile = must(result.files.find((path) => basename(path) === 'hosts.hcl'));
-    if (container !== undefined) return { ...result, steps: hostsInContainers(result.steps, hostsFile) };
-    return supervisor ? { ...result, steps: hostsUnder(supervisor, result.steps, hostsFile) } : result;
-  }
+  if (reached) return result;
   const file = result.files.find(
     (path) => result.files.length === 1 || basename(dirname(path)) === datacenter,
   );
   const { isRefused, lines } = await checkThisServer(here, file);
   for (const line of lines) say(line);
-  const steps = here && supervisor ? inPlaceUnder(supervisor, result.steps, here) : result.steps;
-  return { ...result, steps, isRefused };
+  return { ...result, isRefused };
+}
+
+/** Any host can write its address into Consul's catalog, and the steps give it to ssh. @throws StartupError */
+function forSsh(site: Site, say: (line: string) => void): Site {
+  const text = ({ name, address }: Member): string =>
+    `${shownKey(name)} has the address ${JSON.stringify(address)}, which is neither an IP address nor a host name`;
+  const server = site.servers.find(({ address }) => !isPlainAddress(address));
+  if (server !== undefined) throw new StartupError(`the server ${text(server)}`);
+  for (const host of site.hosts.filter(({ address }) => !isPlainAddress(address)))
+    say(`Warning: the steps leave a host out, because ${text(host)}.`);
+  return { ...site, hosts: site.hosts.filter(({ address }) => isPlainAddress(address)) };
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */
@@ -255,13 +293,13 @@ function otherGateways(directory: string, datacenter: string): readonly string[]
 }
 
 /** Returns a line that says what has happened. */
-function writeOnce(path: string, text: string): string {
+function writeOnce(path: string, text: string, mode = 0o600): string {
   if (existsSync(path))
     return readFileSync(path, 'utf8') === text
       ? `Kept ${path}.`
       : `Warning: kept ${path}, which differs from what this run would write. To replace it, delete it and repeat this command.`;
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
-  writeFileSync(path, text, { flag: 'wx', mode: 0o600, flush: true });
+  writeFileSync(path, text, { flag: 'wx', mode, flush: true });
   return `Wrote ${path}.`;
 }
 

@@ -30,7 +30,7 @@ export async function ensureMigrationToken(
   consul: Api,
   isInPlace: boolean,
   datacenters: readonly string[],
-): Promise<{ readonly secret: string; readonly line: string }> {
+): Promise<{ readonly secret: string; readonly accessor: string; readonly line: string }> {
   const lists = await Promise.all(
     datacenters.map((name) => consul.checked(`/v1/query?dc=${encodeURIComponent(name)}`, queriesForm)),
   );
@@ -57,6 +57,7 @@ export async function ensureMigrationToken(
   if (SecretID === '<hidden>') throw new StartupError('this command needs a token with acl:write');
   return {
     secret: SecretID,
+    accessor: AccessorID,
     line: `${earlier ? 'Found' : 'Created'} the migration token ${AccessorID}, with the policy ${Name}.${guarded > 0 ? why : ''}`,
   };
 }

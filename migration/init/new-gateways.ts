@@ -1,16 +1,10 @@
 import { join } from 'node:path';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
-import { shellWord } from '../../compat/text/format.ts';
 import { apiPortsOf, hclOf, settingsBlock, type Departure } from '../consul/rules/agent-settings.ts';
-import { asRoot, installCommand, type Basis, type Step } from './way.ts';
+import type { Basis, Fleet, NewGateway, Region, Step } from './way.ts';
 
 // Gateways on machines of their own: their files, and the steps that start them.
-
-export interface Region {
-  readonly name: string;
-  readonly addresses: readonly string[];
-}
 
 /** `fields` and `departures` are those of a server of Consul, or of a gateway. */
 export interface GatewayBasis extends Pick<Basis, 'datacenter' | 'fields' | 'directory' | 'gossipKey'> {
@@ -105,60 +99,30 @@ export function gatewayFile(
 /** `otherPorts`: those on which the present gateways gossip. */
 export function startSteps(
   basis: GatewayBasis,
+  fleet: Fleet,
   addresses: readonly string[],
   otherPorts: readonly number[] = [],
-  grapevine = (words: string): string => `grapevine ${words}`,
 ): readonly Step[] {
   const { http, https } = portsOf(basis);
-  const ports = [...new Set([8301, 8302, ...otherPorts])].toSorted((a, b) => a - b).join(', ');
+  const gossipPorts = [...new Set([8301, 8302, ...otherPorts])].toSorted((a, b) => a - b).join(', ');
   const hostPort = basis.hostListener ? 8300 + hostPortOffset : https > 0 ? https : http;
+  const gateways = newGateways(basis, addresses);
+  const domain = String(basis.fields('DNSDomain')).replace(/\.$/, '');
   return [
-    ...(hasTls(basis) ? [certificateStep(basis, addresses)] : []),
-    {
-      text: `Start the gateways. All gateways must reach each other on the ports ${ports}, by TCP and UDP. Hosts must reach them on port ${hostPort}.`,
-      commands: addresses.flatMap((address) => [
-        installCommand(address, 'grapevine', pathOf(basis, `${address}.hcl`), '/etc/grapevine.d/gateway.hcl'),
-        asRoot(address, 'systemctl enable --now grapevine'),
-      ]),
-    },
-    {
-      text: 'Wait until each gateway has joined, and serves. Until then the command prints why it does not.',
-      commands: addresses.map((address) =>
-        hasLocalApi(basis)
-          ? `until ${grapevine('members')} | grep -F ${shellWord(` ${joinHostPort(address, 8301)} `)} | grep alive; do sleep 2; done`
-          : `until grapevine catalog services -http-addr=${urlOf(basis, address)} >/dev/null; do sleep 2; done`,
-      ),
-    },
+    ...(hasTls(basis) ? [{ kind: 'make-certificates', fleet, domain, gateways } as const] : []),
+    { kind: 'start-gateways', gateways, gossipPorts, hostPort },
+    { kind: 'wait-for-gateways', fleet, gateways },
   ];
 }
 
-export function dnsTokenStep(basis: GatewayBasis, addresses: readonly string[]): Step {
-  return {
-    text: "Give DNS a token of your choice. These gateways get no default token, so clients that relied on that of Consul's servers need their own.",
-    commands: addresses.map(
-      (address) => `grapevine acl set-agent-token -http-addr=${urlOf(basis, address)} dns "$DNS_TOKEN"`,
-    ),
-  };
+export function dnsTokenStep(basis: GatewayBasis, fleet: Fleet, addresses: readonly string[]): Step {
+  return { kind: 'set-dns-token', fleet, gateways: newGateways(basis, addresses) };
 }
 
-function certificateStep({ datacenter, fields }: GatewayBasis, addresses: readonly string[]): Step {
-  const domain = String(fields('DNSDomain')).replace(/\.$/, '');
-  const [authority, made] = [`${domain}-agent-ca`, `${datacenter}-server-${domain}-0`];
-  return {
-    text: `Make the certificates with Consul's CA, which the hosts trust. Put ${authority}.pem and ${authority}-key.pem into the current directory first.`,
-    commands: addresses.flatMap((address) => {
-      const [place, signer] = [`tls-${address}`, `-ca=../${authority}.pem -key=../${authority}-key.pem`];
-      const files = {
-        'ca.pem': `${authority}.pem`,
-        'server.pem': `${place}/${made}.pem`,
-        'server-key.pem': `${place}/${made}-key.pem`,
-      };
-      return [
-        `(mkdir ${place} && cd ${place} && grapevine tls cert create -server -dc=${datacenter} -domain=${shellWord(domain)} ${signer} -additional-ipaddress=${address})`,
-        ...Object.entries(files).map(([name, from]) =>
-          installCommand(address, 'grapevine', from, `/etc/grapevine.d/tls/${name}`),
-        ),
-      ];
-    }),
-  };
+function newGateways(basis: GatewayBasis, addresses: readonly string[]): readonly NewGateway[] {
+  return addresses.map((address) => ({
+    address,
+    file: pathOf(basis, `${address}.hcl`),
+    url: hasLocalApi(basis) ? undefined : urlOf(basis, address),
+  }));
 }

@@ -1,5 +1,4 @@
 import { shellWord } from '../../compat/text/format.ts';
-import { addRegionSteps } from './far-hosts.ts';
 import {
   certificateKeys,
   dnsTokenStep,
@@ -8,9 +7,8 @@ import {
   startSteps,
   urlOf,
   type GatewayBasis,
-  type Region,
 } from './new-gateways.ts';
-import { hclList, ownFileCommand, cutoverStep, hostSteps, zonesStep, type Basis, type Way } from './way.ts';
+import { addRegionSteps, hclList, hostSteps, type Basis, type Region, type Step, type Way } from './way.ts';
 
 export interface SeparateBasis extends Basis, GatewayBasis {
   /** The first one founds the datacenter. */
@@ -42,24 +40,21 @@ export function separate(basis: SeparateBasis): Way {
     '# /etc/grapevine-agent.hcl on all hosts. Each finds its nearest region.',
     `grapevine { gateways = ${hclList(addresses.slice(0, seedsMax).map((address) => urlOf(basis, address)))} }`,
   ]);
-  const grapevine = (words: string): string =>
-    `grapevine ${words} -http-addr=${urlOf(basis, addresses[0] ?? '')}`;
-  const from =
-    token === ''
-      ? ''
-      : ` -from=${sources[0]}${serverName ? ` -from-tls-server-name=${shellWord(serverName)}` : ''}`;
-  const steps = [
-    ...startSteps(basis, addresses),
-    ...(token === '' ? [] : [dnsTokenStep(basis, addresses)]),
-    {
-      text: 'Read the plan. Then point load balancers, name servers, monitors and backup jobs at the gateways.',
-      commands: [grapevine('migrate plan')],
-    },
-    ...hostSteps(site, grapevine, (address) => [ownFileCommand(address, hostsFile)]),
-    cutoverStep(grapevine),
-    { text: 'When you no longer need a rollback, finish.', commands: [grapevine(`migrate finish${from}`)] },
+  const fleet = {
+    datacenter: basis.datacenter,
+    flags: [shellWord(`-http-addr=${urlOf(basis, addresses[0] ?? '')}`)],
+  };
+  const from = [`-from=${sources[0]}`, ...(serverName ? [`-from-tls-server-name=${serverName}`] : [])];
+  const { servers, hosts } = site;
+  const steps: readonly Step[] = [
+    ...startSteps(basis, fleet, addresses),
+    ...(token === '' ? [] : [dnsTokenStep(basis, fleet, addresses)]),
+    { kind: 'read-plan', fleet },
+    ...hostSteps(fleet, site, hostsFile),
+    { kind: 'cut-over', fleet },
+    { kind: 'finish', fleet, turn: 'only', from: token === '' ? [] : from.map(shellWord), servers, hosts },
     // Nothing tells which place a named region is in. If one is left without gateways, `status` names its hosts.
-    ...(regions.length > 1 ? [zonesStep(grapevine)] : addRegionSteps(farPlaces, grapevine)),
+    ...(regions.length > 1 ? [{ kind: 'move-zones', fleet } as const] : addRegionSteps(fleet, farPlaces)),
   ];
   return { files, steps };
 }

@@ -1,5 +1,5 @@
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
-import { chownSync, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { accessSync, chownSync, constants, copyFileSync, mkdtempSync, rmSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inNetworks } from '../../compat/config/ip-address.ts';
@@ -56,6 +56,22 @@ export function containerText({ fields }: AgentSelf, here: ThisServer | undefine
   if (here !== undefined) return here.isInContainer ? 'Consul runs in a container' : undefined;
   return fields('DataDir') === '/consul/data'
     ? 'Consul has the data directory of its container image (if it runs in no container, repeat this command on a server)'
+    : undefined;
+}
+
+/** Why this server cannot get the units of a swap. */
+export function readOnlyText(here: ThisServer | undefined): string | undefined {
+  if (here === undefined || here.supervisor !== undefined) return undefined;
+  const isReadOnly = (path: string): boolean => {
+    try {
+      accessSync(path, constants.W_OK);
+      return false;
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'EROFS';
+    }
+  };
+  return ['/etc/systemd', '/etc/systemd/system'].some(isReadOnly)
+    ? '/etc/systemd is read-only, as on NixOS, and a swap writes units there'
     : undefined;
 }
 

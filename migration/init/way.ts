@@ -1,7 +1,8 @@
-import { shellWord } from '../../compat/text/format.ts';
 import type { Site as Place } from '../assess/model.ts';
 import type { Fields } from '../consul/rules/settings-table.ts';
 import type { Site } from '../swap/server/site.ts';
+
+// What `migrate init` decides. printed-steps.ts renders the steps for people, and scripts.ts for the shell.
 
 /** What both ways of a migration are written from. */
 export interface Basis {
@@ -25,70 +26,109 @@ export interface Way {
   readonly warnings?: readonly string[];
 }
 
-export interface Step {
-  readonly text: string;
-  readonly commands: readonly string[];
-  /** Set in a federation, for a step in one datacenter. */
-  readonly datacenter?: string;
+/** The gateways of one datacenter. `flags`: the words by which a command reaches them. */
+export interface Fleet {
+  readonly datacenter: string;
+  readonly flags: readonly string[];
+  /** Set in a federation that is migrated in place: a server on which such commands are typed. */
+  readonly typedAt?: string | undefined;
 }
 
-const hostsShown = 10;
+export interface Region {
+  readonly name: string;
+  readonly addresses: readonly string[];
+}
 
-export const asRoot = (address: string, command: string): string =>
-  `ssh ${shellWord(address)} sudo ${command}`;
+/** A machine of Consul, or a new one. Names and addresses from Consul's catalog may have been written by any host. */
+export interface Machine {
+  readonly name: string;
+  readonly address: string;
+}
+
+/** A new gateway. `url` is undefined if it offers its API to no other machine. */
+export interface NewGateway {
+  readonly address: string;
+  readonly file: string;
+  readonly url: string | undefined;
+}
+
+export type Step =
+  | {
+      readonly kind: 'start-beside-servers';
+      readonly servers: readonly (Machine & { readonly datacenter: string; readonly file: string })[];
+      readonly gossipPorts: string;
+      /** Set in a federation. */
+      readonly wanPorts: string | undefined;
+      readonly rpcPort: number;
+      /** False: nothing but a firewall may keep a stranger from that port. */
+      readonly needsCertificate: boolean;
+    }
+  | { readonly kind: 'take-ports'; readonly fleet: Fleet; readonly servers: readonly Machine[] }
+  | {
+      readonly kind: 'make-certificates';
+      readonly fleet: Fleet;
+      readonly domain: string;
+      readonly gateways: readonly NewGateway[];
+    }
+  | {
+      readonly kind: 'start-gateways';
+      readonly gateways: readonly NewGateway[];
+      readonly gossipPorts: string;
+      readonly hostPort: number;
+    }
+  | {
+      readonly kind: 'wait-for-gateways' | 'set-dns-token';
+      readonly fleet: Fleet;
+      readonly gateways: readonly NewGateway[];
+    }
+  | { readonly kind: 'make-groups'; readonly fleet: Fleet; readonly regions: readonly Region[] }
+  | { readonly kind: 'name-gateways'; readonly region: Region }
+  | {
+      readonly kind: 'swap-hosts';
+      readonly fleet: Fleet;
+      readonly hosts: readonly Machine[];
+      /** The file that names separate gateways. */
+      readonly file?: string;
+    }
+  | {
+      readonly kind: 'finish';
+      readonly fleet: Fleet;
+      readonly turn: 'only' | 'primary' | 'secondary';
+      /** For separate gateways: the flags that name Consul. Undefined: in place. */
+      readonly from: readonly string[] | undefined;
+      readonly servers: readonly Machine[];
+      readonly hosts: readonly Machine[];
+    }
+  | { readonly kind: 'add-regions'; readonly fleet: Fleet; readonly places: readonly Place[] }
+  | {
+      readonly kind:
+        | 'read-plan'
+        | 'serve-reads'
+        | 'save-report'
+        | 'compare'
+        | 'cut-over'
+        | 'share'
+        | 'follow'
+        | 'move-zones';
+      readonly fleet: Fleet;
+    };
+
+export type StepOf<Kind extends Step['kind']> = Step & { readonly kind: Kind };
 
 export const hclList = (items: readonly string[]): string =>
   `[${items.map((each) => JSON.stringify(each)).join(', ')}]`;
 
-/** Only root may read the copy, until the agent's unit gives it to the group of Consul's unit. */
-export function ownFileCommand(address: string, from: string): string {
-  return asRoot(address, `install -D -m 600 /dev/stdin /etc/grapevine-agent.hcl < ${shellWord(from)}`);
-}
-
-/** Copies a file that only root and this group may read. */
-export function installCommand(address: string, group: string, from: string, to: string): string {
-  return asRoot(address, `install -D -m 640 -g ${group} /dev/stdin ${to} < ${shellWord(from)}`);
-}
-
-/** The swap of the hosts. `grapevine`: makes a command for the gateways. */
-export function hostSteps(
-  { hosts }: Site,
-  grapevine: (words: string) => string,
-  prepare: (address: string) => readonly string[] = () => [],
-): readonly Step[] {
-  const more =
-    hosts.length > hostsShown
-      ? ` These are ${hostsShown} of ${hosts.length}; deploy/ansible/swap.yml swaps all.`
-      : '';
-  const ofHosts = [
-    {
-      text: 'Copy the data, and let the gateways serve reads.',
-      commands: [grapevine('migrate run -to local-reads')],
-    },
-    {
-      text: `Swap the hosts, in any order. They keep their names and locks.${more}`,
-      commands: hosts
-        .slice(0, hostsShown)
-        .flatMap(({ address }) => [...prepare(address), asRoot(address, 'systemctl start grapevine-agent')]),
-    },
+/** From the first copy until the cutover. */
+export function hostSteps(fleet: Fleet, { hosts }: Site, file?: string): readonly Step[] {
+  return [
+    { kind: 'serve-reads', fleet },
+    { kind: 'save-report', fleet },
+    ...(hosts.length > 0 ? [{ kind: 'swap-hosts', fleet, hosts, ...(file && { file }) } as const] : []),
+    { kind: 'compare', fleet },
   ];
-  return hosts.length > 0 ? ofHosts : [];
 }
 
-export function cutoverStep(grapevine: (words: string) => string): Step {
-  return {
-    text: 'Compare both sides for 30 minutes, and cut over. It asks first, and "grapevine migrate run -to local-reads" rolls back.',
-    commands: [grapevine('migrate run -to cutover -evidence 30m')],
-  };
-}
-
-/** The last step of a fleet with several regions. */
-export function zonesStep(grapevine: (words: string) => string): Step {
-  return {
-    text:
-      'Give keys and locks to the regions that use them. Sessions follow by themselves. A host then reads the keys of other regions ' +
-      'from a copy, which lags by about the delay between them, and ?consistent covers the catalog of its own region only. ' +
-      'The status says what a cut would still cost each region.',
-    commands: [grapevine('migrate zones -apply'), grapevine('status')],
-  };
+/** The last step of a site whose hosts have no gateways near them. */
+export function addRegionSteps(fleet: Fleet, places: readonly Place[]): readonly Step[] {
+  return places.length === 0 ? [] : [{ kind: 'add-regions', fleet, places }];
 }

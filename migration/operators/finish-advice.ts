@@ -47,15 +47,12 @@ function keepAdvice(needing: readonly DatacenterRow[]): readonly string[] {
 function turnOffAdvice(addresses: readonly string[]): readonly string[] {
   if (addresses.length === 0) return [];
   return [
-    'Do that now on all servers: until then it runs the watches of their files, with outdated data. No other unit stops with it.',
-    ...addresses.map(
-      (address) => `  ssh ${shellWord(address)} sudo systemctl disable --now grapevine-consul`,
-    ),
-    'Without systemd, end its process by a signal: "consul leave" would reach the gateway. Keep its configuration files, which the gateway reads.',
-    'Then let consul.service run Grapevine, so that your automation works as before. Do it on one server at a time, and on each host:',
+    'Do that now: until then it runs the watches of its files, with outdated data. The script finish.sh of "grapevine migrate init" does it.',
+    'Or type the command below, which stops Consul and lets consul.service run Grapevine. Do it on one server at a time, and on each host:',
     ...addresses.map((address) => `  ssh ${shellWord(address)} sudo grapevine swap -finish`),
+    'Without systemd, end its process by a signal: "consul leave" would reach the gateway. Keep its configuration files, which the gateway reads.',
     'For new machines, let your automation install Grapevine and run "grapevine swap -finish" before it starts consul.service. A new server',
-    'also needs /etc/grapevine-agent.hcl. If you have set raft_multiplier = 2 for the swap, remove it (docs/runbook.md).',
+    'also needs /etc/grapevine-agent.hcl.',
   ];
 }
 

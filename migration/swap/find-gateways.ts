@@ -12,7 +12,6 @@ import { replaceFile } from '../../src/io/host/replace-file.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Gateways } from './gateways.ts';
 import { textOf } from './processes.ts';
-import type { RunningAgent } from './running-agent.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 // A host whose files name no gateways finds them on the machines of Consul's servers, or else on those of `retry_join`.
@@ -26,15 +25,15 @@ type Found = z.infer<typeof foundForm>;
 const fileOf = ({ dataDir = '' }: AgentConfig): string => join(dataDir, 'gateways.json');
 const unnamed = 'name the gateways with -gateway or grapevine.gateways';
 
-/** The configuration with the gateways. `consul`: Consul's agent, if it runs. @throws StartupError */
+/** The configuration with the gateways. `ofConsul`: the servers that Consul's agent knows, if it runs. @throws StartupError */
 export async function findGateways(
   config: AgentConfig,
-  consul: RunningAgent | undefined,
+  ofConsul: readonly string[] = [],
 ): Promise<Result<AgentConfig, string>> {
-  const known = consul === undefined ? remembered(config) : undefined;
+  const known = ofConsul.length === 0 ? remembered(config) : undefined;
   if (known !== undefined) return ok(await withGateways(config, known));
   const problems = new Set<string>();
-  const servers = await (consul?.servers() ?? joinedServers(config, problems));
+  const servers = ofConsul.length > 0 ? ofConsul : await joinedServers(config, problems);
   const candidates =
     servers.length === 0 ? [] : [...hostListeners(config, servers), ...apis(config, servers)];
   for (const candidate of candidates) {
@@ -45,7 +44,7 @@ export async function findGateways(
     if (chosen.isFound) return ok(found);
     for (const problem of chosen.problems.slice(0, 1)) problems.add(problem);
   }
-  if (consul === undefined)
+  if (ofConsul.length === 0)
     return err(
       `no gateway responds at the machines of retry_join (${[...problems].join('; ')}): check that list and their ports, or ${unnamed}`,
     );
@@ -91,7 +90,7 @@ async function joinedServers(config: AgentConfig, problems: Set<string>): Promis
   const entries = joinEntries(config);
   if (entries.length === 0)
     throw new StartupError(
-      `no Consul agent runs here that could name its servers, and these files lack retry_join: ${unnamed}`,
+      `no Consul agent here can name its servers, and these files lack retry_join: ${unnamed}`,
     );
   // A light agent loads the code for clouds only here.
   const found = await (await import('../../compat/cloud-join/discover-all.ts')).discoverAll(entries);

@@ -111,10 +111,10 @@ export class RunningAgent {
     return isListening(this.#listener);
   }
 
-  /** The RPC addresses of Consul's servers. Needs no token. */
+  /** The RPC addresses of Consul's servers; none if the agent reaches none. Needs no token. */
   async servers(): Promise<readonly string[]> {
     const answer = await this.#ask('GET', '/v1/status/peers', '');
-    return this.#decoded(z.array(z.string()), answer);
+    return answer.status === 500 ? [] : this.#decoded(z.array(z.string()), answer);
   }
 
   /** Needs no token: Consul has no such endpoint, and Grapevine responds 503 while it is not ready. */

@@ -32,8 +32,8 @@ restart() (
   signal=$(restart_signal "$1")
   # A swapped host's placeholder must keep running.
   if [ "$1" = grapevine.service ]; then mode=mixed; else mode=process; fi
-  # A slow ExecStartPre of the site would cost the machine its locks.
-  if [ "$1" = consul.service ]; then pre=ExecStartPre=; else pre=; fi
+  # A slow ExecStartPre of the site would cost the machine its locks. Its ExecStartPost has run, and is not undone.
+  if [ "$1" = consul.service ]; then pre='ExecStartPre= ExecStartPost='; else pre=; fi
   mkdir -p "${drop_in%/*}" &&
     printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" "KillMode=$mode" SuccessExitStatus=SIGALRM \
       ExecStopPost= $pre >"$drop_in" &&

@@ -1,19 +1,19 @@
 import { expect, test } from '@jest/globals';
 import { runCommand } from '../support/agent-process.ts';
 import { describeRealConsul } from '../support/real-consul.ts';
-import { describeAsRoot, describeWithTool } from '../support/tools.ts';
+import { describeAsRoot, describeNeeding, describeWithTool } from '../support/tools.ts';
 
 // The small form of `npm run chaos -- cut`. Its package is made by nfpm, which Go builds.
 describeAsRoot('a datacenter with a host in another region', () =>
   describeWithTool('systemd-nspawn', 'under systemd', () =>
-    describeWithTool('go', 'with the package', () =>
-      describeRealConsul('is migrated by the printed commands', () => {
+    describeNeeding(['go', 'sshd', 'sudo'], 'with the package and ssh', () =>
+      describeRealConsul('is migrated by five commands', () => {
         test('and the host then keeps its locks, writes, registrations and DNS through an import, a cut and its backlog', async () => {
           const drill = ['--import=tsx', 'bench/drills/cut/run.ts', 'small'];
           const { code, stdout, stderr } = await runCommand(process.execPath, drill);
           expect(code === 0 ? '' : stdout + stderr).toBe('');
           expect(stdout).toMatch(
-            /\$ grapevine migrate init -region us=[^]*An import of[^]*none of these failed[^]*A backlog of[^]*no job ran twice[^]*PASSED small/,
+            /swap\.sh[^]*finish\.sh[^]*\$ grapevine migrate init -region us=[^]*An import of[^]*none of these failed[^]*A backlog of[^]*no job ran twice[^]*PASSED small/,
           );
         }, 900_000);
       }),

@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
+import { commandsIn } from '../../../test/support/printed-commands.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { datacenters, FederationClients } from './federation-clients.ts';
-import { commandsIn, Operator } from './operator.ts';
+import { Operator } from './operator.ts';
 import type { Machine, Site } from './site.ts';
 import type { Wan } from './wan.ts';
 
@@ -32,14 +33,9 @@ export async function startFederation(wan: Wan, site: Site): Promise<Day> {
 
 const serverOf = ({ site }: Day, datacenter: string): Machine => must(site.serversOf(datacenter)[0]);
 
-/** A line with `ssh` is typed on the machine that has the files. The swap of a lone server names one loss, and asks for -force. */
-async function type(day: Day, datacenter: string, line: string): Promise<string> {
-  if (!line.startsWith('ssh')) return day.operator.type(line, serverOf(day, datacenter));
-  if (!/-take-ports|-undo/.test(line) || day.site.serversOf(datacenter).length > 1)
-    return day.operator.type(line);
-  const { stderr } = await day.site.type(line);
-  assert.deepEqual(stderr.match(/^(Loss|Error): .{28}/gm), ["Loss: this is Consul's only server"], stderr);
-  return day.operator.type(`${line} -force`);
+/** A line with `ssh` is typed on the machine that has the files. */
+function type(day: Day, datacenter: string, line: string): Promise<string> {
+  return day.operator.type(line, line.startsWith('ssh') ? undefined : serverOf(day, datacenter));
 }
 
 /** Types the printed lines that match, in their order. Returns the output of the last one. */
@@ -109,24 +105,28 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await type(day, 'dc3', 'grapevine migrate run -to local-reads');
     await day.clients.expectFederated('with dc3 in local-reads', { afterLoneRestart: true });
     await type(day, 'dc3', 'grapevine migrate run -to passthrough');
-    await type(day, 'dc3', `ssh ${serverOf(day, 'dc3').address} sudo grapevine swap -undo`);
+    await type(day, 'dc3', `ssh ${serverOf(day, 'dc3').address} sudo grapevine swap -undo -force`);
     await expectGateways(day, []);
     await day.clients.expectFederated('after the undo of dc3', { afterLoneRestart: true });
   },
 
-  async 'The primary follows the printed steps, and the playbook swaps the other datacenters'(day) {
-    const lines = day.printed.flatMap(({ line, datacenter }) =>
-      datacenter === 'dc1' && /ssh|-to local-reads/.test(line) ? line : [],
-    );
-    const firstSwap = lines.findIndex((line) => line.endsWith('-take-ports'));
-    for (const line of lines.slice(0, firstSwap)) await type(day, 'dc1', line);
+  async 'The first script swaps the primary, and stops at a refusal. The playbook swaps dc2, and the script dc3'(
+    day,
+  ) {
     // A firewall that rejects is found too, since dc3 has a gateway.
     const open = day.wan.closePort('eu', 8312, 'reject');
-    await expectRefused(day, 'dc1', 'grapevine swap -take-ports', /connections to \S+ \(dc3\) are refused/);
+    const { code, stdout } = await day.site.runScript('grapevine-files/swap.sh dc1');
+    assert.match(stdout, /connections to \S+ \(dc3\) are refused[^]*Stopped: /);
+    assert.equal(code, 1);
+    await expectGateways(day, []);
     open();
-    for (const line of lines.slice(firstSwap)) await type(day, 'dc1', line);
+    await day.operator.script('grapevine-files/swap.sh dc1');
     await expectGateways(day, ['dc1']);
-    await day.operator.type(day.site.playbook('-e server_file=$PWD/grapevine-files -e force=true'));
+    await day.operator.type(
+      day.site.playbook(`-e server_file=$PWD/grapevine-files --limit ${serverOf(day, 'dc2').address}`),
+    );
+    await day.operator.script('grapevine-files/swap.sh dc3');
+    await type(day, 'dc3', 'grapevine migrate run -to passthrough');
     await expectGateways(day, datacenters);
     await day.clients.expectFederated('with dc1 in local-reads and the others in passthrough', {
       afterLoneRestart: true,
@@ -166,16 +166,21 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     }
     const early = day.site.playbook('-e finish=true --limit consul_servers');
     await expectRefused(day, 'dc1', early, /Consul may still be needed/);
+    assert.match(
+      (await day.site.runScript('grapevine-files/finish.sh')).stdout,
+      /still needs Consul[^]*Stopped: /,
+    );
     for (const { system } of day.site.servers) await system.run('systemctl is-active grapevine-consul');
   },
 
   async 'The last `finish` turns Consul off in all datacenters'(day) {
     const last = commandsIn(await follow(day, /finish/, ['dc3'])).filter((line) => line.startsWith('ssh'));
-    assert.equal(last.length, 2 * day.site.servers.length);
+    assert.equal(last.length, day.site.servers.length);
+    assert.match(
+      await day.operator.script('grapevine-files/finish.sh dc2 dc3'),
+      /acl token delete -accessor-id=/,
+    );
     // The playbook makes the same steps on the other machines.
-    const typed = [serverOf(day, 'dc2'), serverOf(day, 'dc3')];
-    for (const line of last)
-      if (typed.some(({ address }) => line.includes(`${address} `))) await day.operator.type(line);
     await day.operator.type(day.site.playbook('-e finish=true'));
     for (const { system } of day.site.machines)
       await system.run('test -e /etc/grapevine-finished; systemctl is-active consul');

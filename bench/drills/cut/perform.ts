@@ -51,6 +51,7 @@ async function perform(): Promise<void> {
   const [first, second = first, abroad] = (await Promise.all(hosts)) as [Machine, Machine?, Machine?];
   const eu = form === 'in-place' ? [] : await site.addMachines('eu', size);
   const us = await site.addMachines('us', size);
+  const down = isSmall ? undefined : await site.addHost('idle', 'eu');
 
   // All programs have one token, and both Patronis have their primary on one host.
   const job = await new Job(site, 'jobs/nightly').contend(first);
@@ -89,7 +90,8 @@ async function perform(): Promise<void> {
         ? [regionFlag('eu', eu)]
         : [];
   await untilCoordinatesShow(first);
-  await operator.follow(['grapevine migrate init', ...gateways].join(' '));
+  await operator.follow(['grapevine migrate init', ...gateways].join(' '), down);
+  for (const { system } of site.machines) await system.run('! grep -qx consul /proc/[0-9]*/comm');
   await expectLeaders('after the migration');
 
   // A lock's intent lasts about a minute, and its session moves after that.
@@ -98,8 +100,9 @@ async function perform(): Promise<void> {
       Keys.some((key) => key.startsWith('service/billing/')),
     ),
   );
+  const { failures: ofMigration } = traffic.take();
   console.log(
-    `${operator.typed} commands. During them ${traffic.take().failures.length} operations in us failed.`,
+    `${operator.typed} commands. During them these operations in us failed: ${ofMigration.join('; ') || 'none'}.`,
   );
   assert.deepEqual((await costOf('us', us)).Hosts.First, []);
   const afterMs = await medianMs(must(operations['write']));

@@ -26,7 +26,7 @@ const programs = forms.flatMap(
   (form) =>
     ({ small: [], federation: ['/usr/bin/ansible-playbook'] })[form] ?? ['patroni', 'pg_ctl', 'vault'],
 );
-const problem = namespacesProblem('systemd-nspawn', 'cc', ...new Set(programs));
+const problem = namespacesProblem('systemd-nspawn', 'cc', 'ssh', 'sshd', 'sudo', ...new Set(programs));
 if (problem !== undefined) command.error(problem);
 
 // The namespaces have no network to fetch it.

@@ -1,8 +1,10 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes, randomUUID } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { machine as architecture } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { packNative } from '../../../scripts/package/native.ts';
 import { layOut, type Arch } from '../../../scripts/package/tree.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -11,6 +13,7 @@ import { runCommand, type CommandResult } from '../../../test/support/agent-proc
 import { FleetClient } from '../../../test/support/fleet-client.ts';
 import { consulBinary, withoutGrpc } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
+import { addSsh, sshKeyIn } from './ssh.ts';
 import type { Region, Wan } from './wan.ts';
 
 export interface Machine {
@@ -44,6 +47,7 @@ export class Site {
   readonly tokens = { root: randomUUID(), app: randomUUID() };
   readonly #wan: Wan;
   readonly #place: string;
+  readonly #sshKey: string;
   readonly #gossipKey = randomBytes(32).toString('base64');
 
   constructor(wan: Wan, place: string) {
@@ -52,6 +56,7 @@ export class Site {
     layOut(tree, arch, `dist/prebuilds/linux-${arch}.node`);
     packNative(tree, arch, this.#package, { deb: { compression: 'none' } });
     this.#tls('ca create');
+    this.#sshKey = sshKeyIn(place);
   }
 
   /** The servers are in eu. The operator works on the first one, and has the files of Consul's authority there. */
@@ -107,8 +112,8 @@ export class Site {
   }
 
   /** Types a line as root on a server. `ssh` enters another machine's container. */
-  type(line: string, { system, url }: Machine = must(this.servers[0])): Promise<CommandResult> {
-    const env = `CONSUL_HTTP_ADDR=${url} CONSUL_HTTP_TOKEN=${this.tokens.root} CONSUL_CACERT=/etc/consul.d/ca.pem CONSUL_TLS_SERVER_NAME=localhost`;
+  type(line: string, at: Machine = must(this.servers[0])): Promise<CommandResult> {
+    const [{ system }, env] = [at, this.#operatorEnv(at).join(' ')];
     const entries = this.machines.map(
       (each) => `${each.address}) exec ${each.system.enter().join(' ')} sh -c "\${command#sudo }" ;;`,
     );
@@ -129,6 +134,41 @@ export class Site {
         DNS_TOKEN: this.tokens.app,
       },
     });
+  }
+
+  /**
+   * Runs a script of `migrate init` on the first server, from where it reaches the machines by real ssh. Its questions get a yes.
+   * `killAfterMs` gets each printed line, and may say when the script is killed with its ssh processes.
+   */
+  async runScript(
+    line: string,
+    killAfterMs?: (printed: string) => number | undefined,
+  ): Promise<CommandResult> {
+    const first = must(this.servers[0]);
+    const [program, ...enter] = first.system.enter();
+    const env = [...this.#operatorEnv(first), `DNS_TOKEN=${this.tokens.app}`];
+    const child = spawn(program, [...enter, ...env, 'sh', '-c', `cd /root; yes | ${line} 2>&1`], {
+      detached: true,
+    });
+    let stdout = '';
+    let killing: NodeJS.Timeout | undefined;
+    createInterface(child.stdout).on('line', (printed) => {
+      stdout += `${printed}\n`;
+      const ms = killAfterMs?.(printed);
+      if (ms !== undefined) killing = setTimeout(() => process.kill(-must(child.pid), 'SIGKILL'), ms);
+    });
+    child.once('exit', () => clearTimeout(killing));
+    const [code] = (await once(child, 'close')) as [number | null];
+    return { code: code ?? -1, stdout, stderr: '' };
+  }
+
+  #operatorEnv({ url }: Machine): readonly string[] {
+    return [
+      `CONSUL_HTTP_ADDR=${url}`,
+      `CONSUL_HTTP_TOKEN=${this.tokens.root}`,
+      'CONSUL_CACERT=/etc/consul.d/ca.pem',
+      'CONSUL_TLS_SERVER_NAME=localhost',
+    ];
   }
 
   /** The environment of a Consul client that asks this machine. At a host it has no token, as the host's programs. */
@@ -217,6 +257,7 @@ export class Site {
           `etc/consul.d/server${end}`,
         );
     }
+    addSsh(system, this.#sshKey);
     await system.boot();
     if (hasConsul)
       await system.run(

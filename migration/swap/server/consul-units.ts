@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { ok, type Result } from '../../../src/kernel/result.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { blocks, type Finding } from '../findings.ts';
 import { outputOf } from '../processes.ts';
@@ -88,6 +89,19 @@ export async function restartConsul(hcl: string | undefined): Promise<void> {
 export async function checkUnitForFinish(): Promise<readonly Finding[]> {
   const checked = await asRoot(script(), 'check_finish');
   return checked.ok ? [] : [blocks(checked.error)];
+}
+
+/** Stops the Consul behind a gateway for good. @throws StartupError */
+export async function stopConsul(): Promise<void> {
+  const ran = await inUnit('stop_consul');
+  if (!ran.ok)
+    throw new StartupError(`Consul was not stopped: ${ran.error}. "journalctl -u grapevine-swap" says why`);
+}
+
+/** The names of the settings of consul.service that do not apply to Grapevine. */
+export async function leftOutSettings(): Promise<Result<string, string>> {
+  const listed = await outputOf(script(), 'left_out');
+  return listed.ok ? ok(listed.value.trim()) : listed;
 }
 
 /** Lets consul.service run Grapevine. An image is built without systemd. @throws StartupError */

@@ -18,6 +18,7 @@ import {
 import { hostRegistrations, probeOnce, type Results } from '../host.ts';
 import { lastingDifferences, nodeIdOf, nodeToken } from '../inspect.ts';
 import { differenceFindings, resolvesOwnNode } from '../inspect-settings.ts';
+import { leftOutFindings } from '../inspect-unit.ts';
 import { textOf } from '../processes.ts';
 import {
   checksForm,
@@ -133,6 +134,7 @@ export async function joinFindings(
   const hasScripts = checks.some(({ definition }) => definition.args.length > 0);
   return [
     ...taken,
+    ...(await leftOutFindings(consul)),
     ...checkFindings(results, await probeOnce(consul, checks)),
     ...(hasScripts
       ? [note('Consul and the gateway both run the checks of this server, so its scripts run twice as often')]
@@ -167,8 +169,8 @@ export async function restartFindings(
     // Nobody judges the only server.
     ...(gateway.bootstrap ? hostsFileFindings(consul) : await slowRestartFindings(consul, api, sessions)),
     gateway.bootstrap &&
-      loses(
-        "this is Consul's only server, so the whole datacenter has no leader for about 10 s" +
+      note(
+        "this is Consul's only server, so the whole datacenter has no leader for up to 10 s" +
           // Consul tests the servers of another datacenter every two to three minutes, and trusts a failed test until the next one.
           (gateway.join.retryJoinWan.length > 0
             ? '. The Consul of another datacenter may then refuse requests to this one for up to 3 minutes'

@@ -59,7 +59,11 @@ export class SwapRecord {
     this.#flag(`${this.file}-founds`, isSo);
   }
 
-  /** Tells deploy/ansible/swap.yml that Consul can be turned off. */
+  /** Tells `swap -finish` and deploy/ansible/swap.yml that Consul can be turned off. */
+  get isConsulUnneeded(): boolean {
+    return existsSync(`${this.file}-unneeded`);
+  }
+
   set isConsulUnneeded(isSo: boolean) {
     this.#flag(`${this.file}-unneeded`, isSo);
   }

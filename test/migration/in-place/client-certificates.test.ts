@@ -94,14 +94,15 @@ describeRealConsul(
       rmSync(cwd, { recursive: true, force: true });
     });
 
-    test('is migrated in place after -force, and a client without a certificate reaches neither the gateway nor Consul', async () => {
+    test('is migrated in place without -force, and a client without a certificate reaches neither the gateway nor Consul', async () => {
       const swap = 'grapevine swap -config-file=consul.json -config-file=grapevine-files/grapevine-agent.hcl';
       await type('grapevine migrate init');
       await type(`${swap} -dry-run`);
       start(swap);
       await until('test -e data-grapevine/api.sock');
-      await expect(type(`${swap} -take-ports`)).rejects.toThrow("Loss: this is Consul's only server");
-      const flag = must(/'-hcl=.*'/.exec(await type(`${swap} -take-ports -force`)))[0];
+      const told = await type(`${swap} -take-ports 2>&1`);
+      expect(told).toContain("Warning: this is Consul's only server");
+      const flag = must(/'-hcl=.*'/.exec(told))[0];
       await kill(consul);
       consul = start(`consul agent -config-file=consul.json ${flag}`);
       await type(`${swap} -take-ports`);

@@ -47,10 +47,10 @@ describeRealConsul('the swap of a server that cannot hand over its leadership', 
       '-hcl=performance { raft_multiplier = 5 }',
     );
     expect([code, stderr.includes('consul snapshot save')]).toEqual([isOld ? 3 : 0, isOld]);
-    expect(/^Loss: .*raft_multiplier = 2/m.test(stderr)).toBe(isOld);
+    expect(/^Loss: .*A swapped server calls it sooner, so swap/m.test(stderr)).toBe(isOld);
     expect(await leader.swap('-take-ports', '-dry-run')).toMatchObject({
       code: 0,
-      stderr: expect.not.stringContaining('raft_multiplier'),
+      stderr: expect.not.stringContaining('calls it sooner'),
     });
     expect(snapshots()).toEqual([]);
   });

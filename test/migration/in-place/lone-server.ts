@@ -68,7 +68,7 @@ export class LoneServer {
   async swap(): Promise<void> {
     await this.run('migrate', 'init');
     await this.restartGateway();
-    await this.restartConsul(must(/'(-hcl=.*)'/.exec(await this.run(...swap, '-take-ports', '-force'))?.[1]));
+    await this.restartConsul(must(/'(-hcl=.*)'/.exec(await this.run(...swap, '-take-ports'))?.[1]));
     await this.run(...swap, '-take-ports');
   }
 

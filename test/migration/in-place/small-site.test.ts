@@ -73,7 +73,7 @@ describeRealConsul('a migration in place of three servers that run the applicati
     const [first, second] = site.servers;
     await site.migrate('cutover');
     expect(await site.run(['migrate', 'finish', '-yes'])).toContain(
-      `ssh ${first.machine.address} sudo systemctl disable --now grapevine-consul`,
+      `ssh ${first.machine.address} sudo grapevine swap -finish`,
     );
     await Promise.all(site.servers.map(({ consul }) => consul.kill()));
     await eventually(() =>

@@ -25,14 +25,14 @@ function hostWith(entry: string): Promise<AgentConfig> {
 test.each(['127.0.0.1', '127.0.0.1:8301', 'exec=/bin/echo 127.0.0.1:8301'])(
   'a new host finds the gateway by retry_join = ["%s"]',
   async (entry) => {
-    expect(await findGateways(await hostWith(entry), undefined)).toMatchObject({
+    expect(await findGateways(await hostWith(entry))).toMatchObject({
       value: { gateways: [gateway.url] },
     });
   },
 );
 
 test('a discovery that fails is named', async () => {
-  expect(await findGateways(await hostWith('exec=/bin/false'), undefined)).toMatchObject({
+  expect(await findGateways(await hostWith('exec=/bin/false'))).toMatchObject({
     error: expect.stringContaining('exec=/bin/false: exit status 1'),
   });
 });

@@ -4,7 +4,8 @@ import { must } from '../../../src/kernel/assert.ts';
 import { commandsOf } from '../../support/manual.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
-import { commandsIn, describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
+import { describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
 import { Machines, type SiteMachine } from './machines.ts';
 
 const ownFile = '/etc/grapevine-agent.hcl';
@@ -74,11 +75,7 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
   step(
     'before `finish` no machine takes the last step, a new host starts swapped, and a new server refuses',
     async () => {
-      const said = await typeAsOperator(site, 'grapevine migrate init');
-      printed = commandsIn(said);
-      const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
-      if (setting !== undefined)
-        for (const { system } of site.servers) system.write('etc/consul.d/election.hcl', setting);
+      printed = commandsIn(await typeAsOperator(site, 'grapevine migrate init'));
       for (const line of printed.slice(0, -1)) await typeAsOperator(site, line);
       for (const { system } of [first(), must(site.hosts[0])]) {
         expect(await system.command('grapevine swap -finish')).toMatchObject({
@@ -111,12 +108,12 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
       for (const line of last.slice(0, -2)) await site.type(line);
       const { system } = must(site.servers[1]);
       system.write(
-        'etc/systemd/system/consul.service.d/broken.conf',
+        'etc/systemd/system/consul.service.d/zzzz-broken.conf',
         '[Service]\nExecStartPost=/bin/false\n',
       );
       expect((await system.command(manual('swap -finish'))).code).toBe(1);
       await system.run(
-        'rm /etc/systemd/system/consul.service.d/broken.conf; systemctl is-active grapevine-agent',
+        'rm /etc/systemd/system/consul.service.d/zzzz-broken.conf; systemctl is-active grapevine-agent',
       );
       await expectUnharmed();
       await site.playbook(`-e finish=true`);

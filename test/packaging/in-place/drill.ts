@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { RunbookReports } from '../../migration/proof/runbook-reports.ts';
 import { patientFlags } from '../../support/patience.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { shortenBypassWindow } from '../../support/short-waits.ts';
@@ -14,8 +15,6 @@ const stepMsMax = 600_000;
 const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
 const preventStart = `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`;
 const report = (line: string): boolean => process.stderr.write(`${line}\n`);
-export const commandsIn = (output: string): readonly string[] =>
-  output.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
 /** The runbook has other names for machines and local files. */
 const isInRunbook = (line: string): boolean =>
   readFileSync('docs/runbook.md', 'utf8').includes(line.replaceAll(/^ssh \S+ | < .*/g, ''));
@@ -110,21 +109,8 @@ function steps(kind: SiteKind): void {
   );
 
   step('the commands of `migrate init` swap every machine', async () => {
-    const said = await type('grapevine migrate init');
-    printed = commandsIn(said);
-    // Only a Consul that cannot hand over its leadership may need a file that is written by hand.
-    const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
-    const { status } = await must(site.servers[0]).api.get('/v1/operator/raft/transfer-leader');
-    expect(setting !== undefined).toBe(status === 404);
-    if (setting !== undefined) {
-      report(`written by hand on each server, as the command advises: ${setting}`);
-      for (const { system } of site.servers)
-        await system.run(`echo '${setting}' >/etc/consul.d/election.hcl`);
-      untouched = await fingerprints();
-    }
-    // Without hosts `init` goes straight to the cutover. The runbook stops before it, for the first report.
-    const stop = site.hosts.length === 0 ? ['grapevine migrate run -to local-reads'] : [];
-    for (const line of [...printed.slice(0, -2), ...stop]) {
+    printed = commandsIn(await type('grapevine migrate init'));
+    for (const line of printed.slice(0, -2)) {
       await type(line);
       if (line.includes('-to local-reads')) await reports.saveFirst();
     }

@@ -5,7 +5,8 @@ import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { packReleased } from '../../support/released.ts';
-import { commandsIn, describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
+import { describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
 import { Machines } from './machines.ts';
 
 // Release 0.7 begins a migration in place under systemd. The playbook then upgrades one machine at a time.

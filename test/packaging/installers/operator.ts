@@ -1,15 +1,13 @@
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect } from '@jest/globals';
 import { patientFlags } from '../../support/patience.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
 import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 import { InstalledSite, packPrograms, type Machine } from './installed-site.ts';
 import { restart, type Installer } from './sites.ts';
 
 export const siteMsMax = 900_000;
-
-export const commandsIn = (printed: string): readonly string[] =>
-  printed.match(/(?<=^ {2})(ssh|grapevine) .*/gm) ?? [];
 
 type Drill = (
   installer: Installer,
@@ -98,23 +96,11 @@ export class Operator {
     // A Consul that cannot hand over its leadership restarts as the leader. The refusal prints this remedy.
     const snapshot = /run "(consul snapshot save) FILE" on this server/.exec(stderr)?.[1];
     const leader = this.site.servers.find(({ address }) => line.startsWith(`ssh ${address} `));
-    if (mayRepeat && snapshot !== undefined && leader !== undefined && this.site.servers.length > 1) {
+    if (mayRepeat && snapshot !== undefined && leader !== undefined) {
       expect(await this.site.shell(leader, `${snapshot} /tmp/leader.snap`)).toMatchObject({ code: 0 });
       return this.type(printed, false);
     }
-    if (
-      code !== 3 ||
-      !line.includes('-take-ports') ||
-      line.endsWith('-force') ||
-      this.site.servers.length > 1
-    )
-      throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}`);
-    // As `migrate init` has said. The restart of the only server is all that -force may accept.
-    const others = stderr.match(
-      /^(Loss|Error): (?!this is Consul's only server|Consul's leader has no recent).*/gm,
-    );
-    expect(others).toBeNull();
-    return this.type(`${line} -force`);
+    throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}`);
   }
 
   /** Types a step, and checks the site. `migrate run` stops at each phase on its way. */
@@ -211,18 +197,11 @@ export async function migrate(operator: Operator): Promise<void> {
   if (site.installer.reload !== restart) await operator.lock();
   const said = await operator.type('grapevine migrate init');
   expect(said).toContain('A dry run on this server has found nothing');
-  // The only line that is written by hand, for an old or lone server.
-  const election = /first set "(.*)" in the files of each server, right before/.exec(said)?.[1];
   expect(said).toContain('let your automation run "systemctl reload consul"');
   await operator.check();
 
   let printed = '';
   for (const line of commandsIn(said)) {
-    const moved = site.servers.find(
-      ({ address }) => line === `ssh ${address} sudo grapevine swap -take-ports`,
-    );
-    if (election !== undefined)
-      moved?.system.write(`${site.installer.services}/election.hcl`, `${election}\n`);
     printed = await operator.step(line);
     if (!line.includes('-to cutover')) continue;
     await operator.reboot();

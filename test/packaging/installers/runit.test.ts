@@ -2,7 +2,8 @@ import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { describeNeeding } from '../../support/tools.ts';
 import { addService } from './installed-site.ts';
-import { commandsIn, describeSites, siteMsMax, type Operator } from './operator.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
+import { describeSites, siteMsMax, type Operator } from './operator.ts';
 import { gitlabPackage } from './sites.ts';
 
 const { user, program, flags } = gitlabPackage;

@@ -366,6 +366,12 @@ export const strictUnit: Installer = {
     'StateDirectory=',
     "ExecStartPre=+/bin/sh -c 'echo >>/run/starts'",
     'ExecStartPre=/usr/bin/test -e /run/volume -a ! -e /etc/broken',
+    // As a redirect of DNS would be made and removed.
+    "ExecStartPost=+/bin/sh -c 'echo >>/run/redirect'",
+    'ExecStopPost=+/bin/rm -f /run/redirect',
+    'StandardOutput=append:/var/log/consul.log',
+    'OOMScoreAdjust=100',
+    'KillSignal=SIGINT',
     signal,
     'MemoryDenyWriteExecute=yes',
     'Restart=on-failure',

@@ -1,15 +1,25 @@
 import { expect, test } from '@jest/globals';
-import { commandsIn, describeSites, siteMsMax, type Operator } from './operator.ts';
+import { commandsIn } from '../../support/printed-commands.ts';
+import { eventually } from '../../support/reference/fleet.ts';
+import { describeSites, siteMsMax, type Operator } from './operator.ts';
 import { strictUnit } from './sites.ts';
 
 async function swapAndReboot(operator: Operator): Promise<void> {
   const { all } = operator.site;
+  const said = await operator.type('grapevine migrate init');
+  const leftOut =
+    /do not apply to \S+: ExecReload, ExecStopPost, KillSignal, MemoryDenyWriteExecute, Restart$/m;
+  expect(said).toMatch(leftOut);
+  const { host } = operator.site;
   // All steps but the cutover and the finish.
-  for (const line of commandsIn(await operator.type('grapevine migrate init')).slice(0, -2))
-    await operator.type(line);
+  const printed = commandsIn(said);
+  for (const line of printed.slice(0, -2)) await operator.type(line);
+  expect(await host.system.run('journalctl --output=cat --unit=grapevine-agent')).toMatch(leftOut);
   const expectOneStart = async (): Promise<void> => {
     for (const { system } of all) {
       expect(await system.run('wc -l </run/starts')).toBe('1');
+      await eventually(async () => (await system.run('wc -l </run/redirect')) === '1');
+      await system.run("grep -qE '(light agent|gateway) is running' /var/log/consul.log");
       const environment = 'sort -z /proc/$(systemctl show --value -p MainPID grapevine-agent)/environ';
       expect(await system.run(environment)).toMatch(/NODE_OPTIONS=.*SWAP_FLAGS=-keep-node/);
     }
@@ -25,11 +35,21 @@ async function swapAndReboot(operator: Operator): Promise<void> {
     all.map(({ system }) => system.run('systemctl daemon-reload; systemctl restart grapevine-agent')),
   );
   await expectOneStart();
+
+  let last = '';
+  for (const line of printed.slice(-2)) last = await operator.type(line);
+  for (const line of commandsIn(last)) await operator.type(line);
+  const { system } = operator.site.first;
+  expect(await system.run('wc -l </run/redirect; ! grep -qx consul /proc/[0-9]*/comm')).toBe('1');
+  // As on a new server, whose file was installed by the runbook's command.
+  await system.run(
+    'chown root:root /etc/grapevine-agent.hcl; chmod 600 /etc/grapevine-agent.hcl; systemctl restart consul',
+  );
 }
 
 describeSites("a swapped machine keeps the dependencies and the environment of Consul's unit", (drill) => {
   test(
-    'and its ExecStartPre, which runs once in each boot and must succeed',
+    'and its log file, runs its ExecStartPre and ExecStartPost once in each boot, and names the settings that it leaves out',
     () => drill(strictUnit, 1, swapAndReboot),
     siteMsMax,
   );

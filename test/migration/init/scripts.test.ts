@@ -1,0 +1,163 @@
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from '@jest/globals';
+import { inPlace } from '../../../migration/init/in-place.ts';
+import { printedStep } from '../../../migration/init/printed-steps.ts';
+import { commandsWith, isPlainAddress, scriptsOf, type Script } from '../../../migration/init/scripts.ts';
+import { separate } from '../../../migration/init/separate.ts';
+import type { Basis, Step } from '../../../migration/init/way.ts';
+import { must } from '../../../src/kernel/assert.ts';
+import { runCommand, type CommandResult } from '../../support/agent-process.ts';
+import { describeWithTool } from '../../support/tools.ts';
+
+// What needs no machines. `npm run chaos -- cut` runs the scripts at real sites, over real ssh.
+
+const place = mkdtempSync(join(tmpdir(), 'grapevine-scripts-'));
+afterAll(() => rmSync(place, { recursive: true }));
+
+const names = [
+  'web',
+  '$(touch hit)',
+  "'; touch hit; '",
+  '`touch hit`',
+  'a\nEND\ntouch hit\n',
+  '\u001b[2J',
+  '*',
+];
+const member = (name: string, address: string) => ({ name, address, gossipPort: 8301 });
+const settings: Record<string, unknown> = {
+  ServerMode: true,
+  ServerPort: 8300,
+  DNSDomain: 'consul.',
+  HTTPSPort: 8501,
+};
+const basis: Basis = {
+  site: {
+    servers: [1, 2, 3].map((n) => member(`server-${n}`, `10.0.0.${n}`)),
+    hosts: Array.from({ length: 120 }, (_, n) => member(names[n] ?? `host-${n}`, `10.0.1.${n}`)),
+    findings: [],
+  },
+  farPlaces: [],
+  datacenter: 'dc1',
+  fields: (...fields) => fields.map((field) => settings[field]).find((value) => value !== undefined),
+  directory: 'files',
+  gossipKey: 'the-gossip-key',
+  token: 'the-migration-token',
+};
+const regions = [{ name: 'eu', addresses: ['10.0.2.1', '10.0.2.2', '10.0.2.3'] }];
+const ways = {
+  'in place': inPlace(basis, ['-token=TOKEN']).steps,
+  separate: separate({
+    ...basis,
+    regions,
+    sources: ['https://10.0.0.1:8501'],
+    serverName: 'server.dc1.consul',
+    departures: [],
+    abroad: [],
+  }).steps,
+};
+
+function scripts(steps: readonly Step[]): readonly Script[] {
+  const functions = readFileSync('bin/script-functions.sh', 'utf8');
+  return scriptsOf(steps, {
+    directory: 'files',
+    functions,
+    hasAcls: true,
+    tokenFile: undefined,
+    accessor: 'the-accessor',
+  });
+}
+
+/** This ssh records its arguments, and reaches no machine. */
+async function runWithoutMachines(
+  { text }: Script,
+  env: object,
+): Promise<CommandResult & { readonly reached: readonly string[] }> {
+  const cwd = mkdtempSync(join(place, 'run-'));
+  mkdirSync(join(cwd, 'bin'));
+  const ssh =
+    '#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\necho "$2" >>reached\necho "No route to host" >&2\nexit 255\n';
+  writeFileSync(join(cwd, 'bin/ssh'), ssh, { mode: 0o755 });
+  writeFileSync(join(cwd, 'reached'), '');
+  writeFileSync(join(cwd, 'script.sh'), text);
+  const result = await runCommand('sh', ['script.sh'], {
+    cwd,
+    stdin: 'y\n'.repeat(9),
+    env: { PATH: `${cwd}/bin:${process.env['PATH']}`, CONSUL_HTTP_TOKEN_FILE: '', ...env },
+  });
+  expect(existsSync(join(cwd, 'hit'))).toBe(false);
+  return { ...result, reached: readFileSync(join(cwd, 'reached'), 'utf8').split('\n').filter(Boolean) };
+}
+
+test('a site of any size takes four more commands after `migrate init`', () => {
+  const steps = ways['in place'];
+  const printed = steps.map((step) => printedStep(step, { kind: 'systemd' }));
+  expect(commandsWith(scripts(steps), printed)).toEqual([
+    'files/swap.sh',
+    'grapevine migrate run -to cutover -evidence 30m -token=TOKEN',
+    'grapevine migrate finish -token=TOKEN',
+    'files/finish.sh',
+  ]);
+});
+
+test.each(Object.entries(ways))('no script has a secret, forces a swap or skips a gate: %s', (_, steps) => {
+  for (const { text } of scripts(steps))
+    expect(text).not.toMatch(/the-gossip-key|the-migration-token|-force|-skip|-yes/);
+});
+
+test('a script lists all machines with their names as text, and changes none while a server cannot be reached', async () => {
+  const { code, stdout, stderr, reached } = await runWithoutMachines(must(scripts(ways['in place'])[0]), {
+    CONSUL_HTTP_TOKEN: 'token',
+  });
+  expect([code, stderr]).toEqual([
+    1,
+    expect.stringMatching(/10.0.0.1: No route to host.*a server cannot be changed/s),
+  ]);
+  const { servers, hosts } = basis.site;
+  expect(reached.toSorted()).toEqual([...servers, ...hosts].map(({ address }) => address).toSorted());
+  expect(stdout).toContain('host dc1 10.0.1.1 "$(touch hit)"\n');
+  expect(stdout).not.toContain('\u001b');
+});
+
+test('a script asks no machine without the token that it will need', async () => {
+  expect(
+    await runWithoutMachines(must(scripts(ways['in place'])[0]), { CONSUL_HTTP_TOKEN: '' }),
+  ).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('CONSUL_HTTP_TOKEN'),
+    reached: [],
+  });
+});
+
+test.each([
+  [{}, true],
+  [{ VerifyIncoming: true }, false],
+  [{ 'TLS.InternalRPC.VerifyIncoming': true }, false],
+  [{ VerifyIncoming: true, ServerMode: false }, true],
+])('with %j it is %s that the first script asks about the firewall', (more, asks) => {
+  const fields: Basis['fields'] = (field = '') => ({ ...settings, ...more })[field as never];
+  const [first] = scripts(inPlace({ ...basis, fields }, []).steps);
+  expect(must(first).text.includes('\n  ask_about_firewall 8310 8300\n')).toBe(asks);
+});
+
+test('only IP addresses and host names are given to ssh', () => {
+  const plain = ['10.0.0.1', 'fd00::1', '::1', 'db-1.example.com'];
+  const others = ['-oProxyCommand=id', 'root@db', '$(id)', '`id`', 'a b', 'a\n', '../a', '*', ''];
+  expect([...plain, ...others].filter(isPlainAddress)).toEqual(plain);
+});
+
+describeWithTool('shellcheck', 'ShellCheck', () => {
+  test.each(Object.entries(ways))('finds nothing in the scripts: %s', async (_, steps) => {
+    for (const { text } of scripts(steps))
+      expect(await runCommand('shellcheck', ['-'], { stdin: text })).toMatchObject({ code: 0, stdout: '' });
+  });
+
+  test('finds no warning in the scripts that run as root', async () => {
+    const files = 'bin/consul-unit.sh scripts/package/*.sh scripts/package/consul/*.sh';
+    expect(await runCommand('sh', ['-c', `shellcheck --severity=warning ${files}`])).toMatchObject({
+      code: 0,
+      stdout: '',
+    });
+  });
+});
