@@ -37,10 +37,10 @@ export type Resolution =
 /** Resolves tokens to permissions. */
 export interface AccessControl {
   /**
-   * `secret` is '' for a request without a token. A recently used token resolves synchronously. `mayQueue`: no lock and no check
-   * depends on the result, so a new token waits behind other new ones.
+   * `secret` is '' for a request without a token. A recently used token resolves synchronously. `queueAs`: the request's host,
+   * if it is no sign of life. A new token then waits for that host's turn.
    */
-  resolve(secret: string, mayQueue?: boolean): Resolution | Promise<Resolution>;
+  resolve(secret: string, queueAs?: string): Resolution | Promise<Resolution>;
   /** Applies where no rule matches. Every response names it in a header. */
   readonly defaultPolicy: DefaultPolicy;
   /** The token that is used for requests without one, or '' if none is configured. */

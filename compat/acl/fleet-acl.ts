@@ -251,7 +251,7 @@ export function openAcl(parts: AclParts): Acl {
       get defaultToken() {
         return tokens.get('default');
       },
-      resolve: (secret, mayQueue) => (isOn ? own : source).resolve(secret, mayQueue),
+      resolve: (secret, queueAs) => (isOn ? own : source).resolve(secret, queueAs),
     },
     port,
     sealingKey: (body, from) => {

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import type { AclSettings } from './acl-settings.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
-import { Slots } from '../../src/kernel/slots.ts';
 import { callerWith, type Resolution } from './access-control.ts';
 import { authorizerOf } from './authorizer.ts';
+import { NewTokens } from './new-tokens.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
 import {
   anonymousAccessorId,
@@ -63,9 +63,6 @@ const unknownMs = 1000;
 /** How long a request waits for the store where it is known what its token could do last. Guess. */
 const patienceMs = 5000;
 
-/** Look-ups of new tokens at once. More would wait inside a busy Consul, where a renewal cannot overtake them. */
-const newTokensMax = 16;
-
 const defaultTokensMax = 50_000;
 /** Distinct policies, and as many roles. The one that was read first goes first. */
 const lastingMax = 50_000;
@@ -81,7 +78,7 @@ export class TokenCache {
   readonly #options: TokenCacheOptions;
   readonly #tokens = new Map<string, Resolved>();
   readonly #asked = new Map<string, Promise<Resolution>>();
-  readonly #newTokens = new Slots(newTokensMax);
+  readonly #newTokens: NewTokens;
   /** For each look-up under way, the IDs that have changed since it began. */
   readonly #changesMeanwhile = new Set<Set<string>>();
   readonly #policies: Lasting<PolicyRecord | null>;
@@ -94,16 +91,16 @@ export class TokenCache {
   constructor(options: TokenCacheOptions) {
     this.#options = options;
     const { store, policyTtlMs, roleTtlMs, monoMs } = options;
+    this.#newTokens = new NewTokens((secret) => this.#ask(secret), options.sleep);
     this.#policies = new Lasting((id) => this.#readPolicy(id), policyTtlMs, monoMs);
     this.#roles = new Lasting((id) => store.role(id), roleTtlMs, monoMs);
   }
 
   /** See `AccessControl.resolve`. */
-  resolve(secret: string, mayQueue = false): Resolution | Promise<Resolution> {
+  resolve(secret: string, queueAs?: string): Resolution | Promise<Resolution> {
     const { monoMs, expiryClockMs, downPolicy } = this.#options;
     const held = this.#tokens.get(keyOf(secret));
-    if (held === undefined)
-      return mayQueue && !this.#asked.has(secret) ? this.#inTurn(secret) : this.#ask(secret);
+    if (held === undefined || this.#newTokens.has(secret)) return this.#newTokens.resolve(secret, queueAs);
     // Expiry counts at once, whether the store answers or not.
     if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
     if (monoMs() < held.untilMs) return held.resolution;
@@ -122,17 +119,6 @@ export class TokenCache {
 
   policyWarnings(): readonly PolicyWarning[] {
     return [...this.#warnings.values()];
-  }
-
-  /** While the store is silent nobody waits for a turn, because each turn would last until a timeout. */
-  async #inTurn(secret: string): Promise<Resolution> {
-    const release = this.#newTokens.tryTake() ?? (await this.#newTokens.take());
-    if (this.#isSilent) release?.();
-    try {
-      return await this.resolve(secret);
-    } finally {
-      release?.();
-    }
   }
 
   async #readPolicy(id: string): Promise<PolicyRecord | null> {

@@ -60,12 +60,12 @@ export function gatewayAccess(
     get defaultToken() {
       return acl.defaultToken;
     },
-    resolve: (secret, mayQueue) => {
+    resolve: (secret, queueAs) => {
       if (!fleetAcl.enabled) return noAccessControl.resolve(secret);
       const isRecovery = secret !== '' && secret === acl.recoveryToken;
       return isRecovery
         ? { kind: 'caller', caller: { ...recovery, mayRecover: true } }
-        : cache.resolve(secret, mayQueue);
+        : cache.resolve(secret, queueAs);
     },
   };
 }

@@ -114,8 +114,8 @@ export class SourceAccess implements AccessControl {
     return this.#cache?.tokens.policyWarnings() ?? [];
   }
 
-  resolve(secret: string, mayQueue = false): Resolution | Promise<Resolution> {
-    return this.#resolve(secret, this.#cached, mayQueue);
+  resolve(secret: string, queueAs?: string): Resolution | Promise<Resolution> {
+    return this.#resolve(secret, this.#cached, queueAs);
   }
 
   /** Resolves by tokens and policies as they are now. Without a response a token is `unavailable`. */
@@ -127,25 +127,25 @@ export class SourceAccess implements AccessControl {
   #resolve(
     secret: string,
     tokensOf: (acl: DefaultPolicy) => TokenCache,
-    mayQueue = false,
+    queueAs?: string,
   ): Resolution | Promise<Resolution> {
     const { phases, acl: settings } = this.#options;
     // A fleet without rules has no data that Consul's ACLs protect. But a gateway that has just joined may not have received the
     // rules yet.
     if (phases.known && phases.rules.length === 0) return noAccessControl.resolve(secret);
     const confirming = this.#confirmStored();
-    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf, mayQueue));
+    if (confirming !== undefined) return confirming.then(() => this.#resolve(secret, tokensOf, queueAs));
     const acl = this.#acl;
     if (acl === 'off') return noAccessControl.resolve(secret);
     if (secret !== '' && secret === settings.recoveryToken) return recovery;
-    if (acl !== undefined) return tokensOf(acl).resolve(secret, mayQueue);
+    if (acl !== undefined) return tokensOf(acl).resolve(secret, queueAs);
     if (this.#endedUnenforced) return noAccessControl.resolve(secret);
     return this.#ask().then(
-      () => this.#resolve(secret, tokensOf, mayQueue),
+      () => this.#resolve(secret, tokensOf, queueAs),
       (error: Error): Resolution | Promise<Resolution> =>
         this.#stored === undefined
           ? { kind: 'unavailable', message: error.message, standsAlone: true }
-          : this.#resolve(secret, tokensOf, mayQueue),
+          : this.#resolve(secret, tokensOf, queueAs),
     );
   }
 

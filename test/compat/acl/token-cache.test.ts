@@ -266,20 +266,51 @@ test('a crowd of new tokens is looked up 16 at a time, and neither a sign of lif
   await cache.resolve('known');
   nowMs += 31_000;
   [store.hangs, store.questions] = [true, []];
-  for (let n = 0; n < 1000; n++) void cache.resolve(`new-${n}`, true);
+  for (let n = 0; n < 1000; n++) void cache.resolve(`new-${n}`, 'host');
   expect(store.questions).toHaveLength(16);
   void cache.resolve('new-999');
-  void cache.resolve('known', true);
+  void cache.resolve('known', 'host');
   expect(store.questions.slice(16)).toEqual(['token new-999', 'token known']);
 });
 
 test('every token of such a crowd gets its result, also from a store that is down', async () => {
   const cache = cacheWith('extend-cache');
   const kinds = async (): Promise<ReadonlySet<string>> => {
-    const all = Array.from({ length: 100 }, async (_, n) => cache.resolve(`${store.isDown}-${n}`, true));
+    const all = Array.from({ length: 100 }, async (_, n) => cache.resolve(`${store.isDown}-${n}`, 'host'));
     return new Set((await Promise.all(all)).map(({ kind }) => kind));
   };
   expect(await kinds()).toEqual(new Set(['refused']));
   store.isDown = true;
   expect(await kinds()).toEqual(new Set(['unavailable']));
+});
+
+test('hosts take turns with their new tokens, and requests with one token go on in their order', async () => {
+  const cache = cacheWith('extend-cache');
+  const ended: string[] = [];
+  const ask = async (name: string, secret: string, host?: string): Promise<void> => {
+    await cache.resolve(secret, host);
+    ended.push(name);
+  };
+  await Promise.all([
+    ...Array.from({ length: 200 }, (_, n) => ask('flood', `flood-${n}`, 'busy')),
+    ask('other host', 'other', 'quiet'),
+    ask('first write', 's1', 'busy'),
+    ask('renewal', 's1'),
+    ask('second write', 's1', 'busy'),
+  ]);
+  expect(ended.indexOf('other host')).toBeLessThan(50);
+  expect(ended.filter((name) => /write|renewal/.test(name))).toEqual([
+    'first write',
+    'renewal',
+    'second write',
+  ]);
+});
+
+test('a new token that finds no turn is refused, whatever the down policy', async () => {
+  const cache = cacheWith('allow');
+  store.hangs = true;
+  for (let n = 0; n < 16; n++) void cache.resolve(`new-${n}`, 'host');
+  const last = cache.resolve('last', 'host');
+  endPatience();
+  expect(await last).toMatchObject({ kind: 'unavailable' });
 });
