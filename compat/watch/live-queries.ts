@@ -30,6 +30,8 @@ export interface LiveQueriesOptions {
   readonly pagesBytesMax: number;
   readonly storeBody: MakeAnswer;
   readonly scheduler: Scheduler;
+  /** For waking blocking queries. Default: `scheduler`. */
+  readonly wakeScheduler?: Scheduler;
   readonly onDefect: (error: unknown) => void;
 }
 
@@ -46,12 +48,20 @@ export class LiveQueries {
   readonly #memo: Memo<SharedAnswer>;
   readonly #pages: KeptPages;
 
-  constructor({ view, memoBytesMax, pagesBytesMax, storeBody, scheduler, onDefect }: LiveQueriesOptions) {
+  constructor({
+    view,
+    memoBytesMax,
+    pagesBytesMax,
+    storeBody,
+    scheduler,
+    wakeScheduler = scheduler,
+    onDefect,
+  }: LiveQueriesOptions) {
     this.storeBody = storeBody;
     this.#view = view;
     this.#pages = new KeptPages(pagesBytesMax);
     this.#memo = new Memo({
-      scheduler,
+      scheduler: wakeScheduler,
       onDefect,
       sizeMax: memoBytesMax,
       sizeOf: ({ answer, stored }) =>
