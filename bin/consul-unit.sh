@@ -147,7 +147,6 @@ derive() (
         "ConditionPathExists=$running" '[Service]' Type=oneshot RemainAfterExit=yes ExecStart=/bin/true
       of_consul | inherited
       of_consul | grep '^ExecStartPost='
-      echo "ExecStartPost=+/bin/touch $completed"
     } >$complete
     printf '%s\n' '[Unit]' "Wants=$complete" >>$derived
   fi
@@ -538,10 +537,13 @@ check_finish() {
 stop_consul() { [ ! -e $behind_file ] || systemctl --quiet disable --now $behind; }
 
 # The agent ends without leaving, and starts again as consul.service. The job mode keeps units that require that one running. A slow
-# ExecStartPre would cost the machine its locks, so this start has none. Nor does it repeat an ExecStartPost.
+# ExecStartPre would cost the machine its locks, so this start has none. What an ExecStartPost has set up stays as it is.
 hand_over() {
   note_bound_units
-  { printf '[Service]\nExecStartPre=\n' && if [ -e $completed ]; then echo ExecStartPost=; fi; } | replace $no_restart 644
+  {
+    printf '%s\n' '[Service]' ExecStartPre= ExecStopPost=
+    if [ -e $completed ] || systemctl is-active --quiet $complete; then echo ExecStartPost=; fi
+  } | replace $no_restart 644
   systemctl daemon-reload
   # Without the drop-in, the real Consul would start with its old data.
   consul ExecStart | grep -q 'grapevine swap' || return

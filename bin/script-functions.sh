@@ -25,7 +25,7 @@ quoted() { printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"; }
 on() { ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -- "$1" "sudo -n sh -c $(quoted "$2")"; }
 
 # change ADDRESS COMMAND: as `on`. The command of an interrupted run may still be running, so this waits for it.
-change() { on "$1" "exec 9>/run/grapevine-script.lock && flock 9 && $2"; }
+change() { on "$1" "exec 9>/run/grapevine-script.lock && flock 9 || exit; $2"; }
 
 # The token travels on standard input, so it appears in no list of processes.
 token() { if [ -n "${CONSUL_HTTP_TOKEN_FILE:-}" ]; then head -n 1 "$CONSUL_HTTP_TOKEN_FILE"; else say "${CONSUL_HTTP_TOKEN:-}"; fi; }
@@ -156,10 +156,19 @@ ask_about_firewall() {
     ask "Consul's port $2 may be guarded by nothing but a firewall, and port $1 gives the same access. Does port $1 have the same rules?"
 }
 
-# The agent's unit lets Consul's user read the file. A file that is there already may have been edited.
-start_agent='
+# put FILE GROUP MODE: stores standard input, unless that is empty. Another file of that name may have been edited, and stays.
+put='
+put() {
+  (umask 077 && cat >"$1~") || exit
+  if [ -s "$1~" ] && [ ! -s "$1" ]; then chgrp "$2" "$1~" && chmod "$3" "$1~" && mv "$1~" "$1" || exit; return; fi
+  [ ! -s "$1~" ] || cmp -s "$1~" "$1" || { rm "$1~"; echo "$1 differs from the file beside this script: make them equal, or delete $1"; exit 1; }
+  rm "$1~"
+}
+'
+# The agent's unit lets Consul's user read the file.
+start_agent=$put'
+put /etc/grapevine-agent.hcl root 600
 begun=$(date +@%s)
-[ -s /etc/grapevine-agent.hcl ] || { umask 077 && cat >/etc/grapevine-agent.hcl~ && mv /etc/grapevine-agent.hcl~ /etc/grapevine-agent.hcl; } || exit
 log() { journalctl --sync; journalctl --unit=grapevine-agent --output=cat --since="$begun"; }
 if systemctl start grapevine-agent; then log | grep "^Warning: "; exit 0; fi
 log | tail -n 30
@@ -185,8 +194,7 @@ take_ports() {
     say "$rank $server"
   done | sort -s -k 1,1 | cut -d ' ' -f 2)
   for server in $order; do
-    token >"$work/token"
-    at "$server" "$with_token && grapevine swap -take-ports" <"$work/token"
+    token | at "$server" "$with_token && grapevine swap -take-ports" || exit
     check_status "$1"
   done
 }
@@ -215,8 +223,8 @@ make_certificates() {
 start_gateway() {
   [ -z "$(state_of "$1")" ] || return 0
   title 'Starting a gateway'
-  at "$1" 'install -D -m 640 -g grapevine /dev/stdin /etc/grapevine.d/gateway.hcl && systemctl --quiet enable --now grapevine ||
-    { journalctl --unit=grapevine --output=cat --lines=30; exit 1; }' <"$files/$2"
+  at "$1" "$put"'put /etc/grapevine.d/gateway.hcl grapevine 640
+    systemctl --quiet enable --now grapevine || { journalctl --unit=grapevine --output=cat --lines=30; exit 1; }' <"$files/$2"
 }
 
 wait_for() { soon "$@" || stop "a gateway does not serve after a minute: $(printable <"$work/last")"; }
@@ -231,7 +239,7 @@ set_dns_token() {
     ask 'DNS_TOKEN is not set, so DNS at the new gateways finds only what the anonymous token may read. Go on?'
     return
   fi
-  for url; do grapevine acl set-agent-token -http-addr="$url" dns "$DNS_TOKEN" || stop "$url has not taken the token."; done
+  for url; do say "$DNS_TOKEN" | grapevine acl set-agent-token -http-addr="$url" dns - || stop "$url has not taken the token."; done
 }
 
 # make_group DATACENTER REGION SIZE

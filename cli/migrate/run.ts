@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { phases } from '../../src/state/migration/phases.ts';
-import { addClientFlags } from '../../compat/client/client-flags.ts';
+import { addClientFlags, connectionFlags } from '../../compat/client/client-flags.ts';
 import { Misuse } from '../../compat/client/failure.ts';
 import { boolFlag, durationFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
 import { runSteps, type StepFlags } from './step-command.ts';
@@ -70,4 +70,13 @@ async function runCommand(runner: StepRunner, prefixes: readonly string[], flags
   if (kind !== flags.kind) throw new Misuse('-kind must be kv or catalog');
   if (kind === 'catalog' && prefixes.length > 0) throw new Misuse('the catalog has no prefixes');
   await runner.run(prefixes, kind, to);
+  if (to !== 'cutover') return;
+  const report = ['grapevine migrate report -json -reveal', ...connectionFlags(flags)].join(' ');
+  runner.say(
+    [
+      'In some minutes, compare with the report from before the cutover. In a federation, swap.sh has saved it as DATACENTER-before-cutover.json.',
+      `  $ ${report} > after-cutover.json`,
+      '  $ grapevine report diff before-cutover.json after-cutover.json',
+    ].join('\n'),
+  );
 }

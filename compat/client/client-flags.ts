@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { shellWord } from '../text/format.ts';
 import { textFlag } from './flags.ts';
 
 /** Flags of every command that talks to a gateway, by their names in commander. */
@@ -35,4 +36,30 @@ export function addClientFlags(command: Command): Command {
   ];
   for (const each of flags) command.addOption(each.helpGroup('Which gateway:'));
   return command;
+}
+
+/** The given flags as words for a printed command, with a placeholder for the token. */
+export function connectionFlags({
+  httpAddr,
+  token,
+  tokenFile,
+  caFile,
+  caPath,
+  clientCert,
+  clientKey,
+  tlsServerName,
+}: ClientFlags): readonly string[] {
+  const given = {
+    'http-addr': httpAddr,
+    'token-file': tokenFile,
+    'ca-file': caFile,
+    'ca-path': caPath,
+    'client-cert': clientCert,
+    'client-key': clientKey,
+    'tls-server-name': tlsServerName,
+  };
+  const flags = Object.entries(given).flatMap(([name, value]) =>
+    value ? shellWord(`-${name}=${value}`) : [],
+  );
+  return token ? [...flags, '-token=TOKEN'] : flags;
 }

@@ -95,11 +95,11 @@ export function openMigration(parts: MigrationOptions): Migration {
       get defaultPolicy() {
         return running?.access.defaultPolicy ?? noAccessControl.defaultPolicy;
       },
-      resolve: (secret, mayQueue) => {
-        if (running !== undefined) return running.access.resolve(secret, mayQueue);
+      resolve: (secret, queueAs) => {
+        if (running !== undefined) return running.access.resolve(secret, queueAs);
         if (loading === undefined) return noAccessControl.resolve(secret);
         // Something is migrated, as of just now: no request is answered before it is known how.
-        return loading.then(({ access }) => access.resolve(secret, mayQueue));
+        return loading.then(({ access }) => access.resolve(secret, queueAs));
       },
     },
     port: {

@@ -111,7 +111,8 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
       () => wholeStep(async () => done((await undo(sides, isLight, timeoutMs)).join('\n'))),
     );
   }
-  if (isConsulRunning && servers.length === 0 && (await isOutlived(sides))) {
+  const isEnded = isConsulRunning && servers.length === 0 && (await isOutlived(sides));
+  if (isEnded) {
     if (!passes(await endOutlivedAgent(sides, dryRun), isForced)) return refusedCode;
     if (dryRun)
       return done(`${config.nodeName} can be swapped. Consul's agent has no servers any more, and is ended.`);
@@ -120,7 +121,7 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   const placeholder = new Placeholder(config);
   if (!isConsulRunning && !dryRun) placeholder.assertOwner();
 
-  if (!isConsulRunning && isSwapped(config)) {
+  if (!isConsulRunning && !isEnded && isSwapped(config)) {
     if (dryRun) return done('This host is swapped already. Its light agent does not run.');
     recordArguments(given.loadOptions);
     return runAgent(config, (started) => startLightAgent(started, placeholder));

@@ -5,10 +5,10 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFi
 import { isIP } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
-import type { ClientFlags } from '../../compat/client/client-flags.ts';
+import { connectionFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
 import { joinHostPort } from '../../compat/config/ip-address.ts';
-import { plural, shellWord, shownKey } from '../../compat/text/format.ts';
+import { plural, shownKey } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
@@ -221,9 +221,11 @@ function forSsh(site: Site, say: (line: string) => void): Site {
     `${shownKey(name)} has the address ${JSON.stringify(address)}, which is neither an IP address nor a host name`;
   const server = site.servers.find(({ address }) => !isPlainAddress(address));
   if (server !== undefined) throw new StartupError(`the server ${text(server)}`);
-  for (const host of site.hosts.filter(({ address }) => !isPlainAddress(address)))
+  // A script asks before it leaves out a host that is still down.
+  const hosts = [...site.hosts, ...(site.failedHosts ?? [])];
+  for (const host of hosts.filter(({ address }) => !isPlainAddress(address)))
     say(`Warning: the steps leave a host out, because ${text(host)}.`);
-  return { ...site, hosts: site.hosts.filter(({ address }) => isPlainAddress(address)) };
+  return { ...site, hosts: hosts.filter(({ address }) => isPlainAddress(address)) };
 }
 
 /** Where separate gateways reach Consul's servers. The name in their certificates is found by trying, without a token. */
@@ -301,29 +303,4 @@ function writeOnce(path: string, text: string, mode = 0o600): string {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeFileSync(path, text, { flag: 'wx', mode, flush: true });
   return `Wrote ${path}.`;
-}
-
-function connectionFlags({
-  httpAddr,
-  token,
-  tokenFile,
-  caFile,
-  caPath,
-  clientCert,
-  clientKey,
-  tlsServerName,
-}: ClientFlags): readonly string[] {
-  const given = {
-    'http-addr': httpAddr,
-    'token-file': tokenFile,
-    'ca-file': caFile,
-    'ca-path': caPath,
-    'client-cert': clientCert,
-    'client-key': clientKey,
-    'tls-server-name': tlsServerName,
-  };
-  const flags = Object.entries(given).flatMap(([name, value]) =>
-    value ? shellWord(`-${name}=${value}`) : [],
-  );
-  return token ? [...flags, '-token=TOKEN'] : flags;
 }

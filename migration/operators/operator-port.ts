@@ -34,7 +34,8 @@ import { ownGateFacts } from '../gates/gate-facts.ts';
 import { stepOrder } from '../steps/step-order.ts';
 import type { FleetReport } from './report/fleet-report.ts';
 import { withDatacenters } from './datacenter-rows.ts';
-import { hostOrder, readHostFacts } from './host-facts.ts';
+import { isOver } from '../ports/is-over.ts';
+import { hostOrder, readHostFacts, type HostFacts } from './host-facts.ts';
 import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
 import { GateOverview } from '../gates/gate-overview.ts';
 import {
@@ -216,13 +217,16 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         withConsul((own) => rehearse(own, parts)),
       ),
     ),
-    host: checked(hostOrder, (order, asked) =>
-      doAt(
-        readerName(),
-        'host',
-        asked,
-        withConsul((own) => readHostFacts(own, parts.peers, order)),
-      ),
+    host: checked(hostOrder, async (order, asked) =>
+      // Servers that were added after the migration have no `migration.source`.
+      readerName() === undefined && isOver(context.phases)
+        ? done({ node: order.node, phase: 'final', consul: null } satisfies HostFacts)
+        : doAt(
+            readerName(),
+            'host',
+            asked,
+            withConsul((own) => readHostFacts(own, parts.peers, order)),
+          ),
     ),
     'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),

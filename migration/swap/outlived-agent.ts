@@ -13,7 +13,7 @@ const [deathMsMax, lookMs] = [10_000, 20];
 export async function isOutlived({ gateways, tokens }: Sides): Promise<boolean> {
   if (!(await gateways.choose()).isFound) return false;
   const facts = await gateways.hostFacts(nodeToken(tokens));
-  return facts.ok && (facts.value === undefined || facts.value.phase === 'final');
+  return facts.ok && facts.value?.phase === 'final';
 }
 
 /** Ends that agent, unless a finding stops the swap. */

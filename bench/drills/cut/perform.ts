@@ -6,6 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { CutCost, Cuts } from '../../../compat/incident/clients/cut-text.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { patientFlags } from '../../../test/support/patience.ts';
+import { consulIsAtLeast } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { patroniOf, vault } from '../leader-programs.ts';
 import { Job } from './job.ts';
@@ -22,6 +23,7 @@ const isSmall = form === 'small';
 const size = isSmall ? 1 : 3;
 const cutMs = isSmall ? 30_000 : 120_000;
 const linkMbit = 20;
+const ofRestart = /ECONNREFUSED|ECONNRESET|EPIPE|socket hang up/;
 
 const wan = await Wan.open(tmpdir());
 const site = new Site(wan, tmpdir());
@@ -90,6 +92,8 @@ async function perform(): Promise<void> {
         ? [regionFlag('eu', eu)]
         : [];
   await untilCoordinatesShow(first);
+  await eventually(() => must(operations['DNS'])().then(() => true));
+  traffic.take();
   await operator.follow(['grapevine migrate init', ...gateways].join(' '), down);
   for (const { system } of site.machines) await system.run('! grep -qx consul /proc/[0-9]*/comm');
   await expectLeaders('after the migration');
@@ -101,8 +105,16 @@ async function perform(): Promise<void> {
     ),
   );
   const { failures: ofMigration } = traffic.take();
+  // The host's agent is replaced, and restarts at the last step. A Consul before 1.15 also has an election.
+  const declared =
+    consulIsAtLeast('1.15') || form !== 'in-place' ? ofRestart : new RegExp(`${ofRestart.source}|: 500 `);
+  assert.deepEqual(
+    ofMigration.filter((each) => !declared.test(each)),
+    [],
+    'operations in us during the migration',
+  );
   console.log(
-    `${operator.typed} commands. During them these operations in us failed: ${ofMigration.join('; ') || 'none'}.`,
+    `${operator.typed} commands. ${ofMigration.length} operations in us have met a restart of their agent.`,
   );
   assert.deepEqual((await costOf('us', us)).Hosts.First, []);
   const afterMs = await medianMs(must(operations['write']));
@@ -116,7 +128,7 @@ async function perform(): Promise<void> {
   const report = await new Job(site, 'reports/daily').contend(first);
   for (const each of [job, report]) await each.contend(inEu);
   const standbysInEu = async (): Promise<readonly string[]> =>
-    must((await costOf('eu', us)).Standbys).First.map(({ Key }) => Key);
+    must((await costOf(form === 'in-place' ? 'dc1' : 'eu', us)).Standbys).First.map(({ Key }) => Key);
   await eventually(async () => (await standbysInEu()).length > 0);
   assert.deepEqual(await standbysInEu(), [job.key], 'the locks that no standby in eu could take over');
   const named = await costOf('us', us);

@@ -24,6 +24,8 @@ export interface Site {
   /** Raft's voters, with the leader last. */
   readonly servers: readonly Member[];
   readonly hosts: readonly Member[];
+  /** Hosts that are down, and have not left. */
+  readonly failedHosts?: readonly Member[];
   /** What speaks against a migration in place. */
   readonly findings: readonly Finding[];
 }
@@ -42,7 +44,7 @@ const membersForm = z.array(
     Tags: z.object({ role: z.string() }),
   }),
 );
-const aliveStatus = 1;
+const [aliveStatus, failedStatus] = [1, 4];
 const roundTripMsMax = 10;
 
 const wanForm = z.array(
@@ -55,7 +57,7 @@ const wanForm = z.array(
   }),
 );
 const nodesForm = z.array(z.object({ Node: z.string(), Address: z.string() }));
-const checksForm = z.array(z.object({ Node: z.string(), CheckID: z.string() }));
+const checksForm = z.array(z.object({ Node: z.string(), CheckID: z.string(), Status: z.string() }));
 const leftStatus = 3;
 
 type Raft = z.infer<typeof raftForm>['Servers'];
@@ -65,7 +67,10 @@ export async function readSite(consul: Api): Promise<Site> {
   const { Servers } = await consul.checked('/v1/operator/raft/configuration', raftForm);
   const members = await liveMembers(consul);
   const hosts = new Set(members.flatMap(({ name, role }) => (role === 'node' ? name : [])));
-  const site = await siteOf(readerOf(consul), Servers, members, ({ name }) => hosts.has(name));
+  const site = {
+    ...(await siteOf(readerOf(consul), Servers, members, ({ name }) => hosts.has(name))),
+    failedHosts: (await liveMembers(consul, failedStatus)).filter(({ role }) => role === 'node'),
+  };
   const apartMs = await distanceMs(
     Servers.filter(({ Voter }) => Voter).map(({ Address }) => new URL(`tcp://${Address}`)),
   );
@@ -77,9 +82,12 @@ export async function readSite(consul: Api): Promise<Site> {
 }
 
 /** Of the agent's datacenter. `role` is `node` for a host, and `consul` for a server. @throws StartupError */
-export async function liveMembers(consul: Api): Promise<readonly (Member & { readonly role: string })[]> {
+export async function liveMembers(
+  consul: Api,
+  status = aliveStatus,
+): Promise<readonly (Member & { readonly role: string })[]> {
   return (await consul.checked('/v1/agent/members', membersForm))
-    .filter(({ Status }) => Status === aliveStatus)
+    .filter(({ Status }) => Status === status)
     .map(({ Name: name, Addr: address, Port: gossipPort, Tags }) => ({ name, address, gossipPort, ...Tags }));
 }
 
@@ -88,13 +96,17 @@ export async function readDatacenter(consul: Api, name: string): Promise<Site> {
   const there = (path: string): string =>
     `${path}${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(name)}`;
   const { Servers } = await consul.checked(there('/v1/operator/raft/configuration'), raftForm);
-  const passing = await consul.checked(
-    there(`/v1/health/state/passing?filter=${encodeURIComponent('CheckID == "serfHealth"')}`),
+  const checks = await consul.checked(
+    there(`/v1/health/state/any?filter=${encodeURIComponent('CheckID == "serfHealth"')}`),
     checksForm,
   );
-  const alive = new Set(passing.flatMap(({ Node, CheckID }) => (CheckID === 'serfHealth' ? Node : [])));
+  const agents = new Map(
+    checks.flatMap(({ Node, CheckID, Status }) =>
+      CheckID === 'serfHealth' ? [[Node, Status] as const] : [],
+    ),
+  );
   const members = (await consul.checked(there('/v1/catalog/nodes'), nodesForm))
-    .filter(({ Node }) => alive.has(Node))
+    .filter(({ Node }) => agents.has(Node))
     .map(({ Node, Address }) => {
       // With `translate_wan_addrs` the catalog shows WAN addresses, and gateways gossip at those of Raft.
       const raft = Servers.find((server) => server.Node === Node)?.Address;
@@ -103,7 +115,12 @@ export async function readDatacenter(consul: Api, name: string): Promise<Site> {
       return { name: Node, address, gossipPort: undefined };
     });
   const asked = readerOf(consul, there);
-  return siteOf(asked, Servers, members, (member) => !Servers.some(({ Node }) => Node === member.name));
+  const isHost = (member: Member): boolean => !Servers.some(({ Node }) => Node === member.name);
+  const isAlive = (member: Member): boolean => agents.get(member.name) === 'passing';
+  return {
+    ...(await siteOf(asked, Servers, members.filter(isAlive), isHost)),
+    failedHosts: members.filter((member) => isHost(member) && !isAlive(member)),
+  };
 }
 
 /** The servers of all datacenters that have not left. Only a server knows them. @throws StartupError */
