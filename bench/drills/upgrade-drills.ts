@@ -54,7 +54,8 @@ export const upgradeDrills: readonly Drill[] = [
     name: 'all-upgraded',
     run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
   },
-  { ...inMigration('local-reads-all-upgraded', '93767d85'), keepsNodes: true },
+  { ...inMigration('local-reads-all-upgraded-from-0.8', '0d4cca37'), keepsNodes: true },
+  { ...inMigration('local-reads-all-upgraded-from-0.7', '93767d85'), keepsNodes: true },
   inMigration('local-reads-all-upgraded-from-0.4', '3bf09e90'),
   inMigration('local-reads-all-upgraded-from-0.5', '1aedc18e'),
 ];

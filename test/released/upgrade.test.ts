@@ -172,7 +172,7 @@ describeUpgrade.each(commits)('a fleet that is upgraded from %s, one gateway aft
 
 for (const commit of ['f88db4f2', '3bf09e90', '1aedc18e'])
   describeMixedMigration(commit, { keepsNodes: false });
-describeMixedMigration('eda9dbd6', { keepsNodes: true });
+for (const commit of ['eda9dbd6', '93767d85']) describeMixedMigration(commit, { keepsNodes: true });
 
 const describeDowngrade = hasCommit('f88db4f2') ? describe : describe.skip;
 

@@ -9,15 +9,18 @@ import { commandsIn } from '../../support/printed-commands.ts';
 import { describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
 import { Machines } from './machines.ts';
 
-// Release 0.7 begins a migration in place under systemd. The playbook then upgrades one machine at a time.
-for (const isFinished of [false, true])
-  describeUnderSystemd(
-    `a site that 0.7 has ${isFinished ? 'finished' : 'swapped'}`,
-    'is upgraded while its clients run',
-    () => steps(isFinished),
-  );
+const commits = { '0.7': '93767d85', '0.8': '0d4cca37' };
 
-function steps(isFinished: boolean): void {
+// An earlier release begins a migration in place under systemd. The playbook then upgrades one machine at a time.
+for (const release of ['0.7', '0.8'] as const)
+  for (const isFinished of [false, true])
+    describeUnderSystemd(
+      `a site that ${release} has ${isFinished ? 'finished' : 'swapped'}`,
+      'is upgraded while its clients run',
+      () => steps(release, isFinished),
+    );
+
+function steps(release: keyof typeof commits, isFinished: boolean): void {
   let site: Machines;
   let clients: readonly MachineClients[] = [];
   let printed: readonly string[];
@@ -25,7 +28,7 @@ function steps(isFinished: boolean): void {
     async () => {
       site = new Machines('dedicated', 1);
       const released = join(site.place, 'released.deb');
-      packReleased('93767d85', released);
+      packReleased(commits[release], released);
       await site.start(released);
       clients = site.all.map(({ name, api }) => new MachineClients(name, api));
       for (const { api } of site.all)
@@ -51,10 +54,10 @@ function steps(isFinished: boolean): void {
     await site.type('grapevine migrate report -restart -reason swapped');
     await typeAsOperator(site, must(printed.at(-2)));
     for (const line of commandsIn(await typeAsOperator(site, must(printed.at(-1)))))
-      if (line.includes('grapevine-consul')) await site.type(line);
+      if (line.includes('grapevine-consul') || (release === '0.8' && isFinished)) await site.type(line);
   }
 
-  step('0.7 leads the migration so far', async () => {
+  step(`${release} leads the migration so far`, async () => {
     const said = await site.type('grapevine migrate init');
     printed = commandsIn(said);
     const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
@@ -68,7 +71,7 @@ function steps(isFinished: boolean): void {
   step('the playbook upgrades one server at a time, which costs no write and no lock', async () => {
     const versions = (): Promise<readonly string[]> =>
       Promise.all(site.all.map(({ system }) => system.run('dpkg-query -W grapevine')));
-    expect(new Set(await versions())).toEqual(new Set(['grapevine\t0.7.0']));
+    expect(new Set(await versions())).toEqual(new Set([`grapevine\t${release}.0`]));
     site.packNewer();
     let [isOver, downMax] = [false, 0];
     const watching = (async () => {
