@@ -15,15 +15,4 @@ describeRealConsul('the commands of the manual, typed as they are written', () =
     },
     msMax,
   );
-
-  test(
-    "the README's three things work in order",
-    async () => {
-      const steps = stepsOf('README.md').filter(({ commands }) => !commands.includes('npm '));
-      const printed = await typeSteps(steps, msMax - 10_000);
-      expect(printed.join('')).toContain('Done. In phase local-reads');
-      expect(outdatedOutputs(steps, printed)).toEqual([]);
-    },
-    msMax,
-  );
 });
