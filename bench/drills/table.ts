@@ -1,3 +1,4 @@
+import { ttlMs } from './clients/locks.ts';
 import type { Drill, Outcome } from './drill.ts';
 
 const pauseGoalsMs = { server: 2000, host: 5000 } as const;
@@ -37,10 +38,14 @@ export function row({ name }: Drill, system: string, outcome: Outcome): string {
   ]);
 }
 
-/** The promises that Grapevine broke in a drill. They do not depend on the machine's speed, as pauses do. */
+/** The promises that Grapevine broke in a drill. Of the pauses, only one that outlasts a session's TTL counts. */
 export function brokenPromises({ isOfOneMachine, mayLoseLocks }: Drill, outcome: Outcome): readonly string[] {
-  const { wrong, doubledLocks, needsPerson, lostLocks, wronglyCritical } = outcome;
+  const { wrong, doubledLocks, needsPerson, lostLocks, wronglyCritical, pauseMs } = outcome;
+  const longPauses = Object.entries(pauseMs).filter(([, ms = 0]) => ms > ttlMs && mayLoseLocks === undefined);
   return [
+    ...longPauses.map(
+      ([kind, ms]) => `writes paused for ${seconds(ms)} at a ${kind}, which is longer than a TTL`,
+    ),
     ...wrong.slice(0, 3),
     ...doubledLocks.map((lock) => `two holders of ${lock}`),
     ...(needsPerson ? ['the fleet did not recover by itself'] : []),

@@ -2,7 +2,7 @@ import type { FleetAnswer } from '../../../test/support/fleet-client.ts';
 import { until } from '../../../test/support/until.ts';
 import type { Observations, Place } from './observations.ts';
 
-const ttlMs = 15_000;
+export const ttlMs = 15_000;
 
 /**
  * Contends for a lock as Patroni does: it renews its session, reads the key, and takes it if it is free. It believes that
