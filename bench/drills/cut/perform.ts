@@ -11,7 +11,7 @@ import { eventually } from '../../../test/support/reference/fleet.ts';
 import { patroniOf, vault } from '../leader-programs.ts';
 import { Job } from './job.ts';
 import { Operator, regionFlag } from './operator.ts';
-import { Election, importAt, operationsAt, Traffic, type Operation } from './programs.ts';
+import { Election, importAt, operationsAt, outsideRestarts, Traffic, type Operation } from './programs.ts';
 import { Site, type Machine } from './site.ts';
 import { Wan } from './wan.ts';
 
@@ -23,7 +23,6 @@ const isSmall = form === 'small';
 const size = isSmall ? 1 : 3;
 const cutMs = isSmall ? 30_000 : 120_000;
 const linkMbit = 20;
-const ofRestart = /ECONNREFUSED|ECONNRESET|EPIPE|socket hang up/;
 
 const wan = await Wan.open(tmpdir());
 const site = new Site(wan, tmpdir());
@@ -105,16 +104,17 @@ async function perform(): Promise<void> {
     ),
   );
   const { failures: ofMigration } = traffic.take();
-  // The host's agent is replaced, and restarts at the last step. A Consul before 1.15 also has an election.
-  const declared =
-    consulIsAtLeast('1.15') || form !== 'in-place' ? ofRestart : new RegExp(`${ofRestart.source}|: 500 `);
+  // In place each of Consul's servers restarts, which fails a write that Consul's agent has under way. Before 1.15 there is also an election.
+  const ofConsul = consulIsAtLeast('1.15') ? /: 500 (rpc error making call: )+EOF$/ : /: 500 /;
   assert.deepEqual(
-    ofMigration.filter((each) => !declared.test(each)),
+    (await outsideRestarts(second, ofMigration)).filter(
+      ({ text }) => form !== 'in-place' || !ofConsul.test(text),
+    ),
     [],
     'operations in us during the migration',
   );
   console.log(
-    `${operator.typed} commands. ${ofMigration.length} operations in us have met a restart of their agent.`,
+    `${operator.typed} commands. ${ofMigration.length} operations in us have met a restart of an agent.`,
   );
   assert.deepEqual((await costOf('us', us)).Hosts.First, []);
   const afterMs = await medianMs(must(operations['write']));
@@ -164,7 +164,7 @@ async function perform(): Promise<void> {
       `${what} of ${bytes / 1e6} MB crossed ${linkMbit} Mbit/s in ${seconds} s, ${times.toFixed(2)} times.`,
     );
     assert.ok(times <= 1.6, `${what} crosses about once`);
-    assert.deepEqual([...new Set(traffic.take().failures)], [], `operations in us: ${what}`);
+    assert.deepEqual(traffic.take().failures, [], `operations in us: ${what}`);
   };
   traffic.take();
   await expectToCross('An import', () => importAt(gatewayInEu, 'import/before/'));
@@ -179,7 +179,7 @@ async function perform(): Promise<void> {
   await wan.cut();
   const [backlog] = await Promise.all([importAt(gatewayInEu, 'import/during/'), delay(cutMs)]);
   const { counts, failures } = traffic.take();
-  assert.deepEqual([...new Set(failures)], [], 'operations in us during the cut');
+  assert.deepEqual(failures, [], 'operations in us during the cut');
   for (const name of Object.keys(operations)) assert.ok((counts.get(name) ?? 0) > 3, `${name} went on`);
   await expectLeaders('during the cut');
   assert.equal(

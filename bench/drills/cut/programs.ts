@@ -63,8 +63,6 @@ export async function operationsAt({ api, address }: Machine): Promise<Readonly<
     (JSON.parse(await put('/v1/session/create', '{"TTL":"60s","LockDelay":"0s"}')) as { ID: string }).ID;
   const session = await newSession();
   await put(`/v1/kv/orders/leader?acquire=${session}`);
-  const resolver = new Resolver({ timeout: 3000, tries: 1 });
-  resolver.setServers([`${address}:8600`]);
   let round = 0;
   return {
     write: () => put('/v1/kv/orders/last', String(++round)),
@@ -84,7 +82,12 @@ export async function operationsAt({ api, address }: Machine): Promise<Readonly<
       const listed = (): Promise<{ ServiceMeta: typeof Meta }[]> => api.json('/v1/catalog/service/orders');
       await eventually(async () => (await listed())[0]?.ServiceMeta.version === Meta.version, 10_000);
     },
-    DNS: async () => must((await resolver.resolve4('orders.service.consul'))[0]),
+    DNS: async () => {
+      // A resolver that has had quick responses ignores its `timeout`, and gives up within a second.
+      const resolver = new Resolver({ timeout: 3000, tries: 1 });
+      resolver.setServers([`${address}:8600`]);
+      return must((await resolver.resolve4('orders.service.consul'))[0]);
+    },
   };
 }
 
@@ -103,24 +106,50 @@ export async function importAt(
   };
 }
 
+export interface Failure {
+  readonly text: string;
+  /** By the wall clock, as in the machines' logs. */
+  readonly beganMs: number;
+  readonly endedMs: number;
+}
+
 /** Repeats operations, each on its own, and keeps their failures. */
 export class Traffic {
-  #failures: string[] = [];
+  #failures: Failure[] = [];
   #counts = new Map<string, number>();
 
   repeat(name: string, operation: Operation, everyMs = 1000): void {
     void (async () => {
       for (; ; await delay(everyMs)) {
-        await operation().catch((error: Error) => this.#failures.push(`${name}: ${error.message}`));
+        const beganMs = Date.now();
+        await operation().catch(({ message }: Error) =>
+          this.#failures.push({ text: `${name}: ${message}`, beganMs, endedMs: Date.now() }),
+        );
         this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
       }
     })();
   }
 
   /** What has ended since the last call. */
-  take(): { readonly counts: ReadonlyMap<string, number>; readonly failures: readonly string[] } {
+  take(): { readonly counts: ReadonlyMap<string, number>; readonly failures: readonly Failure[] } {
     const taken = { counts: this.#counts, failures: this.#failures };
     [this.#counts, this.#failures] = [new Map(), []];
     return taken;
   }
+}
+
+/** Leaves out the failures that overlap a swap or a restart of this host's agent. Its log has their times. */
+export async function outsideRestarts(
+  { system }: Machine,
+  failures: readonly Failure[],
+): Promise<readonly Failure[]> {
+  const journal = await system.run('journalctl --output=cat');
+  const restarts = [
+    ...journal.matchAll(
+      /^(\S+Z) .*(?:replacing Consul's agent|stopping: why=SIGALRM)[^]*?^(\S+Z) .*light agent is running/gm,
+    ),
+  ].map(([, from = '', to = '']) => ({ fromMs: Date.parse(from), toMs: Date.parse(to) }));
+  return failures.filter(
+    ({ beganMs, endedMs }) => !restarts.some(({ fromMs, toMs }) => beganMs <= toMs && endedMs >= fromMs),
+  );
 }
