@@ -374,7 +374,8 @@ export class Attachments {
     this.#silent.heard(attachment.key);
     attachment.heardMs = [attachment.heardMs[1], this.#options.ports.monoMs()];
     attachment.regions = request.regions;
-    attachment.roundTripMs = request.roundTripMs;
+    // A full core makes every host seem far.
+    if (!this.#fitness.hasFullCore) attachment.roundTripMs = request.roundTripMs;
     attachment.hasHomeSeed = request.hasHomeSeed;
     void this.#checkToken(attachment);
     // A token that was refused, or could not be resolved, may be accepted by now.

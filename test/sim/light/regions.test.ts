@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
+import { coreTag } from '../../../src/node/core-tag.ts';
 import { homeRegion } from '../../../src/state/catalog/attached-nodes.ts';
 import { World, type SimHost } from './world.ts';
 
@@ -28,6 +29,21 @@ test('a far host is named, and moves within seconds to a region that is added ne
     ['g1', regionOf(world, 1)],
   ]);
   expect([...displaced(world, 0), ...displaced(world, 1)]).toEqual([]);
+});
+
+test('a host that attaches to a gateway with a full core is called far only if it stays slow afterwards', async () => {
+  const world = await worldOf(1);
+  const gateway = world.gateway(0);
+  gateway.propose({ kind: 'set-tag', name: coreTag, value: 'full' });
+  const [near, far] = [world.addHost(0), world.addHost(1)];
+  near.busyMs.set(gateway, 300);
+  for (const host of [near, far]) host.start();
+  await world.pass(30_000);
+  expect(displaced(world, 0)).toEqual([]);
+  near.busyMs.clear();
+  gateway.propose({ kind: 'set-tag', name: coreTag, value: undefined });
+  await world.pass(10_000);
+  expect(displaced(world, 0)).toEqual([`${far.name} far`]);
 });
 
 test('a new region whose first responses are slow still gets its hosts', async () => {
