@@ -264,7 +264,9 @@ describe('the image', () => {
     await run('npm', ['run', 'build'], made);
     copyAll(copiesFromContext(image), laidOut);
     cpSync(join(made, 'dist'), join(laidOut, 'dist'), { recursive: true });
-    expect(await run(join(laidOut, 'dist/bin/grapevine.js'), ['version'], '/')).toContain(`v${version}`);
+    // The image has a Node of its own.
+    const command = [`PATH=${dirname(process.execPath)}`, join(laidOut, 'dist/bin/grapevine.js'), 'version'];
+    expect(await run('env', command, '/')).toContain(`v${version}`);
   }, 120_000);
 
   function copyAll(copies: ReadonlyMap<string, string>, directory: string): void {
