@@ -31,15 +31,18 @@ export function asOwner({ uid, gid }: Pick<Stats, 'uid' | 'gid'>, work: () => vo
   if (process.geteuid?.() !== 0) return work();
   const ownGid = process.getegid?.() ?? 0;
   const ownGroups = process.getgroups?.() ?? [];
+  // Root has no groups to hide from itself, and in a rootless container it may not change them.
+  const setGroups = (groups: readonly number[]): void =>
+    uid === 0 ? undefined : process.setgroups?.(groups);
   try {
-    process.setgroups?.([gid]);
+    setGroups([gid]);
     process.setegid?.(gid);
     process.seteuid?.(uid);
     return work();
   } finally {
     process.seteuid?.(0);
     process.setegid?.(ownGid);
-    process.setgroups?.(ownGroups);
+    setGroups(ownGroups);
   }
 }
 

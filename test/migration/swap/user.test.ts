@@ -88,4 +88,16 @@ describeAsRoot("work as a directory's owner", () => {
       process.setgroups?.(before);
     }
   });
+
+  test('changes no groups if root is the owner, since a rootless container forbids that', () => {
+    const groups = process.getgroups?.();
+    let during: readonly number[] | undefined;
+    try {
+      process.setgroups?.([0, 6]);
+      asOwner({ uid: 0, gid: 0 }, () => (during = process.getgroups?.()));
+      expect(during).toEqual([0, 6]);
+    } finally {
+      process.setgroups?.(groups ?? []);
+    }
+  });
 });
