@@ -8,7 +8,7 @@ import { notifyProblem } from '../../src/io/host/service-manager.ts';
 import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { runAgent } from '../gateway/run-agent.ts';
-import { note } from '../../migration/swap/findings.ts';
+import { loses, note } from '../../migration/swap/findings.ts';
 import { Gateways } from '../../migration/swap/gateways.ts';
 import { inspect, nodeIdOf, type Sides } from '../../migration/swap/inspect.ts';
 import { endOutlivedAgent, isOutlived } from '../../migration/swap/outlived-agent.ts';
@@ -113,6 +113,10 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   }
   const isEnded = isConsulRunning && servers.length === 0 && (await isOutlived(sides));
   if (isEnded) {
+    const outdated = loses(
+      "this host was swapped before, and the registrations in Consul's files would replace those of its light agent: stop Consul's agent first, which keeps them",
+    );
+    if (isSwapped(config) && !passes([outdated], isForced)) return refusedCode;
     if (!passes(await endOutlivedAgent(sides, dryRun), isForced)) return refusedCode;
     if (dryRun)
       return done(`${config.nodeName} can be swapped. Consul's agent has no servers any more, and is ended.`);

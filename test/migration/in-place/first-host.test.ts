@@ -86,8 +86,18 @@ describeRealConsul("a site with ACLs and Consul's default timing that was migrat
       null,
     ]);
 
-    start(...gatewayCommand(), ...swap);
+    const light = start(...gatewayCommand(), ...swap);
     await eventually(async () => (await host.json<[]>('/v1/health/service/web?passing')).length > 0);
     expect(agent.signalCode).toBe('SIGKILL');
+
+    // Consul's files are outdated from now on.
+    light.kill('SIGALRM');
+    await once(light, 'exit');
+    const again = start(consulBinary(), 'agent', '-config-file=web.json');
+    await eventually(async () => (await host.get('/v1/grapevine/ready')).status === 404);
+    expect([await server.run(...swap).catch(String), again.signalCode]).toEqual([
+      expect.stringContaining('would replace those of its light agent'),
+      null,
+    ]);
   });
 });
