@@ -86,10 +86,14 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     throw new StartupError(
       'a gateway responds at that address, so the migration has begun. New files would have another gossip key. After "migrate finish", -region adds a region',
     );
-  const [site, datacenter] = [forSsh(await readSite(consul), say), String(self.fields('Datacenter'))];
+  const planned = options.regions.flatMap(({ addresses }) => addresses);
+  const [site, datacenter] = [
+    forSsh(await readSite(consul), planned, say),
+    String(self.fields('Datacenter')),
+  ];
   const others = (await readOthers(consul, datacenter)).map((each) => ({
     ...each,
-    site: each.site && forSsh(each.site, say),
+    site: each.site && forSsh(each.site, planned, say),
   }));
   if (others.length > 0 && !self.isServer)
     throw new StartupError(
@@ -216,13 +220,19 @@ export async function init(options: InitOptions, say: (line: string) => void): P
 }
 
 /** Any host can write its address into Consul's catalog, and the steps give it to ssh. @throws StartupError */
-function forSsh(site: Site, say: (line: string) => void): Site {
+function forSsh(site: Site, planned: readonly string[], say: (line: string) => void): Site {
   const text = ({ name, address }: Member): string =>
     `${shownKey(name)} has the address ${JSON.stringify(address)}, which is neither an IP address nor a host name`;
   const server = site.servers.find(({ address }) => !isPlainAddress(address));
   if (server !== undefined) throw new StartupError(`the server ${text(server)}`);
-  // A script asks before it leaves out a host that is still down.
-  const hosts = [...site.hosts, ...(site.failedHosts ?? [])];
+  // A script asks before it leaves out a host that is still down. Consul remembers one for days, in which its address may be reused.
+  const taken = new Set([...site.servers, ...site.hosts].map(({ address }) => address).concat(planned));
+  const down = (site.failedHosts ?? []).filter(({ address }) => !taken.has(address));
+  for (const { name, address } of down)
+    say(
+      `Warning: the host ${shownKey(name)} is down. If another machine has its address ${shownKey(address)} by now, delete its line in the scripts.`,
+    );
+  const hosts = [...site.hosts, ...down];
   for (const host of hosts.filter(({ address }) => !isPlainAddress(address)))
     say(`Warning: the steps leave a host out, because ${text(host)}.`);
   return { ...site, hosts: hosts.filter(({ address }) => isPlainAddress(address)) };
