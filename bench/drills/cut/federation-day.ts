@@ -24,7 +24,12 @@ export async function startFederation(wan: Wan, site: Site): Promise<Day> {
   await Promise.all([
     site.addHost('app-1', 'eu'),
     site.addDatacenter('dc2', 'us', () => ({ acl: { enable_token_replication: false } })),
-    site.addDatacenter('dc3', 'ap', ({ address }) => ({ advertise_addr_wan: wan.translate('ap', address) })),
+    site.addDatacenter('dc3', 'ap', ({ address }) => {
+      const outer = wan.translate('ap', address);
+      // As the runbook says.
+      must(site.servers[0]).system.write('root/.ssh/config', `Host ${address}\nHostName ${outer}\n`);
+      return { advertise_addr_wan: outer };
+    }),
   ]);
   const clients = new FederationClients(site);
   await clients.start();
@@ -122,6 +127,8 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     open();
     await day.operator.script('grapevine-files/swap.sh dc1');
     await expectGateways(day, ['dc1']);
+    // The files of dc2 have no token for a snapshot, and only the scripts pass the operator's. The swap asks for this one.
+    assert.equal((await serverOf(day, 'dc2').api.get('/v1/snapshot')).status, 200);
     await day.operator.type(
       day.site.playbook(`-e server_file=$PWD/grapevine-files --limit ${serverOf(day, 'dc2').address}`),
     );
