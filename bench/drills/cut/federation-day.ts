@@ -169,7 +169,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await clients.expectRevoked('dc2');
     for (const each of said) {
       assert.match(each, /Keep Consul running, since .*dc3 may still need it/);
-      assert.doesNotMatch(each, /systemctl|Consul can be turned off/);
+      assert.doesNotMatch(each, /sudo grapevine swap -finish|Consul can be turned off/);
     }
     const early = day.site.playbook('-e finish=true --limit consul_servers');
     await expectRefused(day, 'dc1', early, /Consul may still be needed/);

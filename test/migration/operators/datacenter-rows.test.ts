@@ -64,12 +64,12 @@ test.each([
 ])('`finish` keeps Consul for a datacenter that %s, and says how to go on', async (_, news, status, why) => {
   const advice = await adviceAfter(news, status);
   expect(advice).toContain(`- dc2: ${why}\nIf such a datacenter is permanently gone`);
-  expect(advice).not.toMatch(/systemctl|Consul can be turned off/);
+  expect(advice).not.toMatch(/sudo grapevine swap -finish|Consul can be turned off/);
 });
 
 test.each([
   ['has left after its finish', [heard(1, false), heard(1, true), heard(1, false)], undefined],
   ['has skipped a gate of the report', [], finished(['report-staleness'])],
 ])('`finish` turns Consul off although a datacenter %s', async (_, news, status) => {
-  expect(await adviceAfter(news, status)).toContain('disable --now grapevine-consul');
+  expect(await adviceAfter(news, status)).toContain('sudo grapevine swap -finish');
 });
