@@ -245,8 +245,9 @@ set_dns_token() {
 # make_group DATACENTER REGION SIZE
 make_group() {
   title "Making the group $2"
-  gateways "$1" group list -json >"$work/last" || stop 'the gateways do not list their groups.'
-  grep -qxF "    \"Name\": \"$2\"," "$work/last" || gateways "$1" group create -region="$2" || stop 'the group was not made.'
+  gateways "$1" group list >"$work/last" || stop 'the gateways do not list their groups.'
+  awk -v name="$2" 'NR > 1 && $1 == name { found = 1 } END { exit !found }' "$work/last" ||
+    gateways "$1" group create -region="$2" || stop 'the group was not made.'
   [ "$3" = 3 ] || gateways "$1" group resize "$2" "$3" || stop "the group has not got $3 servers."
 }
 
@@ -256,13 +257,18 @@ show_plan() {
   printable <"$work/last"
 }
 
-# Writes the phase of each rule to $work/phases, without the rule of a rehearsal.
-read_phases() {
-  soon gateways "$1" migrate status -json || stop "the gateways do not tell their phases: $(printable <"$work/last")"
-  awk -F '"' '/^      "phase": / { phase = $4 } /^      "rehearsal": true/ { isOwn = 1 }
-    /^    }/ { if (phase != "" && !isOwn) print phase; phase = ""; isOwn = 0 }' "$work/last" >"$work/phases"
+# list_phases DATACENTER: writes the phase of each rule to $work/phases, without the rule of a rehearsal. It fails if it finds none.
+list_phases() {
+  gateways "$1" migrate status -json >"$work/status" || return
+  awk -F '"' '/^    "/ { inRules = $2 == "rules" } !inRules { next }
+    /^            "phase": / { phase = $4 } /^            "rehearsal": true/ { isOwn = 1 }
+    /^        }/ { if (!isOwn) print phase; isOwn = 0 }' "$work/status" >"$work/phases"
+  grep -q . "$work/phases" || { say 'their status has no rule.' && return 1; }
 }
-is_cut_over() { read_phases "$1" && grep -qxE 'cutover|final' "$work/phases"; }
+is_cut_over() {
+  soon list_phases "$1" || stop "the gateways do not tell their phases: $(printable <"$work/last")"
+  grep -qxE 'cutover|final' "$work/phases"
+}
 
 # After a cutover, that command would be a rollback.
 serve_reads() {
