@@ -10,7 +10,7 @@ import { consulBinary, describeRealConsul } from '../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../support/reference/fleet.ts';
 import type { Machine } from '../support/reference/machine.ts';
 import { describeAsRoot, describeWithTool } from '../support/tools.ts';
-import { SystemdHost } from './systemd-host.ts';
+import { SystemdHost } from '../site/systemd-host.ts';
 
 // The .deb is that of `npm run package`, but uncompressed and with better-sqlite3's own addon: compiling takes minutes.
 

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../../test/migration/in-place/machine-clients.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
-import type { Machine, Site } from './site.ts';
+import type { Machine, Site } from '../../../test/site/site.ts';
 
 export const datacenters = ['dc1', 'dc2', 'dc3'];
 

@@ -5,8 +5,8 @@ import { must } from '../../../src/kernel/assert.ts';
 import { commandsIn } from '../../../test/support/printed-commands.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { datacenters, FederationClients } from './federation-clients.ts';
-import { Operator } from './operator.ts';
-import type { Machine, Site } from './site.ts';
+import { Operator } from '../../../test/site/operator.ts';
+import type { Machine, Site } from '../../../test/site/site.ts';
 import type { Wan } from './wan.ts';
 
 /** dc1 has three servers and a host. dc2 does not replicate tokens. The server of dc3 is behind a translation of addresses. */
@@ -20,9 +20,8 @@ export interface Day {
 }
 
 export async function startFederation(wan: Wan, site: Site): Promise<Day> {
-  await site.startServers(3);
+  await site.start();
   await Promise.all([
-    site.addHost('app-1', 'eu'),
     site.addDatacenter('dc2', 'us', () => ({ acl: { enable_token_replication: false } })),
     site.addDatacenter('dc3', 'ap', ({ address }) => {
       const outer = wan.translate('ap', address);
@@ -33,7 +32,7 @@ export async function startFederation(wan: Wan, site: Site): Promise<Day> {
   ]);
   const clients = new FederationClients(site);
   await clients.start();
-  return { wan, site, clients, operator: new Operator(site, [], []), printed: [] };
+  return { wan, site, clients, operator: new Operator(site, { flagsOfRun: [] }), printed: [] };
 }
 
 const serverOf = ({ site }: Day, datacenter: string): Machine => must(site.serversOf(datacenter)[0]);
@@ -52,7 +51,7 @@ async function follow(day: Day, pattern: RegExp, only = datacenters): Promise<st
 }
 
 async function expectRefused(day: Day, datacenter: string, line: string, why: RegExp): Promise<void> {
-  const { code, stdout, stderr } = await day.site.type(line, serverOf(day, datacenter));
+  const { code, stdout, stderr } = await day.operator.terminal.type(line, serverOf(day, datacenter));
   assert.match(stdout + stderr, why);
   assert.notEqual(code, 0);
 }
@@ -85,7 +84,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     );
     const [first, second] = [serverOf(day, 'dc1').system, serverOf(day, 'dc2').system];
     second.copy(first.path('root/grapevine-files/gossip.key'), 'root/grapevine-files/gossip.key');
-    await day.site.type('grapevine migrate init', serverOf(day, 'dc2'));
+    await day.operator.terminal.type('grapevine migrate init', serverOf(day, 'dc2'));
     for (const name of datacenters) {
       const file = `root/grapevine-files/${name}/grapevine-agent.hcl`;
       const [one, other] = [first, second].map((each) =>
@@ -120,7 +119,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
   ) {
     // A firewall that rejects is found too, since dc3 has a gateway.
     const open = day.wan.closePort('eu', 8312, 'reject');
-    const { code, stdout } = await day.site.runScript('grapevine-files/swap.sh dc1');
+    const { code, stdout } = await day.operator.terminal.script('grapevine-files/swap.sh dc1');
     assert.match(stdout, /connections to \S+ \(dc3\) are refused[^]*Stopped: /);
     assert.equal(code, 1);
     await expectGateways(day, []);
@@ -129,8 +128,8 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await expectGateways(day, ['dc1']);
     // The files of dc2 have no token for a snapshot, and only the scripts pass the operator's. The swap asks for this one.
     assert.equal((await serverOf(day, 'dc2').api.get('/v1/snapshot')).status, 200);
-    await day.operator.type(
-      day.site.playbook(`-e server_file=$PWD/grapevine-files --limit ${serverOf(day, 'dc2').address}`),
+    await day.operator.playbook(
+      `-e server_file=$PWD/grapevine-files --limit ${serverOf(day, 'dc2').address}`,
     );
     await day.operator.script('grapevine-files/swap.sh dc3');
     await type(day, 'dc3', 'grapevine migrate run -to passthrough');
@@ -171,10 +170,10 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
       assert.match(each, /Keep Consul running, since .*dc3 may still need it/);
       assert.doesNotMatch(each, /sudo grapevine swap -finish|Consul can be turned off/);
     }
-    const early = day.site.playbook('-e finish=true --limit consul_servers');
+    const early = day.operator.terminal.playbook('-e finish=true --limit consul_servers');
     await expectRefused(day, 'dc1', early, /Consul may still be needed/);
     assert.match(
-      (await day.site.runScript('grapevine-files/finish.sh')).stdout,
+      (await day.operator.terminal.script('grapevine-files/finish.sh')).stdout,
       /still needs Consul[^]*Stopped: /,
     );
     for (const { system } of day.site.servers) await system.run('systemctl is-active grapevine-consul');
@@ -188,7 +187,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
       /acl token delete -accessor-id=/,
     );
     // The playbook makes the same steps on the other machines.
-    await day.operator.type(day.site.playbook('-e finish=true'));
+    await day.operator.playbook('-e finish=true');
     for (const { system } of day.site.machines)
       await system.run('test -e /etc/grapevine-finished; systemctl is-active consul');
     for (const { system } of day.site.servers) await system.run('! systemctl is-active grapevine-consul');

@@ -1,13 +1,15 @@
 import { tmpdir } from 'node:os';
 import { must } from '../../../src/kernel/assert.ts';
 import { startFederation, steps } from './federation-day.ts';
-import { Site } from './site.ts';
+import { federablePackage } from '../../../test/site/packaged.ts';
+import { Site } from '../../../test/site/site.ts';
 import { Wan } from './wan.ts';
 
 // The form `federation` of the drill, in namespaces that run.ts has made. It writes the logs into the directory of its last argument.
 
 const wan = await Wan.open(tmpdir());
-const site = new Site(wan, tmpdir());
+const logs = must(process.argv.at(-1));
+const site = new Site({ installer: federablePackage, servers: 3, hosts: ['eu'], hasSsh: true, logs }, wan);
 try {
   const day = await startFederation(wan, site);
   for (const [title, step] of Object.entries(steps)) {
@@ -18,6 +20,5 @@ try {
   console.error(error);
   process.exitCode = 1;
 }
-await site.saveLogs(must(process.argv.at(-1)));
 await site.close();
 process.exit();

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { consulBinary } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
-import type { Machine, Site } from './site.ts';
+import type { Machine, Site } from '../../../test/site/site.ts';
 
 /** The kernel's lock on a file tells whether another run is still going on. */
 const script =

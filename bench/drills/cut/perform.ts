@@ -5,14 +5,15 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CutCost, Cuts } from '../../../compat/incident/clients/cut-text.ts';
 import { must } from '../../../src/kernel/assert.ts';
-import { patientFlags } from '../../../test/support/patience.ts';
+import { Operator } from '../../../test/site/operator.ts';
+import { federablePackage } from '../../../test/site/packaged.ts';
+import { Site, type Machine } from '../../../test/site/site.ts';
 import { consulIsAtLeast } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
+import type { Region } from '../../../test/support/reference/machine.ts';
 import { patroniOf, vault } from '../leader-programs.ts';
 import { Job } from './job.ts';
-import { Operator, regionFlag } from './operator.ts';
 import { Election, importAt, operationsAt, outsideRestarts, Traffic, type Operation } from './programs.ts';
-import { Site, type Machine } from './site.ts';
 import { Wan } from './wan.ts';
 
 // One form of the drill, in namespaces that run.ts has made: `perform.ts FORM DIRECTORY`. It writes the logs into the directory. Its
@@ -25,7 +26,12 @@ const cutMs = isSmall ? 30_000 : 120_000;
 const linkMbit = 20;
 
 const wan = await Wan.open(tmpdir());
-const site = new Site(wan, tmpdir());
+const hosts: readonly Region[] = isSmall ? ['us'] : ['us', 'us', 'eu', 'eu'];
+const site = new Site(
+  { installer: federablePackage, servers: size, hosts, hasSsh: true, logs: directory },
+  wan,
+);
+const operator = new Operator(site);
 const elections: Election[] = [];
 try {
   await perform();
@@ -38,21 +44,16 @@ try {
 for (const { name, nodes } of elections)
   for (const [at, node] of nodes.entries())
     writeFileSync(join(directory, `${name} ${at + 1}.log`), node.output());
-await site.saveLogs(directory);
 await site.close();
 process.exit();
 
 async function perform(): Promise<void> {
   await wan.narrow(linkMbit);
-  await site.startServers(size);
-  const hosts = [
-    site.addHost('app-1', 'us'),
-    ...(isSmall ? [] : [site.addHost('app-2', 'us'), site.addHost('app-3', 'eu')]),
-  ];
-  const [first, second = first, abroad] = (await Promise.all(hosts)) as [Machine, Machine?, Machine?];
-  const eu = form === 'in-place' ? [] : await site.addMachines('eu', size);
-  const us = await site.addMachines('us', size);
-  const down = isSmall ? undefined : await site.addHost('idle', 'eu');
+  await site.start();
+  // The last host is down during the first script.
+  const [first, second = first, abroad, down] = site.hosts as [Machine, Machine?, Machine?, Machine?];
+  const eu = form === 'in-place' ? [] : await addGateways('eu');
+  const us = await addGateways('us');
 
   // All programs have one token, and both Patronis have their primary on one host.
   const job = await new Job(site, 'jobs/nightly').contend(first);
@@ -83,7 +84,6 @@ async function perform(): Promise<void> {
   };
   const beforeMs = await medianMs(must(operations['write']));
 
-  const operator = new Operator(site, us, patientFlags);
   const gateways =
     form === 'separate'
       ? [regionFlag('eu', eu), regionFlag('us', us)]
@@ -93,7 +93,7 @@ async function perform(): Promise<void> {
   await untilCoordinatesShow(first);
   await eventually(() => must(operations['DNS'])().then(() => true));
   traffic.take();
-  await operator.follow(['grapevine migrate init', ...gateways].join(' '), down);
+  await follow(['grapevine migrate init', ...gateways].join(' '), us, down);
   for (const { system } of site.machines) await system.run('! grep -qx consul /proc/[0-9]*/comm');
   await expectLeaders('after the migration');
 
@@ -211,10 +211,34 @@ async function perform(): Promise<void> {
   console.log('No program had two leaders at once.');
 }
 
+/** New machines, with nothing but Grapevine's package. */
+async function addGateways(region: Region): Promise<readonly Machine[]> {
+  const added: Machine[] = [];
+  for (let n = 1; n <= size; n++) added.push(await site.add(`${region}-${n}`, 'gateway', region));
+  await Promise.all(added.map(({ system }) => system.run('dpkg -i /var/cache/grapevine-1.deb')));
+  return added;
+}
+
+function regionFlag(name: string, machines: readonly Machine[]): string {
+  return `-region ${name}=${machines.map(({ address }) => address).join()}`;
+}
+
+/** Types `migrate init`, and then the commands that it lists with its scripts. The step that adds a region gets the machines in us. */
+async function follow(init: string, us: readonly Machine[], down?: Machine): Promise<void> {
+  const said = await operator.type(init.replace(/-region NAME=\S+/, () => regionFlag('us', us)));
+  // Coordinates may show the hosts of one region as two places.
+  for (const line of new Set(said.match(/(?<=^ {2}\$ ).*/gm))) {
+    if (line.includes('migrate init')) await follow(line, us);
+    else if (line.endsWith('.sh')) await operator.script(line, line.endsWith('swap.sh') ? down : undefined);
+    else if (line.includes('migrate zones')) operator.report(await operator.type(line));
+    else await operator.type(line);
+  }
+}
+
 /** The primary goes back to us. Then us is lost with its machines and programs. */
 async function loseUs(spread: Election): Promise<void> {
   const [inUs, inEu] = [must(spread.nodes[0]), must(spread.nodes[1])];
-  const body = JSON.stringify({ leader: 'app-3', candidate: 'app-1' });
+  const body = JSON.stringify({ leader: 'host-3', candidate: 'host-1' });
   await eventually(async () => {
     if ((await spread.leader()) === 0) return true;
     await (await fetch(new URL('/switchover', inEu.leaderUrl), { method: 'POST', body })).text();
@@ -223,7 +247,7 @@ async function loseUs(spread: Election): Promise<void> {
   await eventually(async () => (await fetch(new URL('/replica', inEu.leaderUrl))).ok);
   console.log('us is lost, while it has the primary of the Patroni with a standby in eu.');
   const lost = site.machines.filter(({ region }) => region === 'us');
-  await site.saveLogs(directory, lost);
+  await site.saveLogs(lost);
   const startMs = performance.now();
   await wan.cut();
   inUs.child.kill('SIGKILL');
@@ -236,7 +260,7 @@ async function loseUs(spread: Election): Promise<void> {
 async function untilCoordinatesShow(host: Machine): Promise<void> {
   const { name } = must(site.servers[0]);
   await eventually(async () => {
-    const { stdout } = await site.type(`grapevine rtt ${name} ${host.name}`);
+    const { stdout } = await operator.terminal.type(`grapevine rtt ${name} ${host.name}`);
     return Number(/rtt: ([\d.]+) ms/.exec(stdout)?.[1]) > 50;
   });
 }

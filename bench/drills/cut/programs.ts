@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { leads, statusOf, type Contender, type Program } from '../leader-programs.ts';
-import type { Machine } from './site.ts';
+import type { Machine } from '../../../test/site/site.ts';
 
 /** The nodes of a real program. The first one is elected before the others start. */
 export class Election {

@@ -1,9 +1,10 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { join } from 'node:path';
+import type { Network } from '../../../test/site/networks.ts';
+import type { Region } from '../../../test/support/reference/machine.ts';
 import { Delayer } from '../../wan/namespaces.ts';
 
-const regions = ['eu', 'us', 'ap'] as const;
-export type Region = (typeof regions)[number];
+const regions: readonly Region[] = ['eu', 'us', 'ap'];
 
 export const oneWayMs = 40;
 
@@ -17,7 +18,8 @@ function ip(commands: readonly string[], ...flags: readonly string[]): void {
  * Three regions, each a bridge with a router, and a delay between the routers. This process is on all bridges, and reaches every machine
  * at once. It must have network and mount namespaces of its own: all of this ends with them.
  */
-export class Wan {
+export class Wan implements Network {
+  readonly range = '10.77.0.0/16';
   readonly #delayer: Delayer;
   #count = 0;
 
@@ -62,11 +64,15 @@ export class Wan {
   }
 
   /** Makes the network of a machine. */
-  add(name: string, region: Region): { readonly address: string; readonly network: string } {
+  add(name: string, region: Region): Promise<{ readonly address: string; readonly namespace: string }> {
     const address = `${networkOf(region)}.${++this.#count}`;
     plug(name, region, address, `port${this.#count}`);
     ip([`route add default via ${networkOf(region)}.253`], '-n', name);
-    return { address, network: `/run/netns/${name}` };
+    return Promise.resolve({ address, namespace: `/run/netns/${name}` });
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve();
   }
 
   /** Limits each direction of the links of us to that many Mbit/s. */

@@ -5,31 +5,34 @@ import { commandsOf } from '../../support/manual.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
-import { describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
-import { Machines, type SiteMachine } from './machines.ts';
+import { onLoopback } from '../../site/networks.ts';
+import { Operator } from '../../site/operator.ts';
+import { securePackage } from '../../site/packaged.ts';
+import { Site, type Machine } from '../../site/site.ts';
+import { describeUnderSystemd, inSteps } from '../../site/under-systemd.ts';
 
 const ownFile = '/etc/grapevine-agent.hcl';
 const manual = (text: string, page = 'after-the-migration'): string =>
   commandsOf(page, text).replaceAll('sudo ', '');
-const isReady = async ({ api }: SiteMachine): Promise<boolean> =>
+const isReady = async ({ api }: Machine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status === 200;
 
 // The years after a migration in place, by the commands of the manual. Each test goes on from the one before.
 describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
-  const site = new Machines('dedicated', 1);
-  const clients = new Map<SiteMachine, MachineClients>();
+  let site: Site;
+  let operator: Operator;
+  const clients = new Map<Machine, MachineClients>();
   const gone: MachineClients[] = [];
-  const first = (): SiteMachine => must(site.servers[0]);
+  const first = (): Machine => must(site.servers[0]);
   const applications = (): Promise<readonly string[]> =>
     Promise.all([...clients.keys()].map(({ system }) => system.run('systemctl show -p MainPID application')));
-  const asOperator = (script: string): Promise<string> =>
-    first().system.run(
-      `export ${Object.entries(site.env('/etc/consul.d/ca.pem'))
-        .map((pair) => pair.join('='))
-        .join(' ')}\n${script}`,
-    );
+  const asOperator = async (script: string): Promise<string> => {
+    const result = await operator.terminal.shell(first(), script);
+    expect(result).toMatchObject({ code: 0 });
+    return result.stdout;
+  };
 
-  async function startClients(machine: SiteMachine): Promise<void> {
+  async function startClients(machine: Machine): Promise<void> {
     await eventually(async () => (await machine.api.put('/v1/kv/up')).status === 200);
     const started = new MachineClients(machine.name, machine.api);
     clients.set(machine, started);
@@ -50,33 +53,36 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
   }
 
   /** A machine that never had Consul. Its agent does not run yet. */
-  async function add(name: string): Promise<SiteMachine> {
-    const machine = await site.add(name);
+  async function add(name: string): Promise<Machine> {
+    const machine = await site.add(name, name.startsWith('server') ? 'server' : 'host');
     await machine.system.run(`cd /var/cache\n${manual('dpkg -i grapevine-')}`);
-    site.writeConsulFiles(machine);
+    site.configure(machine);
     machine.system.write('etc/consul.d/consul.hcl', 'data_dir = "/opt/consul"\n');
-    if (name.startsWith('server')) machine.system.write(ownFile, readFileSync(first().system.path(ownFile)));
+    if (machine.isServer) machine.system.write(ownFile, readFileSync(first().system.path(ownFile)));
     return machine;
   }
 
   const step = inSteps(
     async () => {
+      const logs = 'tmp/journals/afterwards';
+      site = new Site({ installer: securePackage, servers: 3, hosts: ['eu'], logs }, await onLoopback());
+      operator = new Operator(site);
       await site.start();
       for (const machine of site.all) await startClients(machine);
     },
     async () => {
       await Promise.all([...clients.values()].map((each) => each.stop()));
-      await site.close();
+      await site?.close();
     },
   );
   let printed: readonly string[];
-  let spare: SiteMachine;
+  let spare: Machine;
 
   step(
     'before `finish` no machine takes the last step, a new host starts swapped, and a new server refuses',
     async () => {
-      printed = commandsIn(await typeAsOperator(site, 'grapevine migrate init'));
-      for (const line of printed.slice(0, -1)) await typeAsOperator(site, line);
+      printed = commandsIn(await operator.type('grapevine migrate init'));
+      for (const line of printed.slice(0, -1)) await operator.type(line);
       for (const { system } of [first(), must(site.hosts[0])]) {
         expect(await system.command('grapevine swap -finish')).toMatchObject({
           code: 3,
@@ -104,8 +110,8 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
     'the last step keeps locks and dependent units, and goes back if the agent does not start',
     async () => {
       const before = await applications();
-      const last = commandsIn(await typeAsOperator(site, must(printed.at(-1))));
-      for (const line of last.slice(0, -2)) await site.type(line);
+      const last = commandsIn(await operator.type(must(printed.at(-1))));
+      for (const line of last.slice(0, -2)) await operator.type(line);
       const { system } = must(site.servers[1]);
       system.write(
         'etc/systemd/system/consul.service.d/zzzz-broken.conf',
@@ -116,7 +122,7 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
         'rm /etc/systemd/system/consul.service.d/zzzz-broken.conf; systemctl is-active grapevine-agent',
       );
       await expectUnharmed();
-      await site.playbook(`-e finish=true`);
+      await operator.playbook(`-e finish=true`);
       await onEach(manual('swap -finish'));
       for (const each of site.all)
         await each.system.run('systemctl is-active consul; ! systemctl is-active grapevine-agent');
@@ -131,9 +137,9 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
     expect(
       (await first().system.command('runuser -u consul -- consul agent -config-dir=/etc/consul.d')).stderr,
     ).toContain('Raft data');
-    site.renewCertificate();
+    site.installation.issueCertificate('dc1');
     for (const server of site.servers) {
-      site.writeConsulFiles(server);
+      site.configure(server);
       await server.system.run('cp /opt/grapevine/deploy/fleet/history.hcl /etc/consul.d');
     }
     await onEach(manual('systemctl reload consul'));
@@ -143,8 +149,8 @@ describeUnderSystemd('a site with TLS and ACLs', 'runs without Consul', () => {
   step('an upgrade restarts consul.service, and a boot starts no Consul', async () => {
     const pid = (): Promise<string> => first().system.run('systemctl show -p MainPID consul');
     const before = await pid();
-    site.packNewer();
-    await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    site.installation.pack('99.0.0');
+    await operator.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
     expect(await pid()).not.toBe(before);
     await expectUnharmed();
     const host = must(site.hosts[0]);

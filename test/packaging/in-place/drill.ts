@@ -1,86 +1,48 @@
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { RunbookReports } from '../../migration/proof/runbook-reports.ts';
-import { patientFlags } from '../../support/patience.ts';
+import { onLoopback } from '../../site/networks.ts';
+import { Operator } from '../../site/operator.ts';
+import { openPackage, securePackage } from '../../site/packaged.ts';
+import { Site, type Description, type Machine } from '../../site/site.ts';
+import { describeUnderSystemd, inSteps } from '../../site/under-systemd.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
-import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import { shortenBypassWindow } from '../../support/short-waits.ts';
-import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
-import { Machines, type SiteKind, type SiteMachine } from './machines.ts';
 import { Programs } from './programs.ts';
 
-const stepMsMax = 600_000;
+const sites = {
+  /** Its servers also run the applications. */
+  small: { installer: openPackage, servers: 3, hosts: [] },
+  dedicated: { installer: securePackage, servers: 3, hosts: ['eu', 'eu', 'eu'] },
+} as const satisfies Record<string, Description>;
+type SiteKind = keyof typeof sites;
+
 const dropIns = '/etc/systemd/system/grapevine-consul.service.d';
 const preventStart = `mkdir ${dropIns}; printf '[Service]\\nLimitNOFILE=100\\n' >${dropIns}/limit.conf`;
-const report = (line: string): boolean => process.stderr.write(`${line}\n`);
 /** The runbook has other names for machines and local files. */
 const isInRunbook = (line: string): boolean =>
   readFileSync('docs/runbook.md', 'utf8').includes(line.replaceAll(/^ssh \S+ | < .*/g, ''));
-const isGateway = async ({ api }: SiteMachine): Promise<boolean> =>
+const isGateway = async ({ api }: Machine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status !== 404;
 
-export function describeUnderSystemd(subject: string, claim: string, tests: () => void): void {
-  describeAsRoot(subject, () =>
-    describeWithTool('systemd-nspawn', 'under systemd', () => describeRealConsul(claim, tests)),
-  );
-}
-
 /**
- * The drill answers questions with yes, and waits neither 30 minutes for evidence nor 10 after the last direct write.
- * It compares the reads of all keys, so that a diff soon has enough of them. With `GRAPEVINE_DRILL=1`, as in the stage
- * `in-place`, no gate is skipped.
+ * An operator migrates a site in place, and types only the single commands that are printed. Each test goes on from the one before. With
+ * `GRAPEVINE_DRILL=1`, as in the stage `in-place`, no gate is skipped.
  */
-export async function typeAsOperator(site: Machines, line: string): Promise<string> {
-  report(`$ ${line}`);
-  const flags = /migrate (run|finish)/.test(line) ? ['-yes'] : [];
-  if (line.includes('migrate run')) flags.push(...patientFlags);
-  const said = await site.type([line.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '));
-  if (line.includes('migrate init'))
-    shortenBypassWindow(must(site.servers[0]).system.path('root'), 'shadow = { percent = 100 }');
-  return said;
-}
-
-/** Returns a `test` that fails at once after an earlier one has failed. */
-export function inSteps(
-  start: () => Promise<void>,
-  close: () => Promise<void>,
-): (title: string, work: () => Promise<void>) => void {
-  let hasFailed = false;
-  let count = 0;
-  beforeAll(start, stepMsMax);
-  afterAll(close, stepMsMax);
-  return (title, work) =>
-    test(
-      `${++count}. ${title}`,
-      async () => {
-        expect({ hasFailed }).toEqual({ hasFailed: false });
-        hasFailed = true;
-        await work().catch((error: unknown) => {
-          report(`failed: ${String(error)}`);
-          throw error;
-        });
-        report(`passed: ${title}`);
-        hasFailed = false;
-      },
-      stepMsMax,
-    );
-}
-
-/** An operator migrates a site in place, and types only what the commands print. Each test goes on from the one before. */
 export function describeDrill(kind: SiteKind): void {
   describeUnderSystemd(`the ${kind} site`, 'is migrated in place', () => steps(kind));
 }
 
 function steps(kind: SiteKind): void {
-  let site: Machines;
+  let site: Site;
+  let operator: Operator;
   let programs: Programs;
   let printed: readonly string[];
   let untouched: readonly string[];
-  const type = (line: string): Promise<string> => typeAsOperator(site, line);
+  const type = (line: string): Promise<string> => operator.type(line);
   const reports = new RunbookReports(`in-place-${kind}`, () =>
-    site.type('grapevine migrate report -json -reveal 2>/dev/null'),
+    operator.typeAsIs('grapevine migrate report -json -reveal 2>/dev/null'),
   );
 
   /** The operator's files, and the process of a unit that requires Consul. */
@@ -93,7 +55,9 @@ function steps(kind: SiteKind): void {
   const pauses = (): string => programs.clients.map((each) => each.takePauseMs()).join(', ');
   const step = inSteps(
     async () => {
-      site = new Machines(kind, kind === 'dedicated' ? 3 : 0);
+      site = new Site({ ...sites[kind], logs: `tmp/journals/${kind}` }, await onLoopback());
+      // With the reads of all keys, a diff soon has enough comparisons.
+      operator = new Operator(site, { migrationKeys: ['shadow = { percent = 100 }'] });
       await site.start();
       programs = new Programs(site);
       // Until the reports are compared. More writes fill two cores, and a diff then says that responses have become slow.
@@ -114,7 +78,9 @@ function steps(kind: SiteKind): void {
       await type(line);
       if (line.includes('-to local-reads')) await reports.saveFirst();
     }
-    report(`${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`);
+    operator.report(
+      `${programs.lookUps.failed} of ${programs.lookUps.all} look-ups of the primary have failed`,
+    );
     await programs.expectUnharmed();
   });
 
@@ -156,7 +122,7 @@ function steps(kind: SiteKind): void {
     programs.writeEvery(200);
     await type('grapevine migrate run -to shadow');
     // The undo of a host ends its sessions, and hosts need one gateway.
-    if (kind === 'small') await site.playbook('-e undo=true');
+    if (kind === 'small') await operator.playbook('-e undo=true');
     else await type(`ssh ${must(site.servers[0]).address} sudo grapevine swap -undo`);
     expect(await isGateway(must(site.servers[0]))).toBe(false);
     await programs.expectUnharmed();
@@ -220,8 +186,8 @@ function steps(kind: SiteKind): void {
 
   step('the playbook swaps the site again', async () => {
     pauses();
-    await site.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
-    report(`longest gap between two writes, about 200 ms apart, on each machine: ${pauses()} ms`);
+    await operator.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
+    operator.report(`longest gap between two writes, about 200 ms apart, on each machine: ${pauses()} ms`);
     for (const machine of site.all) expect(await isGateway(machine)).toBe(true);
     await programs.expectUnharmed();
   });
@@ -236,7 +202,7 @@ function steps(kind: SiteKind): void {
     await programs.expectUnharmed();
     expect(await fingerprints()).toEqual(untouched);
     const errors = programs.clients.flatMap((each) => each.errors);
-    report(
+    operator.report(
       `${1 + printed.length + last.length} commands without the way back; ${errors.length} writes got an error: ${[...new Set(errors)].join('; ')}`,
     );
   });

@@ -12,26 +12,26 @@ import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { saveSnapshot } from '../../support/consul-snapshot.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import type { Machines, SiteMachine } from './machines.ts';
+import type { Machine, Site } from '../../site/site.ts';
 
 /** The site's real programs. They run beside the containers, use the machines' addresses, and are configured once. */
 export class Programs {
   readonly clients: readonly MachineClients[];
   readonly lookUps = { all: 0, failed: 0 };
-  readonly #site: Machines;
+  readonly #site: Site;
   readonly #leaders = new DayLeaders();
   readonly #children = new Map<string, ChildProcess>();
   readonly #resolver = new Resolver({ timeout: 2000, tries: 2 });
   #rounds = 0;
   #isOver = false;
 
-  constructor(site: Machines) {
+  constructor(site: Site) {
     this.#site = site;
     this.clients = site.all.map(({ name, api }) => new MachineClients(name, api));
   }
 
   async start(): Promise<void> {
-    const { servers, hosts, tokens, place, caFile } = this.#site;
+    const { servers, hosts, tokens, place, installation } = this.#site;
     const { api, address, url } = must(servers[0]);
     await Promise.all(this.clients.map((each) => each.start()));
     this.#launch('consul lock', consulBinary(), 'lock', '-shell=false', 'job', 'sleep', '3600');
@@ -44,7 +44,7 @@ export class Programs {
     const prometheus = process.env['PROMETHEUS_BIN'] ?? 'prometheus';
     if (isInstalled(prometheus)) {
       const { host: server, protocol } = new URL(url);
-      const tls_config = { ca_file: caFile, server_name: 'localhost' };
+      const tls_config = { ca_file: installation.caFile, server_name: 'localhost' };
       const discovery = {
         server,
         scheme: protocol.slice(0, -1),
@@ -124,13 +124,18 @@ export class Programs {
     await Promise.all([this.#leaders.close(), ...this.clients.map((each) => each.stop())]);
   }
 
+  /** What the backup job has set for `consul`. */
+  get #env(): Readonly<Record<string, string>> {
+    return this.#site.clientEnv(this.#site.first, this.#site.tokens.root);
+  }
+
   #backUp(): Promise<CommandResult> {
     const words = ['snapshot', 'save', join(this.#site.place, 'backup.snap')];
-    return saveSnapshot(() => runCommand(consulBinary(), words, { env: this.#site.env() }));
+    return saveSnapshot(() => runCommand(consulBinary(), words, { env: this.#env }));
   }
 
   #launch(name: string, program: string, ...args: readonly string[]): void {
-    const env = { ...process.env, ...(name === 'consul lock' && this.#site.env()) };
+    const env = { ...process.env, ...(name === 'consul lock' && this.#env) };
     this.#children.set(name, spawn(program, args, { cwd: this.#site.place, env, stdio: 'ignore' }));
   }
 
@@ -143,7 +148,7 @@ export class Programs {
   }
 
   /** The machine's agent is swapped and killed meanwhile. What its readers got is for the report to judge. */
-  async #read({ name, api }: SiteMachine): Promise<void> {
+  async #read({ name, api }: Machine): Promise<void> {
     for (; !this.#isOver; await pauseAbout(1500))
       await api.get(`/v1/kv/locks/${name}`).catch(() => undefined);
   }

@@ -1,13 +1,14 @@
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import { packReleased } from '../../support/released.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
-import { describeUnderSystemd, inSteps, typeAsOperator } from './drill.ts';
-import { Machines } from './machines.ts';
+import { onLoopback } from '../../site/networks.ts';
+import { Operator } from '../../site/operator.ts';
+import { securePackage } from '../../site/packaged.ts';
+import { Site } from '../../site/site.ts';
+import { describeUnderSystemd, inSteps } from '../../site/under-systemd.ts';
 
 const commits = { '0.7': '93767d85', '0.8': '0d4cca37' };
 
@@ -21,18 +22,20 @@ for (const release of ['0.7', '0.8'] as const)
     );
 
 function steps(release: keyof typeof commits, isFinished: boolean): void {
-  let site: Machines;
+  let site: Site;
+  let operator: Operator;
   let clients: readonly MachineClients[] = [];
   let printed: readonly string[];
   const step = inSteps(
     async () => {
-      site = new Machines('dedicated', 1);
-      const released = join(site.place, 'released.deb');
-      packReleased(commits[release], released);
-      await site.start(released);
+      const ofRelease = { release: commits[release], logs: `tmp/journals/from-${release}` };
+      site = new Site(
+        { installer: securePackage, servers: 3, hosts: ['eu'], ...ofRelease },
+        await onLoopback(),
+      );
+      operator = new Operator(site);
+      await site.start();
       clients = site.all.map(({ name, api }) => new MachineClients(name, api));
-      for (const { api } of site.all)
-        await eventually(async () => (await api.put('/v1/kv/up')).status === 200);
       await Promise.all(clients.map((each) => each.start()));
     },
     async () => {
@@ -51,19 +54,20 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
 
   /** The file of 0.7 has no key for the ten minutes after a direct write, so a new report ends them. */
   async function finish(): Promise<void> {
-    await site.type('grapevine migrate report -restart -reason swapped');
-    await typeAsOperator(site, must(printed.at(-2)));
-    for (const line of commandsIn(await typeAsOperator(site, must(printed.at(-1)))))
-      if (line.includes('grapevine-consul') || (release === '0.8' && isFinished)) await site.type(line);
+    await operator.typeAsIs('grapevine migrate report -restart -reason swapped');
+    await operator.type(must(printed.at(-2)));
+    for (const line of commandsIn(await operator.type(must(printed.at(-1)))))
+      if (line.includes('grapevine-consul') || (release === '0.8' && isFinished))
+        await operator.typeAsIs(line);
   }
 
   step(`${release} leads the migration so far`, async () => {
-    const said = await site.type('grapevine migrate init');
+    const said = await operator.typeAsIs('grapevine migrate init');
     printed = commandsIn(said);
     const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
     if (setting !== undefined)
       for (const { system } of site.servers) system.write('etc/consul.d/election.hcl', setting);
-    for (const line of printed.slice(0, -2)) await typeAsOperator(site, line);
+    for (const line of printed.slice(0, -2)) await operator.type(line);
     if (isFinished) await finish();
     await expectUnharmed();
   });
@@ -72,7 +76,7 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
     const versions = (): Promise<readonly string[]> =>
       Promise.all(site.all.map(({ system }) => system.run('dpkg-query -W grapevine')));
     expect(new Set(await versions())).toEqual(new Set([`grapevine\t${release}.0`]));
-    site.packNewer();
+    site.installation.pack('99.0.0');
     let [isOver, downMax] = [false, 0];
     const watching = (async () => {
       for (; !isOver; await delay(100)) {
@@ -80,7 +84,7 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
         downMax = Math.max(downMax, (await Promise.all(ready)).filter((each) => each?.status !== 200).length);
       }
     })();
-    await site
+    await operator
       .playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl')
       .finally(() => (isOver = true));
     await watching;
@@ -91,7 +95,7 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
 
   step('the site takes the last step, and then restarts as `consul`', async () => {
     if (!isFinished) await finish();
-    await site.playbook('-e finish=true');
+    await operator.playbook('-e finish=true');
     for (const { system } of site.all) {
       await system.run('systemctl restart consul; ! grep -qx consul /proc/[0-9]*/comm');
       await expectUnharmed();

@@ -121,7 +121,7 @@ function askHttp(port: Port, caller: Caller, agent: Agent, line: string): Promis
   const headers = {
     host: `${port.address}:${port.port}`,
     'x-consul-token': caller.token,
-    [proofHeader]: proofText({ node: 'host', token: caller.token, secret: '' }),
+    [proofHeader]: proofText({ node: 'host-1', token: caller.token, secret: '' }),
   };
   return new Promise((resolve) => {
     request({ method, path, headers, agent }, (response) => {

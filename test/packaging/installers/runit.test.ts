@@ -1,68 +1,74 @@
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { describeNeeding } from '../../support/tools.ts';
-import { addService } from './installed-site.ts';
+import { addService } from '../../site/installation.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
-import { describeSites, siteMsMax, type Operator } from './operator.ts';
-import { gitlabPackage } from './sites.ts';
+import { describeUnderSystemd, stepMsMax } from '../../site/under-systemd.ts';
+import { inspect, type Inspector } from './inspector.ts';
+import { gitlabPackage } from '../../site/installers.ts';
 
 const { user, program, flags } = gitlabPackage;
 
-async function follow(operator: Operator): Promise<void> {
-  const { site } = operator;
-  const { first: server, host } = site;
-  const said = await operator.type('grapevine migrate init');
+async function follow(inspector: Inspector): Promise<void> {
+  const { site, host } = inspector;
+  const server = site.first;
+  const said = await inspector.type('grapevine migrate init');
   expect(said).toContain('A dry run on this server has found nothing');
   expect(said).not.toContain('systemctl');
   const [copy = '', takePorts = '', toLocalReads = '', toCutover = '', finish = '', ...more] =
     commandsIn(said);
   expect(more).toEqual([]);
 
-  await operator.type(copy);
+  await inspector.type(copy);
   const service = must(/give each server a service that runs this as (\S+), .*?: (.*)/.exec(said));
-  addService(server, 'grapevine', must(service[1]), must(service[2]));
+  addService(server.system, 'grapevine', must(service[1]), must(service[2]));
   await site.until('the gateway', async () => (await server.system.run('ss -Hlnt')).includes(':8311 '));
-  await operator.check();
+  await inspector.check();
 
-  const told = await operator.type(takePorts);
-  addService(server, 'consul', user, `${program} agent ${flags} ${must(/^ {2}('-hcl=.*)/m.exec(told))[1]}`);
+  const told = await inspector.type(takePorts);
+  addService(
+    server.system,
+    'consul',
+    user,
+    `${program} agent ${flags} ${must(/^ {2}('-hcl=.*)/m.exec(told))[1]}`,
+  );
   await server.system.run(must(/kill -KILL \d+/.exec(told))[0]);
   await site.until('Consul', async () => (await server.system.run('ss -Hlnt')).includes(':18500 '));
   expect(said).toContain("send reloads to the gateway's service");
-  operator.reloads.set(server, 'sv hup grapevine');
-  await operator.step(takePorts);
-  await operator.step(toLocalReads);
+  inspector.reloads.set(server, 'sv hup grapevine');
+  await inspector.step(takePorts);
+  await inspector.step(toLocalReads);
 
   expect(said).toMatch(/"sv once", and a file named down.* Try it with -dry-run first/);
   await host.system.run(
     `sv once consul; touch /etc/service/consul/down; sudo -u ${user} grapevine swap -dry-run ${flags}`,
   );
-  addService(host, 'grapevine', user, `grapevine swap ${flags}`);
+  addService(host.system, 'grapevine', user, `grapevine swap ${flags}`);
   await site.until('the light agent', async () => {
-    const { Stats } = await site.api<{ Stats: object }>(host, 'GET /v1/agent/self');
+    const { Stats } = await site.ask<{ Stats: object }>(host, 'GET /v1/agent/self');
     return 'grapevine' in Stats;
   });
-  operator.reloads.set(host, 'sv hup grapevine');
-  await operator.check();
+  inspector.reloads.set(host, 'sv hup grapevine');
+  await inspector.check();
 
-  await operator.step(toCutover);
-  expect(await operator.step(finish)).toContain('Consul can be turned off');
+  await inspector.step(toCutover);
+  expect(await inspector.step(finish)).toContain('Consul can be turned off');
   expect(said).toContain("stop Consul's service on each server, and keep runsv from starting it again");
   await server.system.run('touch /etc/service/consul/down; sv -w 60 down consul');
-  await operator.check();
-  await operator.reboot();
+  await inspector.check();
+  await inspector.reboot();
   for (const { system } of site.all) await system.run('! grep -qx consul /proc/[0-9]*/comm');
   await site.until("GitLab's service", async () => {
-    return (await site.api<[]>(server, 'GET /v1/health/service/postgresql?passing')).length > 0;
+    return (await site.ask<[]>(server, 'GET /v1/health/service/postgresql?passing')).length > 0;
   });
 }
 
 describeNeeding(['chpst'], 'under runit', () =>
-  describeSites("GitLab's package", (drill) => {
+  describeUnderSystemd("GitLab's package", 'with real Consul', () => {
     test(
       'is migrated by the steps that `migrate init` prints, reloads, and opens nothing',
-      () => drill(gitlabPackage, 1, follow),
-      siteMsMax,
+      () => inspect(gitlabPackage, 1, follow),
+      stepMsMax,
     );
   }),
 );

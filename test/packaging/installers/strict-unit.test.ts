@@ -1,19 +1,20 @@
 import { expect, test } from '@jest/globals';
 import { commandsIn } from '../../support/printed-commands.ts';
 import { eventually } from '../../support/reference/fleet.ts';
-import { describeSites, siteMsMax, type Operator } from './operator.ts';
-import { strictUnit } from './sites.ts';
+import { describeUnderSystemd, stepMsMax } from '../../site/under-systemd.ts';
+import { inspect, type Inspector } from './inspector.ts';
+import { strictUnit } from '../../site/installers.ts';
 
-async function swapAndReboot(operator: Operator): Promise<void> {
-  const { all } = operator.site;
-  const said = await operator.type('grapevine migrate init');
+async function swapAndReboot(inspector: Inspector): Promise<void> {
+  const { all } = inspector.site;
+  const said = await inspector.type('grapevine migrate init');
   const leftOut =
     /do not apply to \S+: ExecReload, ExecStopPost, KillSignal, MemoryDenyWriteExecute, Restart$/m;
   expect(said).toMatch(leftOut);
-  const { host } = operator.site;
+  const { host } = inspector;
   // All steps but the cutover and the finish.
   const printed = commandsIn(said);
-  for (const line of printed.slice(0, -2)) await operator.type(line);
+  for (const line of printed.slice(0, -2)) await inspector.type(line);
   expect(await host.system.run('journalctl --output=cat --unit=grapevine-agent')).toMatch(leftOut);
   const expectOneStart = async (): Promise<void> => {
     for (const { system } of all) {
@@ -30,16 +31,16 @@ async function swapAndReboot(operator: Operator): Promise<void> {
   await Promise.all(all.map(({ system }) => system.boot()));
   for (const { system } of all) expect(await system.run('ss -Hlnt; rm /etc/broken')).toBe('');
 
-  await operator.reboot();
+  await inspector.reboot();
   await Promise.all(
     all.map(({ system }) => system.run('systemctl daemon-reload; systemctl restart grapevine-agent')),
   );
   await expectOneStart();
 
   let last = '';
-  for (const line of printed.slice(-2)) last = await operator.type(line);
-  for (const line of commandsIn(last)) await operator.type(line);
-  const { system } = operator.site.first;
+  for (const line of printed.slice(-2)) last = await inspector.type(line);
+  for (const line of commandsIn(last)) await inspector.type(line);
+  const { system } = inspector.site.first;
   expect(await system.run('wc -l </run/redirect; ! grep -qx consul /proc/[0-9]*/comm')).toBe('1');
   // As on a new server, whose file was installed by the runbook's command.
   await system.run(
@@ -47,10 +48,14 @@ async function swapAndReboot(operator: Operator): Promise<void> {
   );
 }
 
-describeSites("a swapped machine keeps the dependencies and the environment of Consul's unit", (drill) => {
-  test(
-    'and its log file, runs its ExecStartPre and ExecStartPost once in each boot, and names the settings that it leaves out',
-    () => drill(strictUnit, 1, swapAndReboot),
-    siteMsMax,
-  );
-});
+describeUnderSystemd(
+  'a swapped machine',
+  "keeps the dependencies and the environment of Consul's unit",
+  () => {
+    test(
+      'and its log file, runs its ExecStartPre and ExecStartPost once in each boot, and names the settings that it leaves out',
+      () => inspect(strictUnit, 1, swapAndReboot),
+      stepMsMax,
+    );
+  },
+);

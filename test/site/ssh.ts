@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { SystemdHost } from '../../../test/packaging/systemd-host.ts';
+import type { SystemdHost } from './systemd-host.ts';
 
 // Real ssh and sudo between the machines of a site.
 

@@ -1,39 +1,7 @@
-import { consulIsAtLeast, withoutGrpc } from '../../support/real-consul.ts';
+import { consulIsAtLeast, withoutGrpc } from '../support/real-consul.ts';
+import type { Facts, Installer } from './installer.ts';
 
 // What public ways to install Consul leave on a machine, rebuilt from their facts. No installer is itself run.
-
-/** What an installer is told about a machine and its site. */
-export interface Facts {
-  readonly name: string;
-  readonly address: string;
-  readonly network: string;
-  readonly servers: readonly string[];
-  readonly isServer: boolean;
-  readonly gossipKey: string;
-  /** The token of a host. */
-  readonly token: string;
-}
-
-export interface Installer {
-  readonly user: string;
-  readonly program: string;
-  /** After `agent`. */
-  readonly flags: string;
-  /** Lines of consul.service, beside `User`, `Group` and `ExecStart`. */
-  readonly unit: readonly string[];
-  /** They belong to the user. */
-  readonly directories: readonly string[];
-  /** An object is written as HCL or JSON, by the name of its file. */
-  readonly files: (facts: Facts) => Readonly<Record<string, object | string>>;
-  /** `server`: only servers have one, with Consul's name for servers. `machine`: each machine has one with its own name. */
-  readonly certificates?: { readonly directory: string; readonly kind: 'server' | 'machine' };
-  /** What the token of a host is. Undefined: no ACLs. */
-  readonly acl?: 'node identity' | 'default token';
-  readonly hasOnlyHttps?: true;
-  /** The directory for new services, and the command that applies them. */
-  readonly services: string;
-  readonly reload: string;
-}
 
 const signal = 'ExecReload=/bin/kill -HUP $MAINPID';
 export const restart = 'systemctl restart consul';

@@ -25,14 +25,6 @@ const masked = ['console-getty', 'ldconfig', 'dbus'].concat(
   ),
 );
 
-/** The end of an inventory, for an `ssh` that enters these containers. */
-export const ansibleVariables = `[all:vars]
-ansible_python_interpreter=/usr/bin/python3
-ansible_pipelining=true
-ansible_user=root
-ansible_ssh_transfer_method=piped
-`;
-
 /** A container that boots real systemd. It has this machine's loopback, and a copy-on-write view of its /usr. Needs root and Debian. */
 export class SystemdHost {
   readonly #place = mkdtempSync(join(tmpdir(), 'grapevine-host-'));
@@ -48,7 +40,7 @@ export class SystemdHost {
   constructor({
     hostname = 'localhost',
     network,
-  }: { readonly hostname?: string; readonly network?: string } = {}) {
+  }: { readonly hostname?: string; readonly network?: string | undefined } = {}) {
     this.#network = network;
     mkdirSync(join(this.#place, 'changes'));
     for (const path of [
@@ -147,11 +139,15 @@ export class SystemdHost {
     return ['nsenter', `--target=${this.#init}`, '--all', 'env', '-i', ...env];
   }
 
+  get isRunning(): boolean {
+    return this.#container?.exitCode === null;
+  }
+
   /** Ends all processes at once. */
   async crash(): Promise<void> {
-    if (this.#container?.exitCode !== null) return;
+    if (!this.isRunning) return;
     process.kill(this.#init, 'SIGKILL');
-    await once(this.#container, 'exit');
+    await once(must(this.#container), 'exit');
   }
 
   get #init(): number {

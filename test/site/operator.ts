@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { Rng } from '../sim/lib/rng.ts';
+import { patientFlags } from '../support/patience.ts';
+import { shortenBypassWindow } from '../support/short-waits.ts';
+import type { Machine, Site } from './site.ts';
+import { Terminal } from './terminal.ts';
+
+export const seed = process.env['GRAPEVINE_SEED'] ?? '1';
+
+interface Habits {
+  /** For `migrate run`. */
+  readonly flagsOfRun?: readonly string[];
+  /** Further keys of the block `migration` in the gateways' files. */
+  readonly migrationKeys?: readonly string[];
+}
+
+/**
+ * Types what the commands and the manual print, and answers questions with yes. It waits neither 30 minutes for evidence, nor 10
+ * after the last direct write.
+ */
+export class Operator {
+  typed = 0;
+  readonly terminal: Terminal;
+  readonly #site: Site;
+  readonly #habits: Habits;
+  readonly #rng = new Rng(seed);
+  readonly #startMs = performance.now();
+
+  constructor(site: Site, habits: Habits = {}) {
+    [this.#site, this.#habits, this.terminal] = [site, habits, new Terminal(site)];
+  }
+
+  /** Jest would keep `console.log` until the end of a file. */
+  report(line: string): void {
+    process.stdout.write(`${Math.round((performance.now() - this.#startMs) / 1000)} s: ${line}\n`);
+  }
+
+  /** Returns the output of a printed line, which must succeed. */
+  async type(printed: string, at?: Machine): Promise<string> {
+    const { flagsOfRun = patientFlags, migrationKeys = [] } = this.#habits;
+    const flags = [
+      ...(/migrate (run|finish)/.test(printed) ? ['-yes'] : []),
+      ...(printed.includes('migrate run') ? flagsOfRun : []),
+    ];
+    const said = await this.typeAsIs(
+      [printed.replace('-evidence 30m', '-evidence 5s'), ...flags].join(' '),
+      at,
+    );
+    // A region that is added after `finish` has no migration.
+    if (printed.includes('migrate init') && this.typed === 1)
+      shortenBypassWindow(this.#site.first.system.path('root'), ...migrationKeys);
+    return said;
+  }
+
+  async typeAsIs(line: string, at?: Machine): Promise<string> {
+    this.report(`${at?.datacenter ?? ''}$ ${line}`);
+    this.typed += 1;
+    const { code, stdout, stderr } = await this.terminal.type(line, at);
+    if (code === 0) return stdout + stderr;
+    const { machines, first } = this.#site;
+    const { system } = machines.find(({ address }) => line.startsWith(`ssh ${address} `)) ?? at ?? first;
+    const journal = await system.command('journalctl --output=cat --lines=40');
+    throw new Error(`"${line}" exited with ${code}:\n${stdout.slice(-3000)}${stderr}\n${journal.stdout}`);
+  }
+
+  playbook(flags: string): Promise<string> {
+    return this.typeAsIs(this.terminal.playbook(flags));
+  }
+
+  /**
+   * Runs a script of `migrate init`, kills it at a moment that the seed chooses, and runs it again. `down`: a host that is off at
+   * first. Returns all that the script has printed.
+   */
+  async script(line: string, down?: Machine): Promise<string> {
+    const site = this.#site;
+    this.report(`$ ${line}`);
+    this.typed += 1;
+    await down?.system.crash();
+    // After the first two titles, each such line stands before a step or a change of a machine.
+    let lines = Math.floor(this.#rng.range(3, line.includes('swap.sh') ? 7 + site.servers.length : 5));
+    const killed = await this.terminal.script(line, (printed) =>
+      /^(== .*|\d+ of \d+: .*|[\d.]+)$/.test(printed) && --lines === 0 ? this.#rng.range(0, 500) : undefined,
+    );
+    assert.equal(killed.code, -1, `"${line}" has ended before it was killed:\n${killed.stdout}`);
+    this.report(
+      `With GRAPEVINE_SEED=${seed} it was killed after: ${killed.stdout.trim().split('\n').at(-1)}`,
+    );
+    let said = killed.stdout;
+    const again = async (code: number): Promise<void> => {
+      const { stdout, ...ended } = await this.terminal.script(line);
+      said += stdout;
+      writeFileSync(join(site.logs, `${line.replaceAll(/\W+/g, '-')}.log`), said);
+      assert.equal(ended.code, code, `"${line}" has printed:\n${said}`);
+    };
+    if (down !== undefined) {
+      await again(1);
+      assert.ok(said.includes(`Stopped: these hosts were left out: ${down.address}`), said);
+      await down.system.boot();
+      await site.untilWritable(down);
+    }
+    await again(0);
+    assert.doesNotMatch(said, /has named a problem for a minute|Forced:/);
+    for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
+    return said;
+  }
+}
