@@ -285,9 +285,10 @@ describeRealConsul('a command that says yes harms no client', () => {
     const woken = must(await watched);
     expect(woken).toEqual({ ...before, modifyIndex: woken.modifyIndex });
     expect(await g1.key('app/leader')).toMatchObject({ session, lockIndex: 1, flags: 7, value: 'mine' });
-    const bypassing = fleet.gateways.map(({ agent }) => agent.output()).join('');
-    expect(bypassing).toMatch(/written directly at Consul.*app\/leader/);
-    expect(bypassing).not.toMatch(new RegExp(`written directly at Consul.*index\\W+${woken.modifyIndex}\\b`));
+    const logs = (): string => fleet.gateways.map(({ agent }) => agent.output()).join('');
+    // The gateways have 2 s to claim a write, and a cutover can be quicker.
+    await until(() => /written directly at Consul.*app\/leader/.test(logs()));
+    expect(logs()).not.toMatch(new RegExp(`written directly at Consul.*index\\W+${woken.modifyIndex}\\b`));
     await there.put(`/v1/session/destroy/${must(await g1.key('app/lasting')).session}`);
   });
 
