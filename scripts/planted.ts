@@ -4,15 +4,24 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { plantedFaults, type PlantedFault } from '../test/planted/faults.ts';
+import { Rng } from '../test/sim/lib/rng.ts';
 import { consulIsAtLeast } from '../test/support/real-consul.ts';
 
-const { args: wanted } = new Command('npm run planted --')
+const command = new Command('npm run planted --')
   .description(
     'Puts faults that gateways have had back into a copy of the code, one at a time. A test or a seed of the simulator ' +
       'must fail with the fault, and pass without it. Needs a real Consul, as the tests do.',
   )
   .argument('[text...]', 'only faults with one of these in their names')
+  .option('--sample <n>', 'only that many of them, which GRAPEVINE_SEED chooses', Number)
   .parse();
+const wanted = command.args;
+const chosen = plantedFaults.filter(
+  ({ name }) => wanted.length === 0 || wanted.some((text) => name.includes(text)),
+);
+const { sample = chosen.length } = command.opts<{ sample?: number }>();
+const rng = new Rng(process.env['GRAPEVINE_SEED'] ?? '1');
+while (chosen.length > sample) chosen.splice(chosen.indexOf(rng.pick(chosen)), 1);
 
 const seedsMax = 100;
 const copy = mkdtempSync(join(tmpdir(), 'grapevine-planted-'));
@@ -74,8 +83,7 @@ try {
   const files = execFileSync('git', ['ls-files', '-co', '--exclude-standard'], { encoding: 'utf8' });
   for (const file of files.trim().split('\n')) cpSync(file, join(copy, file));
   symlinkSync(resolve('node_modules'), join(copy, 'node_modules'));
-  for (const fault of plantedFaults) {
-    if (wanted.length > 0 && !wanted.some((text) => fault.name.includes(text))) continue;
+  for (const fault of chosen) {
     if (fault.since !== undefined && !consulIsAtLeast(fault.since)) {
       console.log(`skipped: ${fault.name} (needs Consul ${fault.since} in CONSUL_BIN)`);
       continue;
