@@ -38,7 +38,7 @@ export async function inNamespaces(
     [...namespaces, ...reaper, process.execPath, '--import=tsx', script, ...args, directory],
     {
       env: { CONSUL_BIN: consulBinary(), TMPDIR: scratch },
-      signal: AbortSignal.timeout(20 * 60_000),
+      signal: AbortSignal.timeout(30 * 60_000),
       onLine,
     },
   );

@@ -5,6 +5,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { type FleetOptions, ReferenceFleet } from '../../test/support/reference/fleet.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { Clients } from './clients/clients.ts';
+import { counted } from './clients/observations.ts';
 import { type Drill, log, type Outcome, type Scene } from './drill.ts';
 import { drills } from './drills.ts';
 import { leaderOf } from './leader.ts';
@@ -76,10 +77,15 @@ async function recover({ fleet, hosts, clients }: Scene): Promise<void> {
 
 async function perform(drill: Drill): Promise<Outcome> {
   const { fleet, hosts } = await startFleet(drill);
-  const clients = new Clients(fleet, hosts, drill.phase !== undefined);
+  // In a migration the writers send a quarter of their writes, because Consul and the gateways both store each write.
+  const slower = drill.phase === undefined ? 1 : 4;
+  const clients = new Clients(
+    { servers: fleet.servers, hosts, balancerUrl: fleet.balancer.url, token: fleet.tokens.app },
+    { writeEveryMs: 250 * slower, readsPerWrite: 0.25, thinkMs: 200 * slower },
+  );
   const { seen, ledger, discovery } = clients;
   await clients.start().catch((cause: unknown) => {
-    console.log(seen.failures);
+    console.log(counted(seen.failures));
     throw new Error('the clients were not served before the fault', { cause });
   });
   const leader = await leaderOf(fleet, 'eu');
@@ -109,7 +115,7 @@ async function perform(drill: Drill): Promise<Outcome> {
   writeFileSync(join(directory, 'history.json'), await clients.audit(checker));
   return {
     pauseMs,
-    failures: Object.fromEntries(seen.failures),
+    failures: counted(seen.failures),
     wrong: seen.wrong,
     lostLocks: seen.lostLocks,
     doubledLocks: seen.doubledLocks,

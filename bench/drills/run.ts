@@ -1,9 +1,9 @@
-import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
 import { consulVersion } from '../../test/support/real-consul.ts';
+import { buildChecker } from './clients/history.ts';
 import type { Drill, Outcome } from './drill.ts';
 import { drills } from './drills.ts';
 import { brokenPromises, head, missedGoals, row } from './table.ts';
@@ -37,10 +37,7 @@ const problem = namespacesProblem('strace', 'go');
 if (problem !== undefined) command.error(problem);
 
 const results = mkdtempSync(join(tmpdir(), 'grapevine-drills-'));
-const checker = join(results, 'porcupine');
-execFileSync('go', ['build', '-buildvcs=false', '-o', checker, '.'], {
-  cwd: join(import.meta.dirname, 'porcupine'),
-});
+const checker = buildChecker(results);
 
 const notes: string[] = [];
 

@@ -7,13 +7,13 @@ import { describeAsRoot, describeNeeding, describeWithTool } from '../support/to
 describeAsRoot('a datacenter with a host in another region', () =>
   describeWithTool('systemd-nspawn', 'under systemd', () =>
     describeNeeding(['go', 'sshd', 'sudo'], 'with the package and ssh', () =>
-      describeRealConsul('is migrated by five commands', () => {
+      describeRealConsul('is migrated in place by five commands', () => {
         test('and the host then keeps its locks, writes, registrations and DNS through an import, a cut and its backlog', async () => {
           const drill = ['--import=tsx', 'bench/drills/cut/run.ts', 'small'];
           const { code, stdout, stderr } = await runCommand(process.execPath, drill);
           expect(code === 0 ? '' : stdout + stderr).toBe('');
           expect(stdout).toMatch(
-            /swap\.sh[^]*finish\.sh[^]*\$ grapevine migrate init -region us=[^]*An import of[^]*none of these failed[^]*A backlog of[^]*no job ran twice[^]*PASSED small/,
+            /swap\.sh[^]*-to shadow[^]*finish\.sh[^]*\$ grapevine migrate init -region us=[^]*An import of[^]*These went on in us[^]*A backlog of[^]*no job ran twice[^]*linearizable[^]*PASSED small/,
           );
         }, 900_000);
       }),

@@ -1,7 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Machine } from '../../../test/support/reference/machine.ts';
-import type { Observations, Place } from './observations.ts';
+import type { Member, Observations, Place } from './observations.ts';
 
 /** Watchers and DNS clients of the service `web`, and how far what they were told differs from the hosts' real state. */
 export class Discovery {
@@ -10,24 +9,24 @@ export class Discovery {
   /** How long after its death a host was last shown as passing. */
   deadPassingMs: number | undefined;
   readonly #seen: Observations;
-  readonly #hosts: readonly Machine[];
-  readonly #diedAtMs = new Map<Machine, number>();
-  readonly #everDied = new Set<Machine>();
+  readonly #hosts: readonly Member[];
+  readonly #diedAtMs = new Map<Member, number>();
+  readonly #everDied = new Set<Member>();
   /** The addresses that each watcher holds for passing. */
   readonly #views = new Map<Place, ReadonlySet<string> | undefined>();
 
-  constructor(seen: Observations, hosts: readonly Machine[]) {
+  constructor(seen: Observations, hosts: readonly Member[]) {
     this.#seen = seen;
     this.#hosts = hosts;
   }
 
-  died(host: Machine): void {
+  died(host: Member): void {
     this.#diedAtMs.set(host, performance.now());
     this.#everDied.add(host);
     this.deadPassingMs ??= 0;
   }
 
-  returns(host: Machine): void {
+  returns(host: Member): void {
     this.#diedAtMs.delete(host);
   }
 
@@ -56,19 +55,20 @@ export class Discovery {
   addDnsClient(place: Place, address: string): void {
     const resolver = new Resolver({ timeout: 2000, tries: 1 });
     resolver.setServers([`${address}:8600`]);
-    this.#seen.repeat(500, () =>
-      resolver.resolve4('web.service.consul').then(
+    this.#seen.repeat(500, () => {
+      const beganMs = Date.now();
+      return resolver.resolve4('web.service.consul').then(
         (addresses) => this.#noteDead(place, addresses),
-        (error: NodeJS.ErrnoException) => this.#seen.failed(place, `DNS ${error.code}`),
-      ),
-    );
+        (error: NodeJS.ErrnoException) => this.#seen.failed(place, `DNS ${error.code}`, beganMs),
+      );
+    });
   }
 
   get showsAllPassing(): boolean {
     return [...this.#views.keys()].every((place) => this.#missingAt(place).length === 0);
   }
 
-  #missingAt(place: Place): readonly Machine[] {
+  #missingAt(place: Place): readonly Member[] {
     const datacenter = place.machine?.datacenter ?? 'dc1';
     const view = this.#views.get(place);
     return this.#hosts.filter((host) => host.datacenter === datacenter && view?.has(host.address) !== true);

@@ -1,9 +1,10 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Rng } from '../../../test/sim/lib/rng.ts';
 import { runCommand } from '../../../test/support/agent-process.ts';
 import { Recorder } from '../../../test/support/history/history.ts';
-import type { Machine } from '../../../test/support/reference/machine.ts';
-import type { Observations, Place } from './observations.ts';
+import type { Member, Observations, Place } from './observations.ts';
 
 type Call =
   | { readonly kind: 'read' }
@@ -20,13 +21,22 @@ const timeoutMs = 2000;
 
 const nowUs = (): number => Math.round(performance.now() * 1000);
 
+/** Builds the program of ../porcupine into that directory, and returns its path. */
+export function buildChecker(directory: string): string {
+  const checker = join(directory, 'porcupine');
+  execFileSync('go', ['build', '-buildvcs=false', '-o', checker, '.'], {
+    cwd: join(import.meta.dirname, '../porcupine'),
+  });
+  return checker;
+}
+
 /** Clients that share a few keys and locks, and send each request to any server. Porcupine checks what they were told. */
 export class History {
   readonly #seen: Observations;
-  readonly #servers: () => readonly Machine[];
+  readonly #servers: () => readonly Member[];
   readonly #recorder = new Recorder<Call, Result>();
 
-  constructor(seen: Observations, servers: () => readonly Machine[]) {
+  constructor(seen: Observations, servers: () => readonly Member[]) {
     this.#seen = seen;
     this.#servers = servers;
   }
@@ -54,7 +64,7 @@ export class History {
     });
   }
 
-  /** `checker` is the program of ../porcupine. Returns the history, as that program reads it. */
+  /** `checker`: see `buildChecker`. Returns the history, as that program reads it. */
   async check(checker: string): Promise<string> {
     // These reads would show a lost write.
     for (const key of new Set(this.#recorder.operations().map((operation) => operation.key)))
@@ -69,7 +79,7 @@ export class History {
   }
 
   /** Returns undefined without a response. */
-  async #read({ name, api }: Machine, key: string): Promise<{ value: string; index: number } | undefined> {
+  async #read({ name, api }: Member, key: string): Promise<{ value: string; index: number } | undefined> {
     const id = this.#recorder.invoke(name, key, { kind: 'read' }, nowUs());
     const response = await api
       .get(`/v1/kv/${key}?consistent`, AbortSignal.timeout(timeoutMs))
@@ -89,7 +99,7 @@ export class History {
   }
 
   async #write(
-    { name, api }: Machine,
+    { name, api }: Member,
     key: string,
     call: Call & { value: string },
     query = '',

@@ -1,5 +1,4 @@
-import type { Machine } from '../../../test/support/reference/machine.ts';
-import type { Observations, Place } from './observations.ts';
+import type { Member, Observations, Place } from './observations.ts';
 
 /** Writers of keys that are written once, and the list of what was acknowledged to them. */
 export class Ledger {
@@ -7,26 +6,32 @@ export class Ledger {
   readonly #acknowledged = new Map<string, string>();
   readonly #writers: { readonly place: Place; readonly times: number[] }[] = [];
   readonly #writeEveryMs: number;
+  readonly #readsPerWrite: number;
 
-  constructor(seen: Observations, writeEveryMs = 250) {
+  constructor(seen: Observations, writeEveryMs = 250, readsPerWrite = 0.25) {
     this.#seen = seen;
     this.#writeEveryMs = writeEveryMs;
+    this.#readsPerWrite = readsPerWrite;
   }
 
-  /** It starts each write on time, also while earlier ones wait. After every fourth it reads its own write. */
+  /** It starts each write on time, also while earlier ones wait. Then it reads its own write. */
   addWriter(place: Place, prefix: string, query = ''): void {
     const times: number[] = [];
     this.#writers.push({ place, times });
+    let readsDue = 0;
     const write = async (n: number): Promise<void> => {
       const key = `${prefix}/ledger/${place.name}/${n}`;
       if ((await this.#seen.ask(place, 'PUT', `kv/${key}?${query}`, key))?.text.trim() !== 'true') return;
       times.push(performance.now());
       this.note(key, key);
       // A load balancer's next server may lack a write to another region, and so may a host's while that region is cut off.
-      if (n % 4 !== 0 || prefix !== place.region) return;
-      const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
-      if (read !== undefined && read.text !== key)
-        this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
+      if (prefix !== place.region) return;
+      for (readsDue += this.#readsPerWrite; readsDue >= 1;) {
+        readsDue -= 1;
+        const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
+        if (read !== undefined && read.text !== key)
+          this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
+      }
     };
     let count = 0;
     this.#seen.repeat(this.#writeEveryMs, () => this.#seen.track(write(count++)));
@@ -44,7 +49,7 @@ export class Ledger {
   }
 
   /** Whether each writer has had a write acknowledged since then, but for those at machines that are gone. */
-  allWroteSince(sinceMs: number, present: readonly Machine[]): boolean {
+  allWroteSince(sinceMs: number, present: readonly Member[]): boolean {
     return this.#writers.every(
       ({ place: { machine }, times }) =>
         (machine !== undefined && !present.includes(machine)) || (times.at(-1) ?? 0) > sinceMs,
@@ -63,7 +68,7 @@ export class Ledger {
   }
 
   /** The acknowledged keys below the prefix that the server's own copy lacks, or has with another value. */
-  async missingAt(server: Machine, prefix: string): Promise<readonly string[]> {
+  async missingAt(server: Member, prefix: string): Promise<readonly string[]> {
     const stored = await server.api.keys(`${prefix}/ledger/`, 'recurse&stale');
     return [...this.#acknowledged]
       .filter(([key, value]) => key.startsWith(prefix) && stored.get(key)?.value !== value)

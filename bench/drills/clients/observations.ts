@@ -1,14 +1,44 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FleetAnswer, FleetClient } from '../../../test/support/fleet-client.ts';
-import type { Machine, Region } from '../../../test/support/reference/machine.ts';
+import type { Region } from '../../../test/support/reference/machine.ts';
+
+/** What clients know of a machine, of the reference fleet or of a site under systemd. */
+export interface Member {
+  readonly name: string;
+  readonly region: Region;
+  readonly datacenter: string;
+  readonly isServer: boolean;
+  readonly address: string;
+  readonly url: string;
+  readonly api: FleetClient;
+  client(token?: string): FleetClient;
+}
 
 /** Where a client sends its requests: to a server, to its host's agent, or to the balancer. */
 export interface Place {
   readonly name: string;
   readonly kind: 'server' | 'host' | 'balancer';
   readonly region: Region;
-  readonly machine?: Machine;
+  readonly machine?: Member;
   readonly client: FleetClient;
+}
+
+export interface Failure {
+  readonly place: Place;
+  readonly why: string;
+  /** By the wall clock, as in the machines' logs. */
+  readonly beganMs: number;
+  readonly endedMs: number;
+}
+
+/** How often each text of a failure occurs. */
+export function counted(failures: readonly Failure[]): Readonly<Record<string, number>> {
+  const counts: Record<string, number> = {};
+  for (const { place, why } of failures) {
+    const text = `${place.name}: ${why.replaceAll(/\d{4,}/g, 'N')}`;
+    counts[text] = (counts[text] ?? 0) + 1;
+  }
+  return counts;
 }
 
 const timeoutMs = 10_000;
@@ -16,9 +46,10 @@ const timeoutMs = 10_000;
 /** What all clients of one drill share: the time that they run, and what they noticed. */
 export class Observations {
   /** The machines that the drill has harmed. Their own clients may fail, but must not get wrong responses. */
-  readonly harmed = new Set<Machine>();
-  /** By the text of the failure. */
-  readonly failures = new Map<string, number>();
+  readonly harmed = new Set<Member>();
+  /** What `ask` has sent. */
+  readonly sent = { requests: 0, writes: 0 };
+  readonly failures: Failure[] = [];
   readonly wrong: string[] = [];
   readonly lostLocks: string[] = [];
   readonly doubledLocks: string[] = [];
@@ -36,21 +67,26 @@ export class Observations {
 
   /** Sends one request, and never repeats it. Returns undefined if it failed. */
   async ask(place: Place, method: string, path: string, body?: string): Promise<FleetAnswer | undefined> {
+    const beganMs = Date.now();
+    this.sent.requests += 1;
+    this.sent.writes += Number(method !== 'GET');
     try {
       const response = await place.client.ask(method, `/v1/${path}`, body, AbortSignal.timeout(timeoutMs));
       if (response.status === 200 || response.status === 404) return response;
       if (response.status === 409 && response.text.includes('index is stale')) return response;
-      this.failed(place, `${response.status} ${response.text.slice(0, 120)}`);
+      this.failed(place, `${response.status} ${response.text.slice(0, 120)}`, beganMs);
     } catch (error) {
-      this.failed(place, (error as Error).name === 'AbortError' ? 'no response in 10 s' : String(error));
+      this.failed(
+        place,
+        (error as Error).name === 'AbortError' ? 'no response in 10 s' : String(error),
+        beganMs,
+      );
     }
     return undefined;
   }
 
-  failed(place: Place, why: string): void {
-    if (!this.isHealthy(place)) return;
-    const text = `${place.name}: ${why.trim().replaceAll(/\d{4,}/g, 'N')}`;
-    this.failures.set(text, (this.failures.get(text) ?? 0) + 1);
+  failed(place: Place, why: string, beganMs = Date.now()): void {
+    if (this.isHealthy(place)) this.failures.push({ place, why: why.trim(), beganMs, endedMs: Date.now() });
   }
 
   /** Runs `round` until the end, with a pause after each time. */

@@ -1,9 +1,11 @@
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Argument, Command } from 'commander';
+import { Argument, Command, Option } from 'commander';
 import { nfpm } from '../../../scripts/package/tools.ts';
+import { buildChecker } from '../clients/history.ts';
 import { inNamespaces, namespacesProblem } from '../namespaces.ts';
+import { stepNames } from './steps.ts';
 
 // `npm run chaos -- cut`: see docs/drills.md.
 
@@ -14,29 +16,38 @@ const command = new Command('npm run chaos -- cut')
   .addArgument(
     new Argument(
       '[forms...]',
-      'small has one machine of each kind, and neither Patroni nor Vault; federation has three datacenters',
+      'small is in place, with one server in each region, and neither Patroni nor Vault; federation has three datacenters',
     )
       .choices(['in-place', 'separate', 'small', 'federation'])
       .default(['in-place', 'separate']),
   )
-  .addHelpText('after', '\nThe exit code is 1 if something fails that `grapevine status` had not named.')
+  .addOption(new Option('--step <name>', 'only this step, after those that it builds on').choices(stepNames))
+  .addHelpText(
+    'after',
+    '\nThe exit code is 1 if clients lose more than a step declares. GRAPEVINE_SEED chooses the faults.',
+  )
   .parse();
 const [forms = []] = command.processedArgs as readonly (readonly string[])[];
+const { step = '' } = command.opts<{ step?: string }>();
+if (step !== '' && forms.includes('federation'))
+  command.error('The form federation always takes all its steps.');
+const leaders = ['patroni', 'pg_ctl', 'vault'];
+const playbook = '/usr/bin/ansible-playbook';
 const programs = forms.flatMap(
-  (form) =>
-    ({ small: [], federation: ['/usr/bin/ansible-playbook'] })[form] ?? ['patroni', 'pg_ctl', 'vault'],
+  (form) => ({ 'in-place': [...leaders, playbook], separate: leaders, federation: [playbook] })[form] ?? [],
 );
-const problem = namespacesProblem('systemd-nspawn', 'cc', 'ssh', 'sshd', 'sudo', ...new Set(programs));
+const problem = namespacesProblem('systemd-nspawn', 'cc', 'go', 'ssh', 'sshd', 'sudo', ...new Set(programs));
 if (problem !== undefined) command.error(problem);
 
-// The namespaces have no network to fetch it.
+// The namespaces have no network to fetch these programs.
 nfpm();
 const results = mkdtempSync(join(tmpdir(), 'grapevine-cut-'));
+const checker = buildChecker(results);
 for (const form of forms) {
   console.log(`\n--- ${form}. The logs are in ${join(results, form)}.`);
   const { code, stderr } = await inNamespaces(
     join(import.meta.dirname, form === 'federation' ? 'federation.ts' : 'perform.ts'),
-    [form],
+    [form, step, checker],
     join(results, form),
     console.log,
   );

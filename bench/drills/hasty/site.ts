@@ -12,7 +12,7 @@ import type { Machine } from '../../../test/support/reference/machine.ts';
 import { until } from '../../../test/support/until.ts';
 import { Ledger } from '../clients/ledger.ts';
 import { holdLock, type HeldLock } from '../clients/locks.ts';
-import { Observations, type Place } from '../clients/observations.ts';
+import { counted, Observations, type Place } from '../clients/observations.ts';
 import { Logins } from './logins.ts';
 import { Semaphore } from './semaphore.ts';
 import { TcpBalancer } from './tcp-balancer.ts';
@@ -92,7 +92,7 @@ export class Site {
   async turnConsulOff(): Promise<readonly string[]> {
     const { seen, fleet } = this;
     await Promise.all(this.consul.servers.map((server) => server.kill()));
-    seen.failures.clear();
+    seen.failures.length = 0;
     const offMs = performance.now();
     await until(() => performance.now() - offMs > 35_000);
     await this.hostLock.switchOver();
@@ -111,7 +111,7 @@ export class Site {
       ...Object.entries(works).flatMap(([what, isWorking]) =>
         isWorking ? [] : [`without Consul, ${what} did not work`],
       ),
-      ...[...seen.failures.keys()].map((failure) => `without Consul: ${failure}`),
+      ...Object.keys(counted(seen.failures)).map((failure) => `without Consul: ${failure}`),
       ...seen.wrong,
       ...seen.lostLocks,
       ...seen.doubledLocks.map((key) => `too many holders of ${key}`),

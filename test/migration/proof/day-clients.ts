@@ -3,7 +3,7 @@ import { Counter } from '../../../bench/drills/clients/counter.ts';
 import { Discovery } from '../../../bench/drills/clients/discovery.ts';
 import { Ledger } from '../../../bench/drills/clients/ledger.ts';
 import { holdLock, type HeldLock } from '../../../bench/drills/clients/locks.ts';
-import { Observations, type Place } from '../../../bench/drills/clients/observations.ts';
+import { counted, Observations, type Place } from '../../../bench/drills/clients/observations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { isPatient } from '../../support/patience.ts';
@@ -94,7 +94,7 @@ export class DayClients {
   #harm(): readonly string[] {
     const { failures, wrong, lostLocks, doubledLocks } = this.seen;
     return [
-      ...[...failures].map(([text, times]) => `${text} (${times} times)`),
+      ...Object.entries(counted(failures)).map(([text, times]) => `${text} (${times} times)`),
       ...wrong,
       ...lostLocks,
       ...doubledLocks.map((key) => `two holders of ${key}`),

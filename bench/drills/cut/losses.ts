@@ -1,0 +1,84 @@
+import { consulIsAtLeast } from '../../../test/support/real-consul.ts';
+import type { Machine, Site } from '../../../test/site/site.ts';
+import type { Failure } from '../clients/observations.ts';
+
+/** What the clients may lose in a step. No step may cost an acknowledged write or a lock, or give a wrong response. */
+export interface Losses {
+  /** Returns the failed requests that are not allowed. */
+  requests?(failures: readonly Failure[], site: Site): Promise<readonly Failure[]>;
+  /** Whether a watcher may see a healthy instance as critical. */
+  readonly health?: boolean;
+}
+
+/** Allows the failures whose text matches. */
+export function requestsWith(text: RegExp): Losses {
+  return { requests: (failures) => Promise.resolve(failures.filter(({ why }) => !text.test(why))) };
+}
+
+const brokenConnection = /ECONNREFUSED|ECONNRESET|EPIPE|socket hang up|socket disconnected|cut off/;
+
+/** Allows what meets the restart of an agent: of the host that a client runs on, or of the server that it is connected to. */
+export const inRestarts: Losses = { requests: outsideRestarts };
+
+/**
+ * Also allows what Consul's own agents lose when one of its servers restarts: a request that this server had under way. The only server
+ * needs an election as well, and so does any Consul before 1.15.
+ */
+export const inRestartsOfConsul: Losses = {
+  async requests(failures, site) {
+    const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');
+    const [end, text] = hasElection
+      ? ['New leader elected', /./]
+      : ['Consul agent running', /\b50[03] .*EOF$|^DNS.*ESERVFAIL/];
+    const restarts = (
+      await Promise.all(site.servers.map((each) => spansIn(each, 'Starting grapevine-swap.service', end)))
+    ).flat();
+    return (await outsideRestarts(failures, site)).filter(
+      (failure) => !(text.test(failure.why) && meets(failure, restarts)),
+    );
+  },
+};
+
+/** Also allows what meets the restart of the only gateway. A host then refuses requests at once, as Consul's agent does without a server. */
+export const inRestartOfOnlyGateway: Losses = {
+  async requests(failures, site) {
+    const spans = await Promise.all([
+      ...site.servers.map((each) => spansIn(each, 'stopping: why=SIG', 'gateway is running')),
+      ...site.hosts.map((each) => spansIn(each, 'The gateway is lost', 'Attached to a gateway')),
+    ]);
+    return (await outsideRestarts(failures, site)).filter((failure) => !meets(failure, spans.flat()));
+  },
+};
+
+interface Span {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+async function outsideRestarts(failures: readonly Failure[], { hosts }: Site): Promise<readonly Failure[]> {
+  const restarts = new Map<string, readonly Span[]>();
+  for (const host of hosts)
+    restarts.set(
+      host.name,
+      await spansIn(host, "replacing Consul's agent|stopping: why=SIG", 'light agent is running'),
+    );
+  return failures.filter((failure) =>
+    failure.place.kind === 'server'
+      ? !brokenConnection.test(failure.why)
+      : !meets(failure, restarts.get(failure.place.name) ?? []),
+  );
+}
+
+function meets({ beganMs, endedMs }: Failure, spans: readonly Span[]): boolean {
+  return spans.some(({ fromMs, toMs }) => beganMs <= toMs && endedMs >= fromMs);
+}
+
+/** From each line of the machine's journal that matches `begin`, to the next one that matches `end`. */
+async function spansIn({ system }: Machine, begin: string, end: string): Promise<readonly Span[]> {
+  const journal = await system.run('journalctl --sync; journalctl --output=short-unix');
+  const span = new RegExp(`^([\\d.]+) .*(?:${begin})[^]*?^([\\d.]+) .*(?:${end})`, 'gm');
+  return [...journal.matchAll(span)].map(([, from, to]) => ({
+    fromMs: Number(from) * 1000,
+    toMs: Number(to) * 1000,
+  }));
+}
