@@ -83,6 +83,7 @@ export function openMigration(parts: MigrationOptions): Migration {
         return running?.interceptor.forwardsCatalog !== false;
       },
       responses: () => running?.interceptor.responses(),
+      untilRoutable: (route) => running?.interceptor.untilRoutable?.(route),
       intercept: (...asked) => running?.interceptor.intercept(...asked),
       proxiesUnknownPath: (path) => running?.interceptor.proxiesUnknownPath?.(path) === true,
       forwardsEvents: () => running?.interceptor.forwardsEvents?.() === true,

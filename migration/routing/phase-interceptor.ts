@@ -184,6 +184,22 @@ export class PhaseInterceptor implements Interceptor {
     return catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
   }
 
+  /** After a start, requests wait for the phases, as they wait for a leader at a Consul server that has restarted. */
+  untilRoutable(route: Route): Promise<void> | undefined {
+    const { phases, gateway } = this.#context;
+    if (phases.known || route.family === 'own' || this.#isForAgentOfTrial(route)) return undefined;
+    return new Promise((resolve) => {
+      const stops = [
+        gateway.clock.after(gateway.groupWaits().holdMs, end),
+        phases.onChange(() => phases.known && end()),
+      ];
+      function end(): void {
+        for (const stop of stops) stop();
+        resolve();
+      }
+    });
+  }
+
   intercept(request: ApiRequest, route: Route, context: RouteContext, options: ReadOptions): Routed {
     const asked = { request, route, context, options };
     const routed = this.#route(asked);
@@ -202,15 +218,19 @@ export class PhaseInterceptor implements Interceptor {
     return this.#context.evidence.responses();
   }
 
+  /** A trial has no agent and no node of its own: clients get those of the Consul agent behind it. */
+  #isForAgentOfTrial({ family, path }: Route): boolean {
+    return (
+      isTrial(this.#context) && family !== 'kv' && family !== 'txn' && !path.startsWith('/v1/grapevine/')
+    );
+  }
+
   #route(asked: RoutedRequest): Routed {
     const { request, route, context } = asked;
     const { phases } = this.#context;
     if (this.isIdle) return undefined;
     const { family = 'rest' } = route;
-    // A trial has no agent and no node of its own: clients get those of the Consul agent behind it.
-    const isAboutKeys = family === 'kv' || family === 'txn';
-    if (isTrial(this.#context) && !isAboutKeys && !route.path.startsWith('/v1/grapevine/'))
-      return this.#source.pass(asked, this.#rulesOfRead(request, route));
+    if (this.#isForAgentOfTrial(route)) return this.#source.pass(asked, this.#rulesOfRead(request, route));
     if (family === 'own') return this.#hosts.own(asked);
     if (!phases.known) return failure(500, notHeard);
     if (request.token === '' && family !== 'rest' && family !== 'event')

@@ -101,6 +101,7 @@ export class MigratingGateway {
           get forwardsCatalog() {
             return forwardsCatalog();
           },
+          untilRoutable: (route) => this.requests.interceptor.untilRoutable(route),
           intercept: (...request) => this.requests.interceptor.intercept(...request),
           observerOf: (...request) => this.requests.interceptor.observerOf(...request),
           proxiesUnknownPath: (path) => this.requests.interceptor.proxiesUnknownPath(path),

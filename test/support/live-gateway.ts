@@ -28,7 +28,7 @@ export function ruleOf(
 
 /** Rules that a test sets. */
 export class FakePhases implements Phases {
-  readonly known = true;
+  known = true;
   readonly source = { id: 'dc1:test', timeline: 0 };
   #rules: readonly PhaseRule[];
   readonly #listeners = new Set<() => void>();

@@ -1,9 +1,10 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { routingBelow, routingOfKey } from '../../../migration/routing/key-routing.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { encodeKv } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
+import { until } from '../../support/until.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 import { FakeServer } from '../fake-consul/server.ts';
 
@@ -284,4 +285,35 @@ test('a write that takes a lock here first brings the session of the lock here',
   expect(adopted).toEqual([id]);
   expect(locking.requests.interceptor.openWrites('kv', '')).toBe(0);
   await locking.close();
+});
+
+test('after a start, requests of every family wait for the phases, and are then routed by them', async () => {
+  const { interceptor } = migrating.requests;
+  const untilRoutable = jest.spyOn(interceptor, 'untilRoutable');
+  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, holdMs: 600_000 }) });
+  source.set('a', 'there');
+  phases.known = false;
+  const responses = [
+    ask('/v1/kv/a'),
+    ask('/v1/kv/cut/b', 'PUT', 'x'),
+    ask('/v1/kv/cut/none?index=1&wait=1ms'),
+  ];
+  await until(() => untilRoutable.mock.calls.length === responses.length);
+  for (const route of routeTable)
+    expect([route.path, interceptor.untilRoutable(route) === undefined]).toEqual([
+      route.path,
+      route.family === 'own',
+    ]);
+
+  phases.known = true;
+  phases.set(...phases.rules);
+  expect((await Promise.all(responses)).map(({ status }) => status)).toEqual([200, 200, 404]);
+});
+
+test('a request is refused if the phases are still unknown after rpc_hold_timeout', async () => {
+  phases.known = false;
+  expect(await ask('/v1/kv/cut/b', 'PUT', 'x')).toMatchObject({
+    status: 500,
+    text: expect.stringContaining('does not know the phases'),
+  });
 });
