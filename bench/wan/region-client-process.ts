@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { createSocket, type Socket } from 'node:dgram';
-import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { resolverFor } from '../../test/support/resolver.ts';
 import { inApiOf, nowMs, request } from './http.ts';
 import { type Answer, WireClient } from './wire-client.ts';
 import type { Order, Outcomes, OrderName, Orders, Server, ClientMessage } from './region-orders.ts';
@@ -82,16 +82,16 @@ const handlers: Handlers = {
     return Object.fromEntries([...fared].map(([name, tally]) => [name, tally.result()]));
   },
   async lookUp({ server, name, count, everyMs, limitMs }) {
-    const resolver = new Resolver({ timeout: limitMs, tries: 1 });
-    resolver.setServers([`${server.host}:${server.port}`]);
     const [tookMs, failures, running] = [[] as number[], [] as string[], [] as Promise<unknown>[]];
     for (let n = 0; n < count; n++) {
       const startedMs = nowMs();
       running.push(
-        resolver.resolve4(name).then(
-          () => tookMs.push(nowMs() - startedMs),
-          (error: Error) => failures.push(error.message),
-        ),
+        resolverFor(`${server.host}:${server.port}`, limitMs)
+          .resolve4(name)
+          .then(
+            () => tookMs.push(nowMs() - startedMs),
+            (error: Error) => failures.push(error.message),
+          ),
       );
       await sleep(everyMs);
     }

@@ -1,5 +1,5 @@
-import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { resolverFor } from '../../../test/support/resolver.ts';
 import type { Member, Observations, Place } from './observations.ts';
 
 /** Watchers and DNS clients of the service `web`, and how far what they were told differs from the hosts' real state. */
@@ -53,10 +53,9 @@ export class Discovery {
   }
 
   addDnsClient(place: Place, address: string): void {
-    const resolver = new Resolver({ timeout: 2000, tries: 1 });
-    resolver.setServers([`${address}:8600`]);
     this.#seen.repeat(500, () => {
       const beganMs = Date.now();
+      const resolver = resolverFor(`${address}:8600`, 2000);
       return resolver.resolve4('web.service.consul').then(
         (addresses) => this.#noteDead(place, addresses),
         (error: NodeJS.ErrnoException) => this.#seen.failed(place, `DNS ${error.code}`, beganMs),

@@ -77,6 +77,8 @@ export class Day {
     await site.start();
     gateways.eu = form.isInPlace ? site.servers : await this.#addGateways('eu');
     gateways.us = await this.#addGateways('us');
+    // For the step `upgrade`. Packing blocks this process, and the judge with it.
+    if (form.isInPlace && !form.isSmall) site.installation.pack('99.0.0');
     // All programs have one token, and both Patronis have their primary on one host.
     const { leaders, application, inEu } = this.hosts;
     this.job = await new Job(site, 'jobs/nightly').contend(leaders);

@@ -33,6 +33,8 @@ const faults: readonly Omit<Step, 'name'>[] = [
       await Promise.all(gateways.eu.map((each) => signalGateway(each, 'STOP')));
       await delay(5000);
       await Promise.all(gateways.eu.map((each) => signalGateway(each, 'CONT')));
+      // A query that began in the stall times out after it.
+      await delay(3000);
     },
   },
   {

@@ -67,7 +67,6 @@ export const upgrade: Step = {
   isFor: ({ isInPlace, isSmall }) => isInPlace && !isSmall,
   mayLose: () => inRestarts,
   async run({ site, operator }) {
-    site.installation.pack('99.0.0');
     await operator.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
     for (const { system } of site.all) await system.run('dpkg-query -W grapevine | grep -F 99.0.0');
   },

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { Resolver } from 'node:dns/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { resolverFor } from '../../../test/support/resolver.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { leads, statusOf, type Contender, type Program } from '../leader-programs.ts';
@@ -83,9 +83,7 @@ export async function operationsAt({ api, address }: Machine): Promise<Readonly<
       await eventually(async () => (await listed())[0]?.ServiceMeta.version === Meta.version, 10_000);
     },
     DNS: async () => {
-      // A resolver that has had quick responses ignores its `timeout`, and gives up within a second.
-      const resolver = new Resolver({ timeout: 3000, tries: 1 });
-      resolver.setServers([`${address}:8600`]);
+      const resolver = resolverFor(`${address}:8600`, 3000);
       return must((await resolver.resolve4('orders.service.consul'))[0]);
     },
   };

@@ -1,5 +1,5 @@
 import { generateKeyPairSync, randomUUID, sign } from 'node:crypto';
-import { Resolver } from 'node:dns/promises';
+import { resolverFor } from '../../../test/support/resolver.ts';
 import { type FleetAnswer, FleetClient } from '../../../test/support/fleet-client.ts';
 import type { Machine, Region } from '../../../test/support/reference/machine.ts';
 
@@ -112,8 +112,6 @@ async function keysAndSessions(api: FleetClient): Promise<readonly Operation[]> 
 
 async function discovery({ api, address }: Machine): Promise<readonly Operation[]> {
   await ask(api, 'POST query', { Name: 'web', Service: { Service: 'web' } });
-  const dns = new Resolver({ timeout: waitMsMax, tries: 1 });
-  dns.setServers([`${address}:8600`]);
   const finds = async (path: string): Promise<void> => {
     const { text, headers } = await ask(api, `GET ${path}`);
     check(text.includes(`"${address}"`), 'the own instance is missing');
@@ -129,7 +127,10 @@ async function discovery({ api, address }: Machine): Promise<readonly Operation[
     ),
     local('prepared query', () => finds('query/web/execute')),
     local('DNS', async () =>
-      check((await dns.resolve4('web.service.consul')).includes(address), 'the own instance is missing'),
+      check(
+        (await resolverFor(`${address}:8600`, waitMsMax).resolve4('web.service.consul')).includes(address),
+        'the own instance is missing',
+      ),
     ),
     local('`/v1/status/leader`', async () =>
       check((await ask(api, 'GET status/leader')).text.includes(':'), 'no leader'),

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { NOTFOUND, Resolver } from 'node:dns/promises';
+import { NOTFOUND } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { resolverFor } from '../../support/resolver.ts';
 import { compareReports } from '../../../migration/report/diff.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { comparisonText } from '../../../migration/report/report-text.ts';
@@ -32,7 +33,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
   let busy: FleetClient;
   let billing: FleetClient;
   let shop: FleetClient;
-  const resolver = new Resolver({ timeout: 20_000, tries: 1 });
+  let dnsServer: string;
   const clients: FleetClient[] = [];
   let clean: Report;
   /** The DNS answers that the light agent has given in the present window. */
@@ -42,10 +43,12 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
     client.json(`${base}/report${query}`);
 
   async function lookUp(name = 'web'): Promise<boolean> {
-    const result = await resolver.resolve4(`${name}.service.consul`).then(
-      () => 'found',
-      ({ code }: NodeJS.ErrnoException) => code,
-    );
+    const result = await resolverFor(dnsServer, 20_000)
+      .resolve4(`${name}.service.consul`)
+      .then(
+        () => 'found',
+        ({ code }: NodeJS.ErrnoException) => code,
+      );
     if (result === 'found' || result === NOTFOUND) answered += 1;
     return result === 'found';
   }
@@ -126,7 +129,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
     await fleet.run(['migrate', 'run', '-to=local-reads']);
     host = consul.machine('web-1');
     await fleet.swap(host);
-    resolver.setServers([`${host.address}:8600`]);
+    dnsServer = `${host.address}:8600`;
     await eventually(lookUp);
     busy = balanced(consul.tokens.app);
     billing = await clientWith('billing', 'key_prefix "app/" { policy = "write" }');

@@ -1,8 +1,8 @@
-import { Resolver } from 'node:dns/promises';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { resolverFor } from '../../support/resolver.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { startConsulHost, type ConsulHost } from '../../support/consul-host.ts';
@@ -114,11 +114,10 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
       }
     };
     const resolve = async (side: string, port: number): Promise<void> => {
-      const resolver = new Resolver({ tries: 1, timeout: 2000 });
-      resolver.setServers([`127.0.0.1:${port}`]);
       // The last lookup begins after the work.
       for (let isLast = false, found = 0; !isLast; await delay(40)) {
         isLast = over.signal.aborted;
+        const resolver = resolverFor(`127.0.0.1:${port}`, 2000);
         const code = await resolver.resolveSrv(`${service}.service.consul`).then(
           () => void (found += 1),
           (error: NodeJS.ErrnoException) => error.code,
