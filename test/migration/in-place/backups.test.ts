@@ -66,7 +66,11 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
   });
 
   test('a key that Consul refuses is named in `status`, and fails no backup', async () => {
-    await api().putKey('large', 'x'.repeat(9_000_000));
+    // A swapped Consul takes 8 MiB. Only the group's leader takes more.
+    const puts = await Promise.all(
+      site.servers.map((each) => each.api.put('/v1/kv/large', 'x'.repeat(9_000_000))),
+    );
+    expect(puts.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 413, 413]);
     await eventually(async () => (await site.command(['status'])).stdout.includes('"large" as too large'));
     expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0, stderr: '' });
     await api().putKey('large', 'small');
