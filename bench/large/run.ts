@@ -89,7 +89,7 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
   ];
   console.log(
     [
-      ...rows.map(([name = '', text]) => name.padEnd(52) + text),
+      ...rows.map(([name = '', text]) => name.padEnd(62) + text),
       ...figures.pauses,
       ...figures.harm.slice(0, 20),
     ].join('\n'),

@@ -5,13 +5,13 @@ const measured = {
   keys: 300_000,
   nodes: 5000,
   dataBytes: 242e6,
-  memoryMib: 1000,
-  diskMib: 306,
+  memoryMib: 942,
+  diskMib: 318,
 };
-/** That site filled the core, so its need is extrapolated from the smaller one: 53 % for three tenths of the size. */
-const cores = 0.53 / 0.3;
+/** From the smaller site, which needs more for its size: 23 % for three tenths of it. */
+const cores = 0.23 / 0.3;
 /** The memory that the two measured sites needed whatever their size. */
-const baseMemoryMib = 445;
+const baseMemoryMib = 403;
 
 /** Roughly what the gateway that replicates needs, in sentences. It scales the measured site by the measure in which this one is largest. */
 export function gatewayNeeds(size: Pick<Plan, 'keys' | 'nodes' | 'bytesEstimated'>): readonly string[] {
@@ -27,10 +27,10 @@ export function gatewayNeeds(size: Pick<Plan, 'keys' | 'nodes' | 'bytesEstimated
     `About ${gib(1.65 * memoryMib)} of memory, and ${gib(3 * share * measured.diskMib)} of disk.`,
   ];
   const percent = Math.round(100 * share * cores);
-  if (percent < 25) return [...lines, 'No core of its own at this size.'];
+  if (percent < 10) return [...lines, 'No core of its own at this size.'];
   lines.push(
     `A core of its own. Replication uses one core only, and at this size a busy Consul takes about ${percent} % of a core ` +
-      'like those in docs/performance.md, or up to 8 times the CPU that Consul uses now.' +
+      'like those in docs/performance.md, or about 5 times the CPU that Consul uses now.' +
       (percent > 50
         ? ' If the core fills up, gates on lag stop the migration: migrate at a quiet time, or raise migration.limits.lag.'
         : '') +
