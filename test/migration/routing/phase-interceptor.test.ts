@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { routingBelow, routingOfKey } from '../../../migration/routing/key-routing.ts';
@@ -308,6 +310,24 @@ test('after a start, requests of every family wait for the phases, and are then 
   phases.known = true;
   phases.set(...phases.rules);
   expect((await Promise.all(responses)).map(({ status }) => status)).toEqual([200, 200, 404]);
+});
+
+test('a write whose client has reset its connection during that wait is dropped', async () => {
+  const untilRoutable = jest.spyOn(migrating.requests.interceptor, 'untilRoutable');
+  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, holdMs: 600_000 }) });
+  phases.known = false;
+  const socket = connect(migrating.http.port, '127.0.0.1');
+  socket.write('PUT /v1/kv/cut/b HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1\r\n\r\nx');
+  await until(() => untilRoutable.mock.calls.length === 1);
+  await once(socket.resetAndDestroy(), 'close');
+  // The gateway has seen the reset once it has read a later request.
+  const later = ask('/v1/kv/cut/c', 'PUT', 'x');
+  await until(() => untilRoutable.mock.calls.length === 2);
+
+  phases.known = true;
+  phases.set(...phases.rules);
+  await later;
+  expect(JSON.parse((await ask('/v1/kv/cut/?keys')).text)).toEqual(['cut/c']);
 });
 
 test('a request is refused if the phases are still unknown after rpc_hold_timeout', async () => {
