@@ -88,8 +88,9 @@ function compareQueryIndex(
     .split(' ', 2);
   if (method !== 'GET' || path === undefined)
     return known.compareIndexes(a, b, `${where}, header X-Consul-Index`);
-  // For a missing entry Consul answers the index 1 or none (known-differences.ts).
-  if (a === '1' && /^(null|\{"Node":null.*\})\n?$/.test(answerA.body.toString())) return undefined;
+  // For a missing entry Consul answers the index 1 or none, or for a node that of the last deleted one (known-differences.ts).
+  const isConstant = a === '1' || path.startsWith('/v1/catalog/node');
+  if (isConstant && /^(null|\{"Node":null.*\})\n?$/.test(answerA.body.toString())) return undefined;
   const query = path.replaceAll(/[?&](index|wait|stale|consistent|leader|max_stale)\b[^&]*/g, '');
   // Random tokens each have their own order of indexes (`index-of-no-service` in known-differences.ts).
   const asker = options.mayBeDenied ? JSON.stringify(options.headers) : '';

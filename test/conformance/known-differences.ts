@@ -155,7 +155,7 @@ export const knownDifferences = {
   'index-of-nothing': {
     area: 'Blocking queries',
     subject: 'The index of a missing node',
-    consul: 'It is 1.',
+    consul: 'It is 1, or that of the last deletion of a node.',
     gateway: 'It is an index with which a client can wait.',
     why: 'A client that waits with the index 1 polls in a loop.',
     everywhere: true,

@@ -8,7 +8,12 @@ import {
   nodeShape,
   serviceNodeShape,
 } from '../../../compat/filter/endpoint-shapes.ts';
-import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
+import {
+  consulIsAtLeast,
+  describeRealConsul,
+  type RealConsul,
+  startRealConsul,
+} from '../../support/real-consul.ts';
 import {
   badPatterns,
   handwritten,
@@ -197,7 +202,7 @@ describeRealConsul('filters compared with a real Consul', () => {
   }
 
   for (const endpoint of endpoints) {
-    test(`${endpoint.path}selects the same rows for generated expressions`, async () => {
+    test(`${endpoint.path} selects the same rows for generated expressions`, async () => {
       const usable = leaves(endpoint.shape).filter(
         ({ path, field }) =>
           field.kind !== 'struct' && !isNewer(path) && !endpoint.pointers?.includes(path[0] ?? ''),
@@ -217,7 +222,7 @@ describeRealConsul('filters compared with a real Consul', () => {
       expect(selective.length).toBeGreaterThan(10);
     }, 120_000);
 
-    test(`${endpoint.path}has the fields of 1.8.7, and newer ones`, async () => {
+    test(`${endpoint.path} has the fields of 1.8.7, and newer ones`, async () => {
       const all = leaves(endpoint.shape).map(({ path, field }) => {
         const selector = path.map((name) => (name === '*' ? 'any' : name)).join('.');
         // The operator does not suit the field, so Consul's error lists the supported ones.
@@ -226,12 +231,15 @@ describeRealConsul('filters compared with a real Consul', () => {
       const older = all.filter(({ path }) => !isNewer(path)).map(({ filter }) => filter);
       const newer = all.filter(({ path }) => isNewer(path)).map(({ filter }) => filter);
       expect(await differences(endpoint, older)).toEqual([]);
+      // Consul shows MutualTLSMode, but has no selector for it.
+      const shared = newer.filter((filter) => !filter.includes('MutualTLSMode'));
+      if (consulIsAtLeast('1.21')) return expect(await differences(endpoint, shared)).toEqual([]);
       const accepted: string[] = [];
       for (const filter of newer) {
         const theirs = await theirAnswer(endpoint, filter);
         if (typeof theirs !== 'string' || !theirs.endsWith('is not valid')) accepted.push(filter);
       }
-      expect(accepted).toEqual([]);
+      return expect(accepted).toEqual([]);
     }, 120_000);
   }
 
