@@ -34,6 +34,8 @@ interface Harm {
   /** The responses among which it is counted. Left out: all. */
   readonly among?: IsHit;
   readonly riseMin: number;
+  /** Whether a rise counts only if the first window says what is usual. */
+  readonly needsBaseline?: boolean;
   /** Whether it is harm even if the first window cannot say what is usual. */
   readonly isClear: (hits: Responses, rows: Responses) => boolean;
   readonly text: (hits: Responses) => string;
@@ -100,6 +102,8 @@ const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly H
       isHit: (row) => unexplainedMs(row) >= ms,
       wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
       riseMin: shareRiseMin,
+      // Before the swaps, a kind may have only an operator's few quick requests, and none that waits for another region.
+      needsBaseline: ms < 800,
       isClear: (hits, rows) => ms >= 800 && total(hits) >= Math.max(5, shareRiseMin * total(rows)),
       text: (hits) => `took ${msText(Math.min(...hits.map(({ fromMs }) => fromMs ?? ms)))} or longer`,
       cause: (by) =>
@@ -176,6 +180,7 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
   const metric = { name: `responses:${kind}:${harm.name}`, title: kindTitle(kind), a: was, b: is, change };
 
   const hasRisenAt = (isThere: IsHit): boolean =>
+    (harm.needsBaseline !== true || x.of >= baselineMin) &&
     hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
   // Such a refusal is no matter of chance: that request fails every time.
   const isRefused: IsHit = (row) => isConflict(row) && row.by === 'gateway';

@@ -81,6 +81,22 @@ describe('two reports compared', () => {
     );
   });
 
+  test.each([
+    [6, 100, false],
+    [6, 800, true],
+    [30, 100, true],
+  ])('after %d quick requests, registrations of %d ms are worse: %s', (quick, fromMs, isWorse) => {
+    const row = { gateway: 'us-1', kind: 'agent', outcome: 'ok', by: 'gateway' };
+    const { metrics } = compareReports(
+      { ...base, responses: [{ ...row, fromMs: 0, count: quick }] },
+      { ...report({}, 'run-2'), responses: [{ ...row, fromMs, count: 27 }] },
+      defaultThresholds,
+    );
+    expect(metrics.some(({ name, verdict }) => name === 'responses:agent:slow' && verdict === 'worse')).toBe(
+      isWorse,
+    );
+  });
+
   test('a difference that awaits its second look turns no gate red', () => {
     const evidence = syntheticEvidence({ reads: 300 });
     const { counts } = must(evidence.parts[0]?.cells[0]);
