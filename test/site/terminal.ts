@@ -35,12 +35,14 @@ export class Terminal {
     const enter = ({ system }: Machine): string => `exec ${system.enter().join(' ')}`;
     const entries = machines
       .filter(({ system }) => system.isRunning)
-      .map((each) => `${each.address}) ${enter(each)} env -C /root sh -c "\${command#sudo }" ;;`);
+      .map((each) => `${each.address}) ${enter(each)} env -C /root sh -c "$command" ;;`);
     const root = at.system.path('');
+    // This is root's shell already, so sudo is needed only to become another user.
+    const asRoot = `case $command in 'sudo -'*) ;; *) command=\${command#sudo } ;; esac`;
     const programs = {
       grapevine: `${enter(at)} ${this.#variables(at).join(' ')} env -C "/\${PWD#${root}}" grapevine "$@"`,
       // Ansible passes options before the address.
-      ssh: `while [ "\${1#1*.*.*.}" = "$1" ]; do shift; done\nhost=$1\nshift\ncommand=$*\ncase $host in\n${entries.join('\n')}\n*) exit 255 ;;\nesac`,
+      ssh: `while [ "\${1#1*.*.*.}" = "$1" ]; do shift; done\nhost=$1\nshift\ncommand=$*\n${asRoot}\ncase $host in\n${entries.join('\n')}\n*) exit 255 ;;\nesac`,
     };
     const bin = join(place, 'bin');
     mkdirSync(bin, { recursive: true });

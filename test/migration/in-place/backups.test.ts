@@ -66,14 +66,13 @@ describeRealConsul("Consul's backups during the cutover of a migration in place"
   });
 
   test('a key that Consul refuses is named in `status`, and fails no backup', async () => {
-    // A swapped Consul takes 8 MiB. Only the group's leader takes more.
-    const puts = await Promise.all(
-      site.servers.map((each) => each.api.put('/v1/kv/large', 'x'.repeat(9_000_000))),
-    );
-    expect(puts.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 413, 413]);
-    await eventually(async () => (await site.command(['status'])).stdout.includes('"large" as too large'));
+    // Only a transaction can name this key, and a swapped Consul takes none above 8 MiB.
+    const write = (value: string): Promise<unknown> =>
+      api().json('/v1/txn', [{ KV: { Verb: 'set', Key: 'a//large', Value: btoa(value) } }]);
+    await write('x'.repeat(6_600_000));
+    await eventually(async () => (await site.command(['status'])).stdout.includes('"a//large" as too large'));
     expect(await snapshot('save', 'without-large')).toMatchObject({ code: 0, stderr: '' });
-    await api().putKey('large', 'small');
+    await write('small');
   });
 
   test('a backup waits for reverse replication at any server', async () => {
