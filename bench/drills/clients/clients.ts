@@ -39,7 +39,7 @@ export class Clients {
   readonly #pace: Pace;
   readonly #balancers: readonly Place[];
   readonly #counter = new Counter(this.seen);
-  readonly #history: History;
+  readonly history: History;
   #isRestored = false;
 
   constructor(users: Users, pace: Pace) {
@@ -47,7 +47,7 @@ export class Clients {
     [this.#users, this.#pace] = [users, pace];
     this.ledger = new Ledger(this.seen, pace.writeEveryMs, pace.readsPerWrite);
     this.discovery = new Discovery(this.seen, hosts);
-    this.#history = new History(this.seen, () => (servers.length > 0 ? servers : hosts).filter(isInEu));
+    this.history = new History(this.seen, () => (servers.length > 0 ? servers : hosts).filter(isInEu));
     this.#balancers =
       balancerUrl === undefined
         ? []
@@ -88,7 +88,7 @@ export class Clients {
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       ...balancers.map((place) => holdLock(this.seen, place, first)),
-      ...['a', 'b', 'c'].map((name) => this.#history.addClient(name, first, this.#pace.thinkMs)),
+      ...['a', 'b', 'c'].map((name) => this.history.addClient(name, first, this.#pace.thinkMs)),
     ]);
     await this.untilServed(60_000);
     this.seen.failures.length = 0;
@@ -126,6 +126,6 @@ export class Clients {
     await this.#counter
       .check(this.#balancers[0] ?? this.placeOf(must(servers[0])))
       .catch((error: unknown) => this.seen.wrong.push(String(error)));
-    return this.#history.check(checker);
+    return this.history.check(checker);
   }
 }

@@ -32,6 +32,8 @@ export function buildChecker(directory: string): string {
 
 /** Clients that share a few keys and locks, and send each request to any server. Porcupine checks what they were told. */
 export class History {
+  /** While a step changes indexes, a `?cas=` may get `false` although its key is unchanged. That has no effect, and is not recorded. */
+  indexesMayChange = false;
   readonly #seen: Observations;
   readonly #servers: () => readonly Member[];
   readonly #recorder = new Recorder<Call, Result>();
@@ -111,7 +113,10 @@ export class History {
         call.value,
         AbortSignal.timeout(timeoutMs),
       );
-      if (status === 200) return this.#recorder.complete(id, { applied: text.trim() === 'true' }, nowUs());
+      const applied = text.trim() === 'true';
+      if (status === 200 && !applied && call.kind === 'cas' && this.indexesMayChange)
+        return this.#recorder.refused(id);
+      if (status === 200) return this.#recorder.complete(id, { applied }, nowUs());
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') return this.#recorder.refused(id);
     }

@@ -101,10 +101,11 @@ export class Day {
     const { seen, discovery } = clients;
     const [before, startMs] = [{ ...seen.sent }, performance.now()];
     operator.report(`--- ${step.name}: ${step.claim}.`);
+    const losses = step.mayLose?.(form) ?? {};
+    clients.history.indexesMayChange = losses.indexes === true;
     await step.run(this);
     if (seen.signal.aborted) return;
     await clients.untilServed(60_000);
-    const losses = step.mayLose?.(form) ?? {};
     const [failures, critical] = [seen.failures.splice(0), [...discovery.wronglyCritical]];
     discovery.wronglyCritical.clear();
     const rate = (kind: keyof typeof before): number =>

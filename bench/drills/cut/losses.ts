@@ -8,6 +8,8 @@ export interface Losses {
   requests?(failures: readonly Failure[], site: Site): Promise<readonly Failure[]>;
   /** Whether a watcher may see a healthy instance as critical. */
   readonly health?: boolean;
+  /** Whether a `?cas=` with an index from before the step may get `false`. */
+  readonly indexes?: boolean;
 }
 
 /** Allows the failures whose text matches. */

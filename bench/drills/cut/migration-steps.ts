@@ -28,7 +28,7 @@ export const migrate: Step = {
   name: 'migrate',
   claim: 'The first script swaps every machine, and its comparison of the reports finds nothing worse',
   isNeeded: true,
-  mayLose: ({ isInPlace }) => (isInPlace ? inRestartsOfConsul : inRestarts),
+  mayLose: ({ isInPlace }) => ({ ...(isInPlace ? inRestartsOfConsul : inRestarts), indexes: true }),
   async run(day) {
     await untilCoordinatesShow(day);
     const flags = day.form.isInPlace
@@ -53,6 +53,7 @@ export const cutOver: Step = {
 export const rollBack: Step = {
   name: 'rollback',
   claim: 'The first script leaves a cutover alone, and after a rollback Consul serves until the next cutover',
+  mayLose: () => ({ indexes: true }),
   async run({ operator }) {
     const { code, stdout } = await operator.terminal.script(typed.script);
     assert.deepEqual([code, stdout.includes('no phase is changed')], [0, true], stdout);
