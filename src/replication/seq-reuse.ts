@@ -48,11 +48,14 @@ export function hasEntriesLostBy(log: ReplicatedLog, { origin, head, stamp }: Lo
 
 /**
  * Whether an entry that came cannot be the one of which these records are left here. Of a partial entry only the
- * registers that both sides have can be compared.
+ * registers that both sides have can be compared. A peer that has only conflicts left of an entry does not know its size, and sends
+ * them as if they were all of it. So a missing register proves nothing if both sides have a record with the same stamp.
  */
 function differ(held: readonly ReplicatedRecord[], { records, size }: EntryBody): boolean {
+  const stamps = new Set(records.map(({ stamp }) => stamp));
+  const mayBePartial = size !== undefined || held.some(({ stamp }) => stamps.has(stamp));
   return held.some((ours) => {
     const theirs = records.find(({ kind, key }) => kind === ours.kind && key === ours.key);
-    return theirs === undefined ? size === undefined : compareVersions(ours, theirs) !== 0;
+    return theirs === undefined ? !mayBePartial : compareVersions(ours, theirs) !== 0;
   });
 }

@@ -112,6 +112,24 @@ describe('a partial entry', () => {
     }
   });
 
+  test('that comes without its size is no sign of a reused seq, but one with another stamp is', () => {
+    const [a] = pair();
+    const whole = new Gateway('c');
+    a.do(set(['x', 'y', 'z'], '1'));
+    while (whole.pull(a));
+    const records = a.replica
+      .read(a.replica.origin, { from: 2, to: 2 }, 1, 1e6)
+      .flatMap((each) => each.records);
+    const reusedBy = (some: typeof records): number | undefined =>
+      highestReusedSeq(whole.replica, a.replica.origin, [{ from: 1, to: 2 }], [{ seq: 2, records: some }]);
+    // So does a gateway send it that has only conflicts left of it, after a takeover.
+    expect(reusedBy(records.slice(1))).toBeUndefined();
+    expect(
+      reusedBy(records.map((each) => ({ ...each, key: `other-${each.key}`, stamp: each.stamp + 1 }))),
+    ).toBe(2);
+    expect(reusedBy(records.map((each) => ({ ...each, stamp: each.stamp + 1 })))).toBe(2);
+  });
+
   test('shows only together with what overwrote it', () => {
     const [a, b] = pair();
     a.do(set(['x', 'y'], '1'));
