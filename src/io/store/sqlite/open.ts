@@ -258,12 +258,14 @@ function readVersion(db: Database.Database, file: string): number {
   return version;
 }
 
+/** A restore would take all gateways back to the archive. */
+const remedyForDamage =
+  'start with an empty data_dir, which fetches the data from the other gateways. Only if none has it, restore the last good archive with "grapevine snapshot restore"';
+
 function expectWhole(db: Database.Database, file: string): void {
   const check = db.pragma('quick_check(1)', { simple: true }) as string;
   if (check !== 'ok') {
-    throw new UnusableDatabaseError(
-      `${file} is damaged (${check}): restore the last good archive with "grapevine snapshot restore" into an empty data_dir`,
-    );
+    throw new UnusableDatabaseError(`${file} is damaged (${check}): ${remedyForDamage}`);
   }
 }
 
@@ -309,7 +311,7 @@ const advice = {
   SQLITE_FULL: 'the disk is full: free some space, then start again',
   SQLITE_IOERR:
     'the disk failed to read or write: check the disk, file size limits and the kernel log before starting again',
-  SQLITE_CORRUPT: 'the database is damaged: restore the last good archive into an empty data_dir',
+  SQLITE_CORRUPT: `the database is damaged: ${remedyForDamage}`,
   SQLITE_READONLY: 'the database cannot be written: check ownership, permissions and mount of data_dir',
   SQLITE_NOTADB: 'the file is not a SQLite database: check data_dir',
   SQLITE_CANTOPEN: 'the database cannot be opened: check that data_dir exists and may be written',
