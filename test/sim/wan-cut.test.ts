@@ -57,17 +57,27 @@ test.each([
   [3, '4', 300],
   [5, '5', 300],
 ])(
-  'with %i regions (seed %s), a link that returns for %i ms with rumours releases no lock',
+  'with %i regions (seed %s), a link that returns for %i ms with rumours raises no suspicion, and releases no lock',
   async (regions, seed, upMs) => {
-    const { quiet, cutOff, isAccused, holders } = await regionWithLocks(regions, seed);
+    const { quiet, servers, cutOff, isAccused, holders } = await regionWithLocks(regions, seed);
+    const names = servers.map(({ name }) => name);
+    const suspected = new Set<string>();
+    const pass = async (ms: number): Promise<void> => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 10) {
+        await quiet.pass(10);
+        for (const { facts, state } of servers.flatMap(({ process }) => process.machine.swim.members()))
+          if (state !== 'alive' && names.includes(facts.name)) suspected.add(facts.name);
+      }
+    };
     for (let round = 0; round < 3; round++) {
       const heal = cutOff();
       await quiet.pass(3000);
       while (!isAccused()) await quiet.pass(50);
       heal();
-      await quiet.pass(upMs);
+      await pass(upMs);
     }
-    await quiet.pass(30_000);
+    await pass(30_000);
+    expect([...suspected]).toEqual([]);
     expect(holders()).toHaveLength(3);
     expect(isAccused()).toBe(false);
   },
