@@ -44,6 +44,8 @@ export interface Outcome {
   readonly failures: Readonly<Record<string, number>>;
   readonly wrong: readonly string[];
   readonly lostLocks: readonly string[];
+  /** The longest time for which a lock had two holders. */
+  readonly overlapMs: number;
   readonly doubledLocks: readonly string[];
   readonly wronglyCritical: readonly string[];
   readonly deadPassingMs?: number | undefined;

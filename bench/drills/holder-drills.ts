@@ -3,11 +3,12 @@ import { must } from '../../src/kernel/assert.ts';
 import {
   allHolderKinds,
   LockHolder,
-  overlapTooLong,
+  consulOverlapMs,
   type HolderPlace,
 } from '../../test/support/lock-holders.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { until } from '../../test/support/until.ts';
+import { holderPlaceAt } from './clients/go-holders.ts';
 import { type Drill, log, lostInStall, type Scene } from './drill.ts';
 
 // The table of docs/consistency.md: when a holder that is cut off gives up its lock, and when a successor gets it.
@@ -17,18 +18,8 @@ const cutMs = 70_000;
 
 type Pair = readonly [holder: LockHolder, rival: LockHolder];
 
-function placeAt({ fleet }: Scene, machine: Machine): HolderPlace {
-  const client = machine.client(fleet.tokens.app);
-  return {
-    sleep,
-    nowMs: () => performance.now(),
-    ask: (...request) =>
-      client.ask(...request).then(
-        ({ status, text, index }) => ({ status, text, index: String(index) }),
-        (error: unknown) => ({ status: 0, text: String(error), index: '0' }),
-      ),
-  };
-}
+const placeAt = ({ fleet }: Scene, machine: Machine): HolderPlace =>
+  holderPlaceAt(machine.client(fleet.tokens.app));
 
 /** A holder of each kind on the machine, each with a rival at the leader of `eu`. */
 async function contend(scene: Scene, machine: Machine): Promise<readonly Pair[]> {
@@ -63,7 +54,8 @@ function cutDrill(
         ms === Infinity ? 'never' : `${Math.round((ms - fromMs) / 1000)} s`;
       for (const [holder, rival] of pairs) {
         log(`${holder.kind}: told ${after(holder.untilMs)}, successor ${after(rival.sinceMs)}`);
-        if (overlapTooLong(holder, rival)) scene.clients.seen.doubledLocks.push(holder.key);
+        const overlapMs = Math.min(holder.untilMs, performance.now()) - rival.sinceMs;
+        scene.clients.seen.overlapped(holder.key, overlapMs, consulOverlapMs(holder.kind));
       }
       for (const each of pairs.flat()) each.stop();
       scene.network.heal();

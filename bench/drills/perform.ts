@@ -118,6 +118,7 @@ async function perform(drill: Drill): Promise<Outcome> {
     failures: counted(seen.failures),
     wrong: seen.wrong,
     lostLocks: seen.lostLocks,
+    overlapMs: seen.overlapMs,
     doubledLocks: seen.doubledLocks,
     wronglyCritical: [...discovery.wronglyCritical],
     deadPassingMs: discovery.deadPassingMs,

@@ -47,7 +47,9 @@ export function brokenPromises({ isOfOneMachine, mayLoseLocks }: Drill, outcome:
       ([kind, ms]) => `writes paused for ${seconds(ms)} at a ${kind}, which is longer than a TTL`,
     ),
     ...wrong.slice(0, 3),
-    ...doubledLocks.map((lock) => `two holders of ${lock}`),
+    ...doubledLocks.map(
+      (lock) => `two holders of ${lock}; the longest overlap was ${seconds(outcome.overlapMs)}`,
+    ),
     ...(needsPerson ? ['the fleet did not recover by itself'] : []),
     ...lostLocks
       .filter((lock) => mayLoseLocks?.keys.test(lock) !== true)

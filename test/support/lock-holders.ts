@@ -118,7 +118,7 @@ export class LockHolder {
 export const allHolderKinds = Object.keys(holderKinds) as readonly HolderKind[];
 
 /** How long two holders overlap with Consul 1.21 when the first one's host is cut off. In any other cut it is longer. */
-function consulOverlapMs(kind: HolderKind): number {
+export function consulOverlapMs(kind: HolderKind): number {
   if (kind === 'patroni') return 0;
   return kind === 'vault' ? 15_000 : kind === 'consul-lock' ? 8000 : 5000;
 }

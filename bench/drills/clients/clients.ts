@@ -4,6 +4,7 @@ import { eventually } from '../../../test/support/reference/fleet.ts';
 import { until } from '../../../test/support/until.ts';
 import { Counter } from './counter.ts';
 import { Discovery } from './discovery.ts';
+import { holdAsGo } from './go-holders.ts';
 import { History } from './history.ts';
 import { Ledger } from './ledger.ts';
 import { holdLock } from './locks.ts';
@@ -85,6 +86,7 @@ export class Clients {
     const rivalOf = (place: Place): Place =>
       [...balancers, ...servers, ...hosts].find((each) => each !== place && each.region === place.region) ??
       place;
+    for (const place of hosts) holdAsGo(this.seen, place, rivalOf(place));
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       ...balancers.map((place) => holdLock(this.seen, place, first)),
@@ -109,6 +111,16 @@ export class Clients {
 
   /** After `seen.stop`: compares what the clients were told with what the servers have. Returns the recorded history. */
   async audit(checker: string, servers = this.#users.servers): Promise<string> {
+    await this.auditWrites(servers);
+    if (this.#isRestored) return '[]';
+    await this.#counter
+      .check(this.#balancers[0] ?? this.placeOf(must(servers[0])))
+      .catch((error: unknown) => this.seen.wrong.push(String(error)));
+    return this.history.check(checker);
+  }
+
+  /** Notes each acknowledged write of the ledger that a server lacks. */
+  async auditWrites(servers: readonly Member[]): Promise<void> {
     const isFederated = servers.some(({ datacenter }) => datacenter !== 'dc1');
     const auditServer = async (server: Member): Promise<void> => {
       const prefixes = isFederated ? [server.region] : ['eu', 'us'];
@@ -122,10 +134,5 @@ export class Clients {
       });
     };
     await Promise.all(servers.map(auditServer));
-    if (this.#isRestored) return '[]';
-    await this.#counter
-      .check(this.#balancers[0] ?? this.placeOf(must(servers[0])))
-      .catch((error: unknown) => this.seen.wrong.push(String(error)));
-    return this.history.check(checker);
   }
 }

@@ -3,6 +3,7 @@ import { until } from '../../../test/support/until.ts';
 import type { Observations, Place } from './observations.ts';
 
 export const ttlMs = 15_000;
+const lookEveryMs = 20;
 
 /**
  * Contends for a lock as Patroni does: it renews its session, reads the key, and takes it if it is free. It believes that
@@ -80,17 +81,15 @@ export async function holdLock(seen: Observations, place: Place, rivalPlace: Pla
   seen.repeat(2000, () => second.round());
   /** Undefined during a switchover, and after the lock was lost. */
   let holder: Contender | undefined = first;
-  let isDoubled = false;
-  seen.repeat(20, () => {
+  let bothSinceMs: number | undefined;
+  seen.repeat(lookEveryMs, () => {
     if (holder?.believes === false) {
       const why = holder.believesUntilMs === 0 ? 'it was taken away' : 'no renewal for a TTL';
       if (seen.isHealthy(holder === first ? place : rivalPlace)) seen.lostLocks.push(`${key}: ${why}`);
       holder = undefined;
     }
-    if (!isDoubled && first.believes && second.believes) {
-      isDoubled = true;
-      seen.doubledLocks.push(key);
-    }
+    bothSinceMs = first.believes && second.believes ? (bothSinceMs ?? performance.now()) : undefined;
+    if (bothSinceMs !== undefined) seen.overlapped(key, performance.now() - bothSinceMs + lookEveryMs, 0);
   });
   return {
     key,

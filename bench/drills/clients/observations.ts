@@ -53,6 +53,8 @@ export class Observations {
   readonly wrong: string[] = [];
   readonly lostLocks: string[] = [];
   readonly doubledLocks: string[] = [];
+  /** The longest time for which two clients have believed that they held the same lock. */
+  overlapMs = 0;
   readonly #over = new AbortController();
   readonly #running = new Set<Promise<void>>();
 
@@ -87,6 +89,12 @@ export class Observations {
 
   failed(place: Place, why: string, beganMs = Date.now()): void {
     if (this.isHealthy(place)) this.failures.push({ place, why: why.trim(), beganMs, endedMs: Date.now() });
+  }
+
+  /** The lock counts as doubled if its two holders have overlapped for longer than they would with Consul. */
+  overlapped(key: string, ms: number, withConsulMs: number): void {
+    this.overlapMs = Math.max(this.overlapMs, ms);
+    if (ms > withConsulMs && !this.doubledLocks.includes(key)) this.doubledLocks.push(key);
   }
 
   /** Runs `round` until the end, with a pause after each time. */
