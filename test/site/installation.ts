@@ -33,6 +33,17 @@ function unitText(conditions: readonly string[], service: readonly string[]): st
   return ['[Unit]', ...conditions, '[Service]', ...service, ...enabled].join('\n');
 }
 
+export function consulUnitOf({ user, program, flags, unit, isPackage }: Installer): string {
+  const conditions = isPackage
+    ? ['Requires=network-online.target', 'ConditionFileNotEmpty=/etc/consul.d/consul.hcl']
+    : ['Wants=network-online.target'];
+  const owner = user === 'root' ? [] : [`User=${user}`, `Group=${user}`];
+  return unitText(
+    [...conditions, 'After=network-online.target'],
+    [...owner, `ExecStart=${program} agent ${flags}`, ...unit],
+  );
+}
+
 /** A service of runit. */
 export function addService(system: SystemdHost, name: string, user: string, command: string): void {
   system.write(`etc/service/${name}/run`, `#!/bin/sh\nexec chpst -u ${user} ${command} 2>&1\n`, 0o755);
@@ -124,7 +135,7 @@ export class Installation {
       return;
     }
     const online = ['Wants=network-online.target', 'After=network-online.target'];
-    if (unit.length > 0) system.write('etc/systemd/system/consul.service', unitText(online, this.#service));
+    if (unit.length > 0) system.write('etc/systemd/system/consul.service', consulUnitOf(this.#installer));
     else {
       for (const name of ['runsvdir', 'runsv', 'sv', 'chpst'])
         system.copy(execFileSync('which', [name], { encoding: 'utf8' }).trim(), `srv/bin/${name}`);
@@ -152,24 +163,13 @@ export class Installation {
     return join(this.#place, `grapevine-1-${architecture()}.deb`);
   }
 
-  get #service(): readonly string[] {
-    const { user, program, flags, unit } = this.#installer;
-    const owner = user === 'root' ? [] : [`User=${user}`, `Group=${user}`];
-    return [...owner, `ExecStart=${program} agent ${flags}`, ...unit];
-  }
-
   /** Consul's package, and ours that replaces it. */
   #packConsul(): void {
     const tree = join(this.#place, 'consul-package');
     cpSync('test/packaging/consul-package', tree, { recursive: true });
     for (const path of ['usr/bin', 'etc/consul.d']) mkdirSync(join(tree, path), { recursive: true });
     copyFileSync(consulBinary(), join(tree, 'usr/bin/consul'));
-    const conditions = [
-      'Requires=network-online.target',
-      'After=network-online.target',
-      'ConditionFileNotEmpty=/etc/consul.d/consul.hcl',
-    ];
-    writeFileSync(join(tree, 'usr/lib/systemd/system/consul.service'), unitText(conditions, this.#service));
+    writeFileSync(join(tree, 'usr/lib/systemd/system/consul.service'), consulUnitOf(this.#installer));
     writeFileSync(join(tree, 'etc/consul.d/consul.hcl'), 'data_dir = "/opt/consul"\n');
     execFileSync('chmod', ['-R', 'go-w', tree]);
     execFileSync('dpkg-deb', ['-Znone', '--build', tree]);
