@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { plantedFaults, type PlantedFault } from '../test/planted/faults.ts';
-import { Rng } from '../test/sim/lib/rng.ts';
+import { sampleOf } from '../test/support/seed.ts';
 import { consulIsAtLeast } from '../test/support/real-consul.ts';
 
 const command = new Command('npm run planted --')
@@ -16,12 +16,10 @@ const command = new Command('npm run planted --')
   .option('--sample <n>', 'only that many of them, which GRAPEVINE_SEED chooses', Number)
   .parse();
 const wanted = command.args;
-const chosen = plantedFaults.filter(
-  ({ name }) => wanted.length === 0 || wanted.some((text) => name.includes(text)),
+const chosen = sampleOf(
+  plantedFaults.filter(({ name }) => wanted.length === 0 || wanted.some((text) => name.includes(text))),
+  command.opts<{ sample?: number }>().sample,
 );
-const { sample = chosen.length } = command.opts<{ sample?: number }>();
-const rng = new Rng(process.env['GRAPEVINE_SEED'] ?? '1');
-while (chosen.length > sample) chosen.splice(chosen.indexOf(rng.pick(chosen)), 1);
 
 const seedsMax = 100;
 const copy = mkdtempSync(join(tmpdir(), 'grapevine-planted-'));

@@ -47,7 +47,7 @@ jobs:
       matrix:
         command: ${{ fromJSON(needs.commands.outputs.list) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,13 +1,14 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { chown, mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { takePortBlock } from '../../test/support/port-block.ts';
 import { until } from '../../test/support/until.ts';
 
 // Real Patroni and Vault nodes. `patroni`, `pg_ctl` and `vault` must be on the PATH. Run by root, Patroni runs as the user `postgres`.
+// They end with the namespaces of their drill.
 
 /** One node of a program that elects its leader with a lock. */
 export interface Contender {
@@ -33,13 +34,6 @@ export interface Program {
   start(agent: NodeAgent): Promise<Contender>;
 }
 
-const cleanUps: (() => Promise<unknown>)[] = [];
-
-/** Stops all nodes that were started. */
-export async function stopNodes(): Promise<void> {
-  await Promise.all(cleanUps.map((cleanUp) => cleanUp()));
-}
-
 /** Starts a program in a directory of its own, with a JSON file as its last argument. */
 async function launch(
   command: readonly [string, ...string[]],
@@ -57,16 +51,6 @@ async function launch(
   for (const stream of [child.stdout, child.stderr])
     stream.on('data', (data: Buffer) => (output += String(data)));
   await once(child, 'spawn');
-  const exited = once(child, 'exit');
-  cleanUps.push(async () => {
-    // Patroni stops its PostgreSQL at this signal.
-    child.kill('SIGTERM');
-    // After that, Patroni sometimes waits for its own logging thread for ever.
-    const timer = setTimeout(() => child.kill('SIGKILL'), 60_000);
-    await exited;
-    clearTimeout(timer);
-    await rm(place, { recursive: true, force: true });
-  });
   return { child, output: () => output, leaderUrl: `http://${address(0)}${leaderPath}` };
 }
 

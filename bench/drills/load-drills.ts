@@ -4,7 +4,7 @@ import { must } from '../../src/kernel/assert.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { type Drill, faultMs, lostInStall, type Scene } from './drill.ts';
 import type { LoadOrder } from './loads.ts';
-import { runLoad, storeLargePrefix } from './run-load.ts';
+import { runLoad, storeFiles, storeLargePrefix } from './run-load.ts';
 
 const stallMs = 12_000;
 
@@ -19,6 +19,11 @@ const loads: readonly Omit<Drill, 'isOfOneMachine'>[] = [
   { name: 'lists', setUp, run: (scene) => loadAt('lists', must(scene.hosts[0]), scene) },
   { name: 'batch', run: (scene) => loadAt('batch', scene.leader, scene) },
   { name: 'herd', setUp, run: (scene) => loadAt('herd', scene.leader, scene) },
+  {
+    name: 'slow-readers',
+    setUp: ({ leader }) => storeFiles(leader.api),
+    run: (scene) => loadAt('slow-readers', scene.leader, scene),
+  },
   {
     name: 'stall',
     mayLoseLocks: lostInStall,

@@ -16,6 +16,11 @@ export async function storeLargePrefix(api: FleetClient): Promise<void> {
   }
 }
 
+/** What the slow readers fetch. Its list has 12 MB, which no socket's buffer holds. */
+export async function storeFiles(api: FleetClient): Promise<void> {
+  for (let n = 0; n < 36; n++) await api.putKey(`eu/files/${n}`, randomUUID().repeat(7000));
+}
+
 /** The load lasts as long as most faults. */
 export async function runLoad(order: Omit<LoadOrder, 'ms'>): Promise<void> {
   const program = join(import.meta.dirname, 'loads.ts');

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
 import { consulVersion } from '../../test/support/real-consul.ts';
+import { sampleOf } from '../../test/support/seed.ts';
 import { buildChecker } from './clients/history.ts';
 import type { Drill, Outcome } from './drill.ts';
 import { drills } from './drills.ts';
@@ -20,17 +21,21 @@ const command = new Command('npm run drills --')
   )
   .argument('[name...]', 'drills, or the beginnings of their names, such as leader-disk; default: all')
   .addOption(new Option('--only <system>', 'leave out the rows of the other system').choices(systems))
+  .option('--sample <n>', 'only that many of them, which GRAPEVINE_SEED chooses', Number)
   .option('--parallel <n>', 'how many fleets run at once; each needs about half a core', Number, 1)
   .addHelpText('after', `\nDrills: ${drills.map(({ name }) => name).join(', ')}.`)
   .addHelpText('after', '\nThe exit code is 1 if Grapevine broke a promise. Times are only reported.')
   .parse();
-const { only, parallel } = command.opts<{ only?: System; parallel: number }>();
+const { only, parallel, sample } = command.opts<{ only?: System; parallel: number; sample?: number }>();
 
 function chosenDrills(names: readonly string[]): readonly Drill[] {
   for (const name of names)
     if (!drills.some((drill) => drill.name.startsWith(name)))
       command.error(`No drill is named "${name}". --help lists them.`);
-  return drills.filter((drill) => names.length === 0 || names.some((name) => drill.name.startsWith(name)));
+  return sampleOf(
+    drills.filter((drill) => names.length === 0 || names.some((name) => drill.name.startsWith(name))),
+    sample,
+  );
 }
 
 const problem = namespacesProblem('strace', 'go');

@@ -35,13 +35,14 @@ describeNeeding(['git'], '.ci/run and .ci/release', () => {
 
   test('have no stage that CONTRIBUTING.md lacks', () => {
     const stages = linesOf('bash', '.ci/release', '--list');
-    expect(stages).toContain('docker');
+    expect(stages).toContain('days');
     expect(stages.filter((stage) => !textOf('CONTRIBUTING.md').includes(`\n| \`${stage}\``))).toEqual([]);
   });
 });
 
 describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,', () => {
   let cwd: string;
+  const passing = { sim: 'true', planted: 'true' };
   const write = (file: string, text: string): void => writeFileSync(join(cwd, file), text);
 
   beforeEach(() => {
@@ -51,16 +52,14 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
     symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'));
     // This project is installed already, and no further package can be had.
     write('.ci/common.sh', `${textOf('.ci/common.sh')}\ninstall_and_build() { :; }\nneed() { false; }\n`);
-    // Each of the hasty operator's three seeds passes.
-    write('scripts/choose.ts', '');
     mkdirSync(join(cwd, 'test'));
-    write('test/stages.json', '{ "simulator": { "test/a.test.js": 9999 } }');
+    write('test/stages.json', '{ "simulations": { "test/a.test.js": 9999 } }');
     write('test/a.test.js', 'test("passes", () => {}); test["todo"]("needs a program");');
   });
   afterEach(() => rmSync(cwd, { recursive: true }));
 
   function run(scripts: object, ...command: string[]): readonly [number | null, string] {
-    write('package.json', JSON.stringify({ scripts, jest: { displayName: 'simulator', transform: {} } }));
+    write('package.json', JSON.stringify({ scripts, jest: { displayName: 'simulations', transform: {} } }));
     const { status, stdout, stderr } = spawnSync('bash', command, { cwd, encoding: 'utf8' });
     return [status, stdout || stderr];
   }
@@ -76,27 +75,27 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
   });
 
   test('count tests and drills, name what was skipped, and write the seconds', () => {
-    expect(run({}, '.ci/release', 'simulator', 'hasty-operator')).toEqual([
+    expect(run(passing, '.ci/release', 'simulations')).toEqual([
       0,
-      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n4 passed, 0 failed\n$/),
+      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n12 passed, 0 failed\n$/),
     ]);
     const [, seconds] = readFileSync(join(cwd, 'tmp/seconds.tsv'), 'utf8').split('\t');
     expect(JSON.parse(readFileSync(join(cwd, 'tmp/stages.json'), 'utf8'))).toEqual({
-      simulator: { 'test/a.test.js': Number(seconds) },
+      simulations: { 'test/a.test.js': Number(seconds) },
     });
   });
 
   test('fail a stage that cannot install its programs, and go on with the next', () => {
-    expect(run({}, '.ci/release', 'systemd', 'hasty-operator')).toEqual([
+    expect(run(passing, '.ci/release', 'days', 'simulations')).toEqual([
       1,
-      expect.stringMatching(/FAIL installation-for-systemd.*\n3 passed, 1 failed\n$/),
+      expect.stringMatching(/FAIL installation-for-days.*\n12 passed, 1 failed\n$/),
     ]);
   });
 
   test('refuse an unknown stage before they run any', () => {
-    expect(run({}, '.ci/release', 'simulator', 'dokcer')).toEqual([
+    expect(run({}, '.ci/release', 'simulations', 'dais')).toEqual([
       2,
-      expect.stringMatching(/^There is no stage "dokcer".* docker /),
+      expect.stringMatching(/^There is no stage "dais".* days /),
     ]);
   });
 });

@@ -3,11 +3,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Rng } from '../sim/lib/rng.ts';
 import { patientFlags } from '../support/patience.ts';
+import { seed } from '../support/seed.ts';
 import { shortenBypassWindow } from '../support/short-waits.ts';
 import type { Machine, Site } from './site.ts';
 import { Terminal } from './terminal.ts';
-
-export const seed = process.env['GRAPEVINE_SEED'] ?? '1';
 
 interface Habits {
   /** For `migrate run`. */

@@ -61,17 +61,6 @@ function secured(facts: Facts, serverTokens: object): object {
   };
 }
 
-/** Neither TLS nor ACLs. */
-export const openPackage: Installer = {
-  ...ofPackage,
-  url: ({ address }) => `http://${address}:8500`,
-  files: (facts) => ({
-    '/etc/consul.d/site.json': cluster(facts),
-    // Older guides have this line. If it ran during a swap, the gateway would leave.
-    '/etc/systemd/system/consul.service.d/leave.conf': `[Service]\nExecStop=/usr/bin/consul leave -http-addr=http://${facts.address}:8500\n`,
-  }),
-};
-
 /** ACLs, and TLS from an intermediate authority. The servers serve DNS with their default token. */
 export const securePackage: Installer = {
   ...withTls,

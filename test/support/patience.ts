@@ -1,5 +1,5 @@
 // The machine's speed must not decide a test's verdict. So the fleets of tests are patient, while benchmarks and drills have the
-// limits of a deployment. `npm run chaos -- migration-day` runs some test files as a drill.
+// limits of a deployment. GRAPEVINE_DRILL=1 runs a test file as a drill.
 
 export const isPatient =
   process.env['JEST_WORKER_ID'] !== undefined && process.env['GRAPEVINE_DRILL'] !== '1';

@@ -3,16 +3,17 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '../../../src/kernel/assert.ts';
 import { Operator } from '../../../test/site/operator.ts';
-import { federablePackage } from '../../../test/site/packaged.ts';
 import { Site, type Machine } from '../../../test/site/site.ts';
 import type { Region } from '../../../test/support/reference/machine.ts';
 import { Clients } from '../clients/clients.ts';
 import { counted } from '../clients/observations.ts';
 import { patroniOf, vault } from '../leader-programs.ts';
+import { contenderAtConsul, startAtServers, type Bystander } from './bystanders.ts';
 import type { Form } from './forms.ts';
 import { Job } from './job.ts';
 import type { Losses } from './losses.ts';
 import { Election, operationsAt, type Operation } from './programs.ts';
+import { startTasks } from './tasks.ts';
 import type { Wan } from './wan.ts';
 
 export interface Step {
@@ -47,13 +48,14 @@ export class Day {
   operations!: Readonly<Record<string, Operation>>;
   clients!: Clients;
   readonly #checker: string;
+  #bystanders: readonly Bystander[] = [];
   #elected: readonly unknown[] = [];
 
   constructor(form: Form, wan: Wan, checker: string, logs: string) {
     [this.form, this.wan, this.#checker] = [form, wan, checker];
     const hosts: readonly Region[] = form.isSmall ? ['us', 'eu'] : ['us', 'us', 'eu', 'eu'];
     this.site = new Site(
-      { installer: federablePackage, servers: form.servers, hosts, hasSsh: true, logs },
+      { installer: form.installer, servers: form.servers, hosts, hasSsh: true, logs },
       wan,
     );
     this.operator = new Operator(this.site);
@@ -93,26 +95,35 @@ export class Day {
     this.operations = await operationsAt(application);
     this.#elected = await this.#holders();
     await this.#startClients();
+    if (!form.isSmall) this.#bystanders = await this.#startBystanders();
   }
 
-  /** Fails if the clients have lost more than the step has declared. */
-  async take(step: Step): Promise<void> {
+  /** Returns why the clients have lost more than the step has declared. @throws if the step itself fails */
+  async take(step: Step): Promise<unknown> {
     const { clients, operator, form } = this;
-    const { seen, discovery } = clients;
+    const { seen } = clients;
     const [before, startMs] = [{ ...seen.sent }, performance.now()];
     operator.report(`--- ${step.name}: ${step.claim}.`);
     const losses = step.mayLose?.(form) ?? {};
     clients.history.indexesMayChange = losses.indexes === true;
     await step.run(this);
-    if (seen.signal.aborted) return;
+    if (seen.signal.aborted) return undefined;
     await clients.untilServed(60_000);
-    const [failures, critical] = [seen.failures.splice(0), [...discovery.wronglyCritical]];
-    discovery.wronglyCritical.clear();
     const rate = (kind: keyof typeof before): number =>
       Math.round(((seen.sent[kind] - before[kind]) * 1000) / (performance.now() - startMs));
     operator.report(
-      `The judge made ${rate('requests')} requests a second, ${rate('writes')} of them writes. ${failures.length} have failed.`,
+      `The judge made ${rate('requests')} requests a second, ${rate('writes')} of them writes. ${seen.failures.length} have failed.`,
     );
+    const harm = await this.#judge(step, losses).catch((error: unknown) => error);
+    // Later steps change the health of hosts, which is what these programs react to.
+    if (step.name === 'finish') this.#stopBystanders();
+    return harm;
+  }
+
+  async #judge(step: Step, losses: Losses): Promise<void> {
+    const { seen, discovery } = this.clients;
+    const [failures, critical] = [seen.failures.splice(0), [...discovery.wronglyCritical]];
+    discovery.wronglyCritical.clear();
     const unallowed = (await losses.requests?.(failures, this.site)) ?? failures;
     for (const { place, why, endedMs } of unallowed.slice(0, 20))
       console.log(`${new Date(endedMs).toISOString()} ${place.name}: ${why}`);
@@ -120,6 +131,9 @@ export class Day {
     assert.deepEqual(losses.health === true ? [] : critical, [], 'healthy hosts that were shown as critical');
     await this.expectLeaders(`after the step ${step.name}`);
     this.#expectSafety();
+    const checked = await Promise.allSettled(this.#bystanders.map((each) => each.check()));
+    const harmed = checked.flatMap((each) => (each.status === 'rejected' ? String(each.reason) : []));
+    assert.ok(harmed.length === 0, harmed.join('\n'));
   }
 
   async expectLeaders(when: string): Promise<void> {
@@ -141,7 +155,9 @@ export class Day {
     const running = [...gateways.eu, ...(this.printed.length === 0 ? gateways.us : [])];
     writeFileSync(join(site.logs, 'history.json'), await clients.audit(this.#checker, running));
     this.#expectSafety();
-    this.operator.report('No acknowledged write is lost, and Porcupine finds the history linearizable.');
+    this.operator.report(
+      `No acknowledged write is lost, and Porcupine finds the history linearizable. Two holders of a lock have overlapped for ${Math.round(clients.seen.overlapMs)} ms at most.`,
+    );
   }
 
   async close(): Promise<void> {
@@ -176,6 +192,21 @@ export class Day {
       added.push(await this.site.add(`${region}-${n}`, 'gateway', region));
     await Promise.all(added.map(({ system }) => system.run('dpkg -i /var/cache/grapevine-1.deb')));
     return added;
+  }
+
+  async #startBystanders(): Promise<readonly Bystander[]> {
+    const { site, form, hosts, wan, local } = this;
+    if (form.isInPlace) return startAtServers(site);
+    const keys = local.map(({ lockKey }) => lockKey);
+    return [
+      ...(await startTasks(site, hosts.inEu, wan.ownAddress('eu'))),
+      await contenderAtConsul(site, keys),
+    ];
+  }
+
+  #stopBystanders(): void {
+    for (const each of this.#bystanders) each.stop();
+    this.#bystanders = [];
   }
 
   async #startClients(): Promise<void> {

@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Rng } from '../../../test/sim/lib/rng.ts';
-import { seed } from '../../../test/site/operator.ts';
+import { seed } from '../../../test/support/seed.ts';
 import type { Machine } from '../../../test/site/site.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
-import { runLoad, storeLargePrefix } from '../run-load.ts';
+import { runLoad, storeFiles, storeLargePrefix } from '../run-load.ts';
 import type { Step } from './day.ts';
 import { requestsWith } from './losses.ts';
 
@@ -42,6 +42,13 @@ const faults: readonly Omit<Step, 'name'>[] = [
     async run({ hosts: { inEu } }) {
       await storeLargePrefix(inEu.api);
       await runLoad({ load: 'lists', url: inEu.url });
+    },
+  },
+  {
+    claim: '24 clients of a host in eu fetch 12 MB over slow links',
+    async run({ hosts: { inEu } }) {
+      await storeFiles(inEu.api);
+      await runLoad({ load: 'slow-readers', url: inEu.url });
     },
   },
 ];

@@ -1,4 +1,8 @@
+import type { Installer } from '../../../test/site/installer.ts';
+import { federablePackage, securePackage } from '../../../test/site/packaged.ts';
+
 export interface Form {
+  readonly installer: Installer;
   /** Otherwise the gateways run on new machines. */
   readonly isInPlace: boolean;
   /** In each region. */
@@ -12,8 +16,8 @@ export interface Form {
 const whole = { servers: 3, isSmall: false, writesPerSecond: 20 };
 
 export const forms = {
-  'in-place': { ...whole, isInPlace: true },
-  separate: { ...whole, isInPlace: false },
+  'in-place': { ...whole, installer: securePackage, isInPlace: true },
+  separate: { ...whole, installer: federablePackage, isInPlace: false },
   // CI runs it on machines of any speed, and the first script stops if responses are slow.
-  small: { isInPlace: true, servers: 1, isSmall: true, writesPerSecond: 5 },
+  small: { installer: federablePackage, isInPlace: true, servers: 1, isSmall: true, writesPerSecond: 5 },
 } as const satisfies Record<string, Form>;

@@ -24,6 +24,11 @@ export function next({ printed }: Day, expected: RegExp): string {
 /** The commands that the rollback types again. */
 const typed = { script: '', cutover: '' };
 
+/** The flags by which the printed commands reach separate gateways. */
+export function gatewayFlags(): string {
+  return typed.cutover.match(/ -(?:http-addr|ca-file|tls-server-name)[= ]\S+/g)?.join('') ?? '';
+}
+
 export const migrate: Step = {
   name: 'migrate',
   claim: 'The first script swaps every machine, and its comparison of the reports finds nothing worse',

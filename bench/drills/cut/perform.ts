@@ -1,5 +1,5 @@
 import { tmpdir } from 'node:os';
-import { seed } from '../../../test/site/operator.ts';
+import { seed } from '../../../test/support/seed.ts';
 import { counted } from '../clients/observations.ts';
 import { Day } from './day.ts';
 import { forms } from './forms.ts';
@@ -26,7 +26,12 @@ try {
   const whole = repeat;
   for (const step of stepsUpTo(only || undefined).filter((each) => each.isFor?.(form) ?? true)) {
     repeat = `${whole} --step ${step.name}`;
-    await day.take(step);
+    const harm = await day.take(step);
+    if (harm === undefined) continue;
+    // The later steps can still find other faults.
+    console.error(harm, `\nTo repeat it: ${repeat}`);
+    day.operator.report(`FAILED the step ${step.name}: ${(harm as Error).message}`);
+    process.exitCode = 1;
   }
   repeat = whole;
   await day.audit();

@@ -89,7 +89,7 @@ export const cut: Step = {
 export const loseUs: Step = {
   name: 'lost-region',
   claim: 'us is lost with its machines and programs, and the standby of its Patroni takes over in eu',
-  isFor: ({ isSmall }) => !isSmall,
+  isFor: ({ isInPlace }) => !isInPlace,
   async run(day) {
     const { site, hosts } = day;
     const spread = must(day.spread);

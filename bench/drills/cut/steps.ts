@@ -2,10 +2,14 @@ import type { Step } from './day.ts';
 import { fault } from './fault-steps.ts';
 import { cutOver, finish, migrate, rollBack, upgrade } from './migration-steps.ts';
 import { addRegion, cut, loseUs } from './region-steps.ts';
+import { compare, killHost } from './report-steps.ts';
+import { replaceServer, restore } from './server-steps.ts';
 
 const all: readonly Step[] = [
   migrate,
   cutOver,
+  compare,
+  killHost,
   rollBack,
   upgrade,
   fault('fault-in-cutover'),
@@ -13,6 +17,8 @@ const all: readonly Step[] = [
   addRegion,
   fault('fault-without-consul'),
   cut,
+  replaceServer,
+  restore,
   loseUs,
 ];
 

@@ -71,6 +71,11 @@ export class Wan implements Network {
     return Promise.resolve({ address, namespace: `/run/netns/${name}` });
   }
 
+  /** The address that this process has in a region. */
+  ownAddress(region: Region): string {
+    return `${networkOf(region)}.254`;
+  }
+
   close(): Promise<void> {
     return Promise.resolve();
   }

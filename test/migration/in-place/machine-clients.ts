@@ -4,7 +4,7 @@ import type { FleetClient } from '../../support/fleet-client.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 
 /** Clients that start together and pause equally long would send all their requests at the same moments. */
-export const pauseAbout = (ms: number): Promise<void> => delay(ms * (0.5 + Math.random()));
+const pauseAbout = (ms: number): Promise<void> => delay(ms * (0.5 + Math.random()));
 
 /** The programs of one machine, at the address that they always had: a service with a TTL, a lock that depends on it, and a writer. */
 export class MachineClients {
@@ -14,13 +14,12 @@ export class MachineClients {
   #session = '';
   #running: Promise<void> | undefined;
   #isStopped = false;
-  #pauseMs = 0;
   /** The responses that were neither a success nor a broken connection. */
   readonly errors: string[] = [];
-  writeEveryMs: number;
+  readonly #writeEveryMs: number;
 
   constructor(name: string, api: FleetClient, writeEveryMs = 200) {
-    this.writeEveryMs = writeEveryMs;
+    this.#writeEveryMs = writeEveryMs;
     this.#name = name;
     this.#api = api;
   }
@@ -46,13 +45,6 @@ export class MachineClients {
     await this.#running;
   }
 
-  /** The longest time between two successful writes, since the last call. */
-  takePauseMs(): number {
-    const ms = this.#pauseMs;
-    this.#pauseMs = 0;
-    return Math.round(ms);
-  }
-
   async holdsLock(through: FleetClient): Promise<boolean> {
     const [entry] = await through.json<{ Session?: string }[]>(`/v1/kv/locks/${this.#name}?consistent`);
     return entry?.Session === this.#session;
@@ -65,14 +57,10 @@ export class MachineClients {
   }
 
   async #write(): Promise<void> {
-    for (let n = 0, lastMs = performance.now(); !this.#isStopped; n += 1) {
+    for (let n = 0; !this.#isStopped; n += 1) {
       const key = `ledger/${this.#name}/${n}`;
-      if (await this.#put(`/v1/kv/${key}`)) {
-        this.#acknowledged.push(key);
-        this.#pauseMs = Math.max(this.#pauseMs, performance.now() - lastMs);
-        lastMs = performance.now();
-      }
-      await pauseAbout(this.writeEveryMs);
+      if (await this.#put(`/v1/kv/${key}`)) this.#acknowledged.push(key);
+      await pauseAbout(this.#writeEveryMs);
     }
   }
 

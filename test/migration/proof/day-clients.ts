@@ -6,14 +6,10 @@ import { holdLock, type HeldLock } from '../../../bench/drills/clients/locks.ts'
 import { counted, Observations, type Place } from '../../../bench/drills/clients/observations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
-import { isPatient } from '../../support/patience.ts';
 import { consulBinary } from '../../support/real-consul.ts';
 import type { ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { until } from '../../support/until.ts';
-
-/** Between two writes of a client in a drill. More writes fill two cores, and the diff then says that responses have become slow. */
-const drillPauseMs = 1500;
 
 /** A real `consul lock`. Its program says when it runs, and runs until the lock is lost or its input ends. */
 export class ConsulLock {
@@ -36,7 +32,7 @@ export class DayClients {
   readonly seen = new Observations();
   readonly balancer: Place;
   readonly #hosts: readonly Place[];
-  readonly #ledger = new Ledger(this.seen, isPatient ? undefined : drillPauseMs);
+  readonly #ledger = new Ledger(this.seen);
   readonly #discovery: Discovery;
   readonly #counters = ['counter', 'eu/counter', 'us/counter'].map((key) => new Counter(this.seen, key));
 
@@ -53,7 +49,7 @@ export class DayClients {
   /** Returns the lock that the first host holds. */
   async start(): Promise<HeldLock> {
     const { seen, balancer } = this;
-    for (const counter of this.#counters) counter.addClient(balancer, isPatient ? undefined : drillPauseMs);
+    for (const counter of this.#counters) counter.addClient(balancer);
     this.#ledger.addWriter(balancer, 'eu');
     for (const place of [balancer, ...this.#hosts]) this.#discovery.addWatcher(place);
     await holdLock(seen, balancer, balancer);

@@ -4,6 +4,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
+import { sampleOf } from '../../support/seed.ts';
 import { onLoopback } from '../../site/networks.ts';
 import { Operator } from '../../site/operator.ts';
 import { securePackage } from '../../site/packaged.ts';
@@ -12,9 +13,10 @@ import { describeUnderSystemd, inSteps } from '../../site/under-systemd.ts';
 
 const commits = { '0.7': '93767d85', '0.8': '0d4cca37' };
 
-// An earlier release begins a migration in place under systemd. The playbook then upgrades one machine at a time.
+// An earlier release begins a migration in place under systemd. The playbook then upgrades one machine at a time. For 0.7 the seed
+// chooses whether that happens before or after `finish`.
 for (const release of ['0.7', '0.8'] as const)
-  for (const isFinished of [false, true])
+  for (const isFinished of sampleOf([false, true], release === '0.8' ? 2 : 1))
     describeUnderSystemd(
       `a site that ${release} has ${isFinished ? 'finished' : 'swapped'}`,
       'is upgraded while its clients run',
