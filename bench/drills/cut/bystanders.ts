@@ -69,7 +69,7 @@ function discovery({ first, hosts, tokens, installation, place }: Site, program:
   };
 }
 
-/** dnsmasq forwards to all servers. A client with a resolver's usual second try finds Patroni's primary four times a second. */
+/** dnsmasq forwards to all servers. A client with a resolver's usual second try looks up a service four times a second. */
 function nameServer({ servers }: Site): Bystander {
   const forwarders = servers.map(({ address }) => `--server=/consul/${address}#8600`);
   const flags = '-k -C /dev/null --pid-file= --no-resolv -z -a 127.0.0.1 -p 5300'.split(' ');
@@ -77,7 +77,7 @@ function nameServer({ servers }: Site): Bystander {
   const lookUp = (): Promise<unknown> => {
     const resolver = new Resolver({ timeout: 2000, tries: 2 });
     resolver.setServers(['127.0.0.1:5300']);
-    return resolver.resolve4('master.db.service.consul');
+    return resolver.resolve4('web.service.consul');
   };
   const failed: string[] = [];
   const started = eventually(() => lookUp().then(() => true));

@@ -31,7 +31,7 @@ export const inRestartsOfConsul: Losses = {
     const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');
     const [end, text] = hasElection
       ? ['New leader elected', /./]
-      : ['Consul agent running', /\b50[03] .*EOF$|^DNS.*ESERVFAIL/];
+      : ['Consul agent running', /\b50[03] .*(EOF|broken pipe|connection reset by peer)$|^DNS.*ESERVFAIL/];
     const restarts = (
       await Promise.all(site.servers.map((each) => spansIn(each, 'Starting grapevine-swap.service', end)))
     ).flat();

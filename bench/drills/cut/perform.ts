@@ -26,7 +26,10 @@ try {
   const whole = repeat;
   for (const step of stepsUpTo(only || undefined).filter((each) => each.isFor?.(form) ?? true)) {
     repeat = `${whole} --step ${step.name}`;
-    const harm = await day.take(step);
+    const harm = await day.take(step).catch((error: unknown) => {
+      if (step.isNeeded === true) throw error;
+      return error;
+    });
     if (harm === undefined) continue;
     // The later steps can still find other faults.
     console.error(harm, `\nTo repeat it: ${repeat}`);

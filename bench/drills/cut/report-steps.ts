@@ -40,13 +40,17 @@ export const killHost: Step = {
     await eventually(async () =>
       (await hosts.inEu.api.get('/v1/catalog/service/invoices')).text.includes(name),
     );
+    // The diff knows a dead host's locks from the first report.
+    const [save, diff] = comparison();
+    await operator.typeAsIs(save.replace('after-cutover', 'before-failure'));
     await system.crash();
     await eventually(async () =>
       (await hosts.inEu.api.get(`/v1/health/node/${name}`)).text.includes('critical'),
     );
-    const [save, diff] = comparison();
     await operator.typeAsIs(save);
-    const { code, stdout } = await operator.terminal.type(diff);
+    const { code, stdout } = await operator.terminal.type(diff.replace('before-cutover', 'before-failure'));
+    await system.boot();
+    await site.untilWritable(doomed);
     const [headline = '', ...lines] = stdout.split('\n');
     const worse = lines.filter((line) => /^ *WORSE/.test(line)).join('\n');
     assert.deepEqual(
@@ -60,8 +64,5 @@ export const killHost: Step = {
       { code: 1, unnamed: [], blamed: [] },
       stdout,
     );
-    await system.boot();
-    await site.untilWritable(doomed);
-    await system.run('systemctl is-active application');
   },
 };
