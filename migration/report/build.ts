@@ -1,3 +1,4 @@
+import { rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { wilson95 } from './evidence/intervals.ts';
 import { distinctCount, shareOf } from './evidence/distinct.ts';
 import { addHistogram, countAbove, emptyHistogram } from './evidence/histogram.ts';
@@ -293,7 +294,8 @@ function coverageOf(
     parts.flatMap((part) => part.sweeps),
     (sweep) => `${sweep.of} ${sweep.prefix}`,
   ).map((of) => of.reduce((newest, each) => (each.finishedMs > newest.finishedMs ? each : newest)));
-  const all = [...rules, ...scopes];
+  // A rehearsal leaves evidence of its own keys.
+  const all = [...rules, ...scopes].filter(({ prefix }) => prefix !== rehearsalPrefix);
   return {
     kv: all.some((each) => each.of === 'kv'),
     catalog: all.some((each) => each.of === 'catalog'),

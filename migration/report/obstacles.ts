@@ -1,4 +1,5 @@
 import { count } from '../../compat/text/format.ts';
+import { rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { ruleName } from './gates.ts';
 import type { Report } from './model.ts';
 import type { DiffLimits } from './thresholds.ts';
@@ -48,8 +49,10 @@ export function loadNotes(a: Report, b: Report, { loadTolerance }: DiffLimits): 
 }
 
 function whatOf({ coverage, run }: Report): string {
+  // Reports of earlier releases can have that prefix.
+  const prefixes = coverage.prefixes.filter((prefix) => prefix !== rehearsalPrefix);
   const parts = [
-    coverage.kv && `keys ${coverage.prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
+    coverage.kv && `keys ${prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
     coverage.catalog && 'catalog',
     run.scope !== undefined && `only ${ruleName(run.scope)}`,
   ];

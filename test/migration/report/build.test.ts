@@ -7,10 +7,12 @@ import { buildReport } from '../../../migration/report/build.ts';
 import { gatesState } from '../../../migration/report/gates.ts';
 import { publishedSchemas } from '../../../migration/report/json-schema.ts';
 import type { RunFacts } from '../../../migration/report/run-facts.ts';
+import { obstaclesTo } from '../../../migration/report/obstacles.ts';
 import { parseReport, parseThresholds } from '../../../migration/report/parse.ts';
 import { samplesText } from '../../../migration/report/samples.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { seededChance } from '../../../migration/report/evidence/statistics.ts';
+import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { drawn, endMs, facts, healthy, syntheticEvidence } from './synthetic.ts';
 
 const clean = syntheticEvidence({ reads: 60_000 });
@@ -30,6 +32,24 @@ describe('a report built from evidence', () => {
       (report.endpoints ?? []).reduce((sum, row) => sum + row.latency.source.n, 0),
     );
     expect(report.coverage.continuousMs).toBe(healthy.hours * 3_600_000);
+  });
+
+  test('after a rehearsal covers the same keys as before, so the two can be compared', () => {
+    const before = buildReport(clean, facts());
+    const parts = clean.parts.map((part) => ({
+      ...part,
+      scopes: [
+        ...part.scopes,
+        ...part.scopes.map((each) => ({ ...each, of: 'kv' as const, prefix: rehearsalPrefix })),
+      ],
+    }));
+    expect(buildReport(snapshotOf(parts, []), facts()).coverage.prefixes).toEqual(before.coverage.prefixes);
+    const savedWith = (prefix: string): typeof before => ({
+      ...before,
+      coverage: { ...before.coverage, prefixes: [...before.coverage.prefixes, prefix] },
+    });
+    expect(obstaclesTo(before, savedWith(rehearsalPrefix))).toEqual([]);
+    expect(obstaclesTo(before, savedWith('other/'))).toMatchObject([{ what: 'what was compared' }]);
   });
 
   test('is equal, in whichever order the gateways answered', () => {
