@@ -52,6 +52,8 @@ async function work(n: number): Promise<void> {
   }
 }
 
+// A socket that is not read keeps no process alive.
+setTimeout(() => undefined, order.ms + 1000);
 await Promise.all(Array.from({ length: requests.clients }, (_, n) => work(n)));
 console.log(JSON.stringify(statuses));
 process.exit(200 in statuses ? 0 : 1);

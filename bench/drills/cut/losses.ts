@@ -23,8 +23,8 @@ const brokenConnection = /ECONNREFUSED|ECONNRESET|EPIPE|socket hang up|socket di
 export const inRestarts: Losses = { requests: outsideRestarts };
 
 /**
- * Also allows what Consul's own agents lose when one of its servers restarts: a request that this server had under way. The only server
- * needs an election as well, and so does any Consul before 1.15.
+ * Also allows what Consul's own agents lose when one of its servers restarts: a request that this server had under way, and a write
+ * while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
  */
 export const inRestartsOfConsul: Losses = {
   async requests(failures, site) {
@@ -36,7 +36,9 @@ export const inRestartsOfConsul: Losses = {
       await Promise.all(site.servers.map((each) => spansIn(each, 'Starting grapevine-swap.service', end)))
     ).flat();
     return (await outsideRestarts(failures, site)).filter(
-      (failure) => !(text.test(failure.why) && meets(failure, restarts)),
+      (failure) =>
+        !(text.test(failure.why) && meets(failure, restarts)) &&
+        !failure.why.endsWith('leadership transfer in progress'),
     );
   },
 };

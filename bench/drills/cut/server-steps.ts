@@ -12,7 +12,7 @@ const isWholeInPlace = ({ isInPlace, isSmall }: Form): boolean => isInPlace && !
 
 async function type({ operator }: Day, at: Machine, lines: string): Promise<string> {
   operator.report(`${at.name}$ ${lines.trim().replaceAll('\n', '; ')}`);
-  const { code, stdout, stderr } = await operator.terminal.shell(at, lines);
+  const { code, stdout, stderr } = await operator.terminal.shell(at, lines.replaceAll('sudo ', ''));
   assert.equal(code, 0, stdout + stderr);
   return stdout;
 }
