@@ -93,7 +93,7 @@ describeUnderSystemd(
     const step = inSteps(
       async () => {
         const logs = 'tmp/journals/units';
-        site = new Site({ installer, servers: 3, hosts: ['eu'], logs }, await onLoopback());
+        site = new Site({ installer, servers: 3, hosts: ['eu', 'eu'], logs }, await onLoopback());
         operator = new Operator(site);
         await site.start();
         for (const machine of site.all) await startClients(machine);
@@ -196,7 +196,7 @@ describeUnderSystemd(
             'Nothing was changed',
           );
         }
-        const host = await add('host-2');
+        const host = await add('host-3');
         await host.system.run(manual('enable --now consul'));
         await startClients(host);
         const spare = await add('server-4');
@@ -224,11 +224,11 @@ describeUnderSystemd(
     step(
       "without Consul's package, a host that has not taken the last step serves again after a reboot",
       async () => {
-        const host = must(site.hosts[0]);
-        await host.system.run('cp -a /etc/consul.d /root; dpkg --purge consul');
+        const host = must(site.hosts[1]);
+        await host.system.run('dpkg --purge consul');
         await host.system.boot();
         await site.untilWritable(host);
-        await host.system.run('systemctl is-active application; dpkg -i /var/cache/consul.deb');
+        await host.system.run('systemctl is-active application');
         await restartClients(host);
         await expectUnharmed();
       },
