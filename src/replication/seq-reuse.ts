@@ -24,7 +24,7 @@ export function highestReusedSeq(
   for (const entry of entries) {
     if (entry.records.length === 0 || !hasSeq(seen, entry.seq)) continue;
     const held = log.read(origin, { from: entry.seq, to: entry.seq }, 1, Infinity)[0];
-    if (held !== undefined && held.seq === entry.seq && differ(held.records, entry)) {
+    if (held !== undefined && held.seq === entry.seq && differ(log, held.records, entry)) {
       highest = Math.max(highest ?? 0, entry.seq);
     }
   }
@@ -49,11 +49,17 @@ export function hasEntriesLostBy(log: ReplicatedLog, { origin, head, stamp }: Lo
 /**
  * Whether an entry that came cannot be the one of which these records are left here. Of a partial entry only the
  * registers that both sides have can be compared. A peer that has only conflicts left of an entry does not know its size, and sends
- * them as if they were all of it. So a missing register proves nothing if both sides have a record with the same stamp.
+ * them as if they were all of it. So a missing register proves nothing if both sides have a record with the same stamp of
+ * the writer's clock. Consul's index is no such proof: a restored gateway relays it again, beside other records.
  */
-function differ(held: readonly ReplicatedRecord[], { records, size }: EntryBody): boolean {
+function differ(
+  log: ReplicatedLog,
+  held: readonly ReplicatedRecord[],
+  { records, size }: EntryBody,
+): boolean {
   const stamps = new Set(records.map(({ stamp }) => stamp));
-  const mayBePartial = size !== undefined || held.some(({ stamp }) => stamps.has(stamp));
+  const mayBePartial =
+    size !== undefined || held.some((ours) => stamps.has(ours.stamp) && log.hasClockStamp(ours));
   return held.some((ours) => {
     const theirs = records.find(({ kind, key }) => kind === ours.kind && key === ours.key);
     return theirs === undefined ? !mayBePartial : compareVersions(ours, theirs) !== 0;

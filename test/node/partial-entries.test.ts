@@ -1,4 +1,4 @@
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import fc from 'fast-check';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import { highestReusedSeq } from '../../src/replication/seq-reuse.ts';
@@ -124,6 +124,9 @@ describe('a partial entry', () => {
       highestReusedSeq(whole.replica, a.replica.origin, [{ from: 1, to: 2 }], [{ seq: 2, records: some }]);
     // So does a gateway send it that has only conflicts left of it, after a takeover.
     expect(reusedBy(records.slice(1))).toBeUndefined();
+    const ofConsul = jest.spyOn(whole.replica, 'hasClockStamp').mockReturnValue(false);
+    expect(reusedBy(records.slice(1))).toBe(2);
+    ofConsul.mockRestore();
     expect(
       reusedBy(records.map((each) => ({ ...each, key: `other-${each.key}`, stamp: each.stamp + 1 }))),
     ).toBe(2);
