@@ -111,7 +111,8 @@ export function databaseWatch(file: string): () => string | undefined {
     if (now === opened) return undefined;
     return (
       `${file} was ${now === undefined ? 'removed' : 'replaced'} while this gateway had it open: stopping, because what is ` +
-      'written now would be lost. Put the file back, or restore the last archive into an empty data_dir'
+      'written now would be lost. Put the file back, or start with an empty data_dir and without "bootstrap", which fetches the data ' +
+      'from the other gateways. Only if none has it, restore the last archive'
     );
   };
 }
