@@ -51,8 +51,9 @@ export function loadNotes(a: Report, b: Report, { loadTolerance }: DiffLimits): 
 function whatOf({ coverage, run }: Report): string {
   // Reports of earlier releases can have that prefix.
   const prefixes = coverage.prefixes.filter((prefix) => prefix !== rehearsalPrefix);
+  const hasKeys = coverage.kv && (prefixes.length > 0 || coverage.prefixes.length === 0);
   const parts = [
-    coverage.kv && `keys ${prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
+    hasKeys && `keys ${prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
     coverage.catalog && 'catalog',
     run.scope !== undefined && `only ${ruleName(run.scope)}`,
   ];
