@@ -4,7 +4,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 
 work=$(realpath "$(mktemp -d)")
-trap 'rm -rf "$work"' EXIT
+trap 'wait; rm -rf "$work"' EXIT
 mkdir "$work/results"
 export GRAPEVINE_REQUIRE_CONSUL=1
 
@@ -15,6 +15,8 @@ check() {
   local name=$1 began=$SECONDS code=0
   shift
   echo "--- $name"
+  # A command in the background may be killed with its shell.
+  echo unfinished >"$work/results/$name.exit"
   "$@" || code=$?
   echo $code >"$work/results/$name.exit"
   echo "--- $name took $(duration $((SECONDS - began)))"

@@ -144,6 +144,11 @@ export class Day {
       [['us'], true],
       `the runs of the nightly job, ${when}`,
     );
+    assert.deepEqual(
+      local.flatMap(({ lapses }) => lapses.splice(0)),
+      [],
+      `the moments without a leader in us, ${when}`,
+    );
     for (const each of local) assert.equal(await each.leader(), 0, `the leader of ${each.name}, ${when}`);
   }
 
@@ -182,7 +187,12 @@ export class Day {
 
   #holders(): Promise<readonly unknown[]> {
     const keys = [this.job.key, 'orders/leader', ...this.local.map(({ lockKey }) => lockKey)];
-    return Promise.all(keys.map(async (key) => [key, (await this.hosts.application.api.key(key))?.session]));
+    return Promise.all(
+      keys.map(async (key) => {
+        const lock = await this.hosts.application.api.key(key);
+        return [key, lock?.session, lock?.lockIndex];
+      }),
+    );
   }
 
   /** New machines, with nothing but Grapevine's package. */
@@ -198,10 +208,7 @@ export class Day {
     const { site, form, hosts, wan, local } = this;
     if (form.isInPlace) return startAtServers(site);
     const keys = local.map(({ lockKey }) => lockKey);
-    return [
-      ...(await startTasks(site, hosts.inEu, wan.ownAddress('eu'))),
-      await contenderAtConsul(site, keys),
-    ];
+    return [...(await startTasks(hosts.inEu, wan.ownAddress('eu'))), await contenderAtConsul(site, keys)];
   }
 
   #stopBystanders(): void {

@@ -13,6 +13,8 @@ export class Election {
   readonly nodes: Contender[] = [];
   /** How often two nodes have led at once. */
   doubled = 0;
+  /** When the first node did not lead. It is asked twice a second. */
+  readonly lapses: string[] = [];
 
   constructor(name: string, lockKey: string) {
     [this.name, this.lockKey] = [name, lockKey];
@@ -36,15 +38,18 @@ export class Election {
     return (await Promise.all(this.nodes.map(leads))).indexOf(true);
   }
 
+  /** Stops the first node, and waits until the second one has taken over. */
+  async switchOver(): Promise<void> {
+    this.nodes[0]?.child.kill('SIGTERM');
+    await eventually(async () => (await this.leader()) === 1);
+  }
+
   async #watch(): Promise<void> {
     for (; ; await delay(500)) {
       // The first node is asked before and after the others, so a handover between two answers does not count.
       const [first, ...others] = this.nodes as [Contender, ...Contender[]];
-      if (
-        (await leads(first)) &&
-        (await Promise.all(others.map(leads))).includes(true) &&
-        (await leads(first))
-      )
+      if (!(await leads(first))) this.lapses.push(`${this.name}, ${new Date().toISOString()}`);
+      else if ((await Promise.all(others.map(leads))).includes(true) && (await leads(first)))
         this.doubled += 1;
     }
   }

@@ -54,6 +54,8 @@ export const restore: Step = {
     const { first } = site;
     // A restore ends all sessions, and loses what was written after the backup.
     await day.audit();
+    // Until now no standby of these programs has had to take over without Consul.
+    await Promise.all(day.local.map((each) => each.switchOver()));
     const archives = '/var/lib/grapevine-snapshots';
     await first.system.run(`echo CONSUL_HTTP_TOKEN=${site.tokens.root} >/etc/grapevine.d/snapshot.env
       ${commandsOf('backup-and-restore', 'grapevine-snapshot.timer')}

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { textOf } from '../../../migration/swap/processes.ts';
-import type { Machine, Site } from '../../../test/site/site.ts';
+import type { Machine } from '../../../test/site/site.ts';
 import { FleetClient } from '../../../test/support/fleet-client.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { isInstalled, type Bystander } from './bystanders.ts';
@@ -14,10 +15,11 @@ import { isInstalled, type Bystander } from './bystanders.ts';
 const instances = '{{ range service "web" }}{{ .Node }} {{ .Address }}:{{ .Port }} {{ .Status }}\n{{ end }}';
 
 /** `address`: where the host reaches this process. */
-export async function startTasks(site: Site, host: Machine, address: string): Promise<readonly Bystander[]> {
+export async function startTasks(host: Machine, address: string): Promise<readonly Bystander[]> {
   const fileOf = (program: string): ((name: string) => string) => {
-    mkdirSync(join(site.place, program));
-    return (name) => join(site.place, program, name);
+    // Not in the site's directory: Nomad's mounts last until the drill's namespaces end.
+    const directory = mkdtempSync(join(tmpdir(), program));
+    return (name) => join(directory, name);
   };
   const tasks = [
     ...(isInstalled('consul-template') ? [template(host, fileOf('template'))] : []),

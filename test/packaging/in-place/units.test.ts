@@ -181,6 +181,7 @@ describeUnderSystemd(
       await operator.playbook('-e server_file=$PWD/grapevine-files/grapevine-agent.hcl');
       for (const machine of site.all) expect(await isGateway(machine)).toBe(true);
       await expectUnharmed();
+      expect(await files()).toEqual(untouched[0]);
     });
 
     step(
@@ -237,7 +238,7 @@ describeUnderSystemd(
     step(
       'the last step keeps locks and dependent units, and goes back if the agent does not start',
       async () => {
-        const before = await applications();
+        const before = [await files(), await applications()];
         const { system } = must(site.servers[1]);
         system.write(
           'etc/systemd/system/consul.service.d/zzzz-broken.conf',
@@ -252,7 +253,7 @@ describeUnderSystemd(
         await onEach(manual('swap -finish'));
         for (const each of site.all)
           await each.system.run('systemctl is-active consul; ! systemctl is-active grapevine-agent');
-        expect(await applications()).toEqual(before);
+        expect([await files(), await applications()]).toEqual(before);
       },
     );
 
