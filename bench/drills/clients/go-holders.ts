@@ -52,7 +52,8 @@ async function noteEnd(
   key: string,
   last: HolderAnswer | undefined,
 ): Promise<void> {
-  const beganMs = Date.now();
+  // The query has waited for long. Only its last second can have met the cause.
+  const beganMs = Date.now() - 1000;
   // The program is away for a second, as under a supervisor.
   await sleep(1000);
   if (last !== undefined && last.status !== 200 && last.status !== 404)
