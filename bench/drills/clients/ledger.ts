@@ -30,7 +30,7 @@ export class Ledger {
         readsDue -= 1;
         const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
         if (read !== undefined && read.text !== key)
-          this.#seen.wrong.push(`${place.name} missed its own write ${key}`);
+          this.#seen.wrong.push(`${place.name} missed its own write ${key} at ${new Date().toISOString()}`);
       }
     };
     let count = 0;

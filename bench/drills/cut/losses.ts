@@ -2,10 +2,12 @@ import { consulIsAtLeast } from '../../../test/support/real-consul.ts';
 import type { Machine, Site } from '../../../test/site/site.ts';
 import type { Failure } from '../clients/observations.ts';
 
-/** What the clients may lose in a step. No step may cost an acknowledged write or a lock, or give a wrong response. */
+/** What the clients may lose in a step. No step may cost an acknowledged write or a lock. */
 export interface Losses {
   /** Returns the failed requests that are not allowed. */
   requests?(failures: readonly Failure[], site: Site): Promise<readonly Failure[]>;
+  /** Returns the wrong responses that are not allowed. */
+  responses?(wrong: readonly string[], site: Site): Promise<readonly string[]>;
   /** Whether a watcher may see a healthy instance as critical. */
   readonly health?: boolean;
   /** Whether a `?cas=` with an index from before the step may get `false`. */
@@ -27,6 +29,16 @@ export const inRestarts: Losses = { requests: outsideRestarts };
  * while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
  */
 export const inRestartsOfConsul: Losses = {
+  // A new leader of Consul serves default reads before it has applied the last writes of the old one.
+  async responses(wrong, { servers }) {
+    const elections = await Promise.all(
+      servers.map((each) => spansIn(each, 'entering leader state', 'leadership acquired')),
+    );
+    return wrong.filter((text) => {
+      const ms = Date.parse(/missed its own write .* at (.*)/.exec(text)?.[1] ?? '');
+      return !elections.flat().some(({ fromMs }) => Math.abs(ms - fromMs) < 1000);
+    });
+  },
   async requests(failures, site) {
     const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');
     const [end, text] = hasElection
