@@ -109,7 +109,8 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
         stderr: expect.stringMatching(/Loss: session "web-1".*"eu\/locks\/web-1"/),
       });
     };
-    const reportFile = (moment: string): string => join(leader.directory, `${moment}.json`);
+    // The agent would read a file that ends with .json.
+    const reportFile = (moment: string): string => join(leader.directory, `${moment}.report`);
     const saveReport = async (moment: string): Promise<void> =>
       writeFileSync(reportFile(moment), await fleet.run(['migrate', 'report', '-json', '-reveal']));
     /** This day has too few requests for the exit code 0, which `npm run chaos -- cut` requires. */
