@@ -94,7 +94,10 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
       await fleet.until('all writes are counted, and seen at the other gateway', async () => {
         const { coverage, tvis, run } = await report();
         const seen = tvis?.findLast(({ where }) => where === 'all')?.fresh;
-        return coverage.writes === 7 && seen === 6 && run.redaction.secret === 'per-fleet';
+        expect([coverage.writes, run.redaction.secret]).toEqual([7, 'per-fleet']);
+        // The four keys of the deleted tree are timed only if replication finds that change before its response arrives.
+        expect([6, 10]).toContain(seen);
+        return true;
       });
       expect((await report()).notes.join()).toContain('counted and not timed');
     },
