@@ -106,6 +106,14 @@ describeUnderSystemd(
     let printed: readonly string[];
     let untouched: readonly unknown[];
 
+    /** A restarted Consul forwards writes at once, but knows no token until its leader has reached it. */
+    async function untilLastServes(): Promise<void> {
+      await site.untilWritable(last());
+      await site.until('a token that Consul knows', async () =>
+        Boolean(await site.ask(last(), 'GET /v1/agent/self')),
+      );
+    }
+
     /** After the clients of a machine may have lost their session with it. */
     async function restartClients(machine: Machine): Promise<boolean> {
       const own = must(clients.get(machine));
@@ -122,6 +130,7 @@ describeUnderSystemd(
         for (const line of printed.slice(0, -1)) await operator.type(line);
         await operator.type('grapevine migrate run -to shadow');
         await operator.type(`ssh ${last().address} sudo grapevine swap -undo`);
+        await untilLastServes();
         expect(await isGateway(last())).toBe(false);
         await expectUnharmed();
         expect([await files(), await applications()]).toEqual(untouched);
@@ -137,7 +146,7 @@ describeUnderSystemd(
           .catch(String);
         expect(said).toMatch(/exited with 1.*The swap was undone/s);
         await last().system.run(`rm -r ${dropIns}`);
-        await site.untilWritable(last());
+        await untilLastServes();
         expect(await isGateway(last())).toBe(false);
         // Two starts can take longer than Consul's default gossip waits.
         expect(new RegExp(`sessions have ended .*"${last().name}"`).test(said)).toBe(
@@ -153,6 +162,7 @@ describeUnderSystemd(
       printf '#!/bin/sh\\n/usr/bin/systemd-run "$@"\\nexit 1\\n' >${wrapper}; chmod +x ${wrapper}
       grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm ${wrapper}
       grapevine swap -take-ports 2>&1 | grep 'The swap was undone'; rm -r ${dropIns}`);
+      await untilLastServes();
       expect(await isGateway(last())).toBe(false);
     });
 
@@ -169,7 +179,7 @@ describeUnderSystemd(
         chmod +x /usr/sbin/${program}; grapevine swap -take-ports 2>&1 | grep 'was not restarted'; rm /usr/sbin/${program}`);
           await system.crash();
           await system.boot();
-          await site.untilWritable(last());
+          await untilLastServes();
           expect(await isGateway(last())).toBe(isSwapped);
         }
         await restartClients(last());
@@ -217,7 +227,7 @@ describeUnderSystemd(
       for (const line of closing.slice(0, -2)) await operator.type(line);
       await last().system.run('systemctl disable --now grapevine-consul; systemctl reenable grapevine-agent');
       await last().system.boot();
-      await site.untilWritable(last());
+      await untilLastServes();
       await last().system.run('! grep -qx consul /proc/[0-9]*/comm');
       await restartClients(last());
     });
