@@ -112,7 +112,7 @@ export function databaseWatch(file: string): () => string | undefined {
     return (
       `${file} was ${now === undefined ? 'removed' : 'replaced'} while this gateway had it open: stopping, because what is ` +
       'written now would be lost. Put the file back, or start with an empty data_dir and without "bootstrap", which fetches the data ' +
-      'from the other gateways. Only if none has it, restore the last archive'
+      'from the other gateways (see docs/replace-a-server.md). Only if none has it, restore the last archive'
     );
   };
 }

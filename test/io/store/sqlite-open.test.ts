@@ -78,7 +78,7 @@ describe('opening a database', () => {
     expect(problem).toContain(
       `newer Grapevine (data version ${schemaVersion + 1}, this one knows up to ${schemaVersion})`,
     );
-    expect(problem).toContain('start that version again');
+    expect(problem).toMatch(/start that version again.*other gateways.*archive must be from this version/);
     expect(readFileSync(file).equals(before)).toBe(true);
   });
 

@@ -252,7 +252,7 @@ function readVersion(db: Database.Database, file: string): number {
   if (version > schemaVersion) {
     throw new UnusableDatabaseError(
       `${file} was written by a newer Grapevine (data version ${version}, this one knows up to ${schemaVersion}): ` +
-        `start that version again, or ${remedyForDamage}`,
+        `start that version again, or ${remedyForDamage}. That archive must be from this version or an earlier one`,
     );
   }
   return version;
@@ -260,7 +260,7 @@ function readVersion(db: Database.Database, file: string): number {
 
 /** A restore would take all gateways back to the archive. */
 const remedyForDamage =
-  'move the data_dir aside, and start with an empty one and without "bootstrap", which fetches the data from the other gateways. Only if none has it, restore the last good archive with "grapevine snapshot restore"';
+  'move the data_dir aside, and start with an empty one and without "bootstrap", which fetches the data from the other gateways (see docs/replace-a-server.md). Only if none has it, restore the last good archive with "grapevine snapshot restore"';
 
 function expectWhole(db: Database.Database, file: string): void {
   const check = db.pragma('quick_check(1)', { simple: true }) as string;
