@@ -49,6 +49,12 @@ describe('a report built from evidence', () => {
       coverage: { ...before.coverage, prefixes: [...before.coverage.prefixes, prefix] },
     });
     expect(obstaclesTo(before, savedWith(rehearsalPrefix))).toEqual([]);
+    const ofCatalog = (kv: boolean, prefixes: readonly string[]): typeof before => ({
+      ...before,
+      coverage: { ...before.coverage, catalog: true, kv, prefixes },
+    });
+    expect(obstaclesTo(ofCatalog(false, []), ofCatalog(true, [rehearsalPrefix]))).toEqual([]);
+    expect(obstaclesTo(ofCatalog(false, []), ofCatalog(true, []))).toHaveLength(1);
     expect(obstaclesTo(before, savedWith('other/'))).toMatchObject([{ what: 'what was compared' }]);
   });
 
