@@ -19,12 +19,16 @@ export function openHostFile(file: string, log: Logger): SqliteStore {
   } catch (error) {
     const text =
       error instanceof UnusableDatabaseError ? error.message : String((error as { code?: unknown }).code);
-    if (!/is damaged|SQLITE_(CORRUPT|NOTADB)/.test(text)) throw error;
-    throw new StartupError(
-      `${file} is damaged, and cannot be repaired. Delete it and ${file}-wal, and start the agent again. Services and ` +
-        'checks that were registered by API must then be registered again',
-      { cause: error },
-    );
+    // A gateway's remedy moves the whole data_dir aside, which on a swapped host is Consul's too.
+    const remedy = `${file} and ${file}-wal, and start the agent again. Services and checks that were registered by API must then be registered again`;
+    const refusal = (message: string): StartupError => new StartupError(message, { cause: error });
+    if (text.includes('was written by a newer Grapevine'))
+      throw refusal(
+        `${file} was written by a newer Grapevine. Start that version again. Or delete ${remedy}`,
+      );
+    if (/is damaged|SQLITE_(CORRUPT|NOTADB)/.test(text))
+      throw refusal(`${file} is damaged, and cannot be repaired. Delete ${remedy}`);
+    throw error;
   }
 }
 
