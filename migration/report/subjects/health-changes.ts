@@ -81,7 +81,10 @@ export function failedHostTexts({ health }: Report): readonly string[] {
   return lines('Failed hosts', failed, (hosts) => hostsText(hosts, health?.locks ?? []));
 }
 
-/** A service that now runs on fewer hosts is harmed if it went with a swap, or if no client can have deregistered it. */
+/**
+ * A service that now runs on fewer hosts is harmed if it went with a swap, or if no client can have deregistered it. But an agent
+ * removes a critical instance by itself, after `DeregisterCriticalServiceAfter`.
+ */
 function lostServices(a: Report, b: Report): readonly (Placed & { readonly verdict: 'harm' | 'listed' })[] {
   const [before, after] = [a.health?.hosts ?? [], b.health?.hosts ?? []];
   const [were, are] = [before, after].map((all) =>
@@ -92,14 +95,22 @@ function lostServices(a: Report, b: Report): readonly (Placed & { readonly verdi
   );
   const earlier = new Map(before.map(({ host, services }) => [host.id, services]));
   const askers = new Set(b.subjects?.rows.filter(({ counts }) => counts['agent:ok']).map(({ id }) => id));
+  const critical = Map.groupBy(
+    a.health?.criticalInstances.filter((each) => !each.isInMaintenance) ?? [],
+    ({ host, service }) => `${host.id} ${service.id}`,
+  );
   return after.flatMap(({ host, services, swappedAt }) => {
     const isUnasked = swappedAt !== undefined && (swappedAt > a.run.finishedAt || !askers.has(host.id));
     const kept = new Set(services.map(({ id }) => id));
     return (earlier.get(host.id) ?? [])
       .filter(({ id }) => !kept.has(id))
       .map((service) => {
-        const isRarer = (are?.get(service.id)?.length ?? 0) < (were?.get(service.id)?.length ?? 0);
-        return { host, service, verdict: isUnasked && isRarer ? 'harm' : 'listed' };
+        const hostsBefore = were?.get(service.id)?.length ?? 0;
+        const isRarer = (are?.get(service.id)?.length ?? 0) < hostsBefore;
+        // A report does not count the instances of a host. Each other host of the service had at least one.
+        const failing = critical.get(`${host.id} ${service.id}`) ?? [];
+        const wereAllCritical = failing.some(({ of }) => failing.length >= of - (hostsBefore - 1));
+        return { host, service, verdict: isUnasked && isRarer && !wereAllCritical ? 'harm' : 'listed' };
       });
   });
 }

@@ -38,6 +38,12 @@ describe('health', () => {
     return { ...report, health: { ...health, criticalInstances } };
   }
 
+  function swapped(fleet: CountingFleet): Report {
+    const { health, ...report } = reportOf(fleet);
+    const hosts = health?.hosts?.map((each) => ({ ...each, swappedAt: report.run.finishedAt }));
+    return { ...report, health: { ...must(health), hosts } };
+  }
+
   test('a failed host is WORSE once, with its services and locks, and no healthy host is named', () => {
     const fleet = site();
     fleet.lock('locks/leader');
@@ -111,18 +117,42 @@ describe('health', () => {
   test('a host that has lost a service is named, and is WORSE after its swap unless the service has moved', () => {
     const fleet = site();
     const before = reportOf(fleet);
-    const swapped = (): Report => {
-      const { health, ...report } = reportOf(fleet);
-      const hosts = health?.hosts?.map((each) => ({ ...each, swappedAt: report.run.finishedAt }));
-      return { ...report, health: { ...must(health), hosts } };
-    };
     fleet.write('PUT', 'catalog/deregister', '{"Node":"n2","ServiceID":"web"}');
     expect(textOf(before, reportOf(fleet))).toMatch(
       /^NO REGRESSION[^]*No longer registered: service web on host n2\./,
     );
-    expect(textOf(before, swapped())).toMatch(/^WORSE: Lost services: service web on host n2\./);
+    expect(textOf(before, swapped(fleet))).toMatch(/^WORSE: Lost services: service web on host n2\./);
     fleet.register('web', 'n4');
-    expect(textOf(before, swapped())).not.toContain('WORSE');
+    expect(textOf(before, swapped(fleet))).not.toContain('WORSE');
+  });
+
+  test.each([
+    [
+      'was critical is only listed',
+      'http',
+      'critical',
+      ['web'],
+      /^NO REGRESSION[^]*No longer registered: service web on host n2\./,
+    ],
+    ['had a warning is WORSE', 'http', 'warning', ['web'], /^WORSE: Lost services/],
+    ['was in maintenance is WORSE', '_service_maintenance:web', 'critical', ['web'], /^WORSE: Lost services/],
+    [
+      'had a critical and a passing instance is WORSE',
+      'http',
+      'critical',
+      ['web', 'web-2'],
+      /^WORSE: Lost services/,
+    ],
+  ])('a service that a swapped host has lost, and that %s', (_, check, status, ids, text) => {
+    const fleet = site();
+    const node = { Node: 'n2', Address: '10.0.0.9' };
+    for (const ID of ids)
+      fleet.write('PUT', 'catalog/register', JSON.stringify({ ...node, Service: { ID, Service: 'web' } }));
+    fail(fleet, 'n2', check, 'web', status);
+    const before = reportOf(fleet);
+    for (const ServiceID of ids)
+      fleet.write('PUT', 'catalog/deregister', JSON.stringify({ ...node, ServiceID }));
+    expect(textOf(before, swapped(fleet))).toMatch(text);
   });
 
   test('a host that has left is no harm', () => {
