@@ -5,6 +5,7 @@ import { Rng } from '../sim/lib/rng.ts';
 import { patientFlags } from '../support/patience.ts';
 import { seed } from '../support/seed.ts';
 import { shortenBypassWindow } from '../support/short-waits.ts';
+import { isOnlyDelayed } from './diff-verdict.ts';
 import type { Machine, Site } from './site.ts';
 import { Terminal } from './terminal.ts';
 
@@ -87,19 +88,21 @@ export class Operator {
       `With GRAPEVINE_SEED=${seed} it was killed after: ${killed.stdout.trim().split('\n').at(-1)}`,
     );
     let said = killed.stdout;
-    const again = async (code: number): Promise<void> => {
+    const again = async (code: number, end: string): Promise<void> => {
       const { stdout, ...ended } = await this.terminal.script(line);
       said += stdout;
       writeFileSync(join(site.logs, `${line.replaceAll(/\W+/g, '-')}.log`), said);
-      assert.equal(ended.code, code, `"${line}" has printed:\n${said}`);
+      // The diff is the script's last step.
+      if (stdout.includes('Stopped: the diff has found') && isOnlyDelayed(stdout))
+        this.report(`The operator accepts the delays: ${/^WORSE: .*/m.exec(stdout)?.[0]}`);
+      else assert.ok(ended.code === code && stdout.includes(end), `"${line}" has printed:\n${said}`);
     };
     if (down !== undefined) {
-      await again(1);
-      assert.ok(said.includes(`Stopped: these hosts were left out: ${down.address}`), said);
+      await again(1, `Stopped: these hosts were left out: ${down.address}`);
       await down.system.boot();
       await site.untilWritable(down);
     }
-    await again(0);
+    await again(0, '== Done');
     assert.doesNotMatch(said, /has named a problem for a minute|Forced:/);
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;

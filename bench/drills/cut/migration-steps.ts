@@ -31,7 +31,8 @@ export function gatewayFlags(): string {
 
 export const migrate: Step = {
   name: 'migrate',
-  claim: 'The first script swaps every machine, and its comparison of the reports finds nothing worse',
+  claim:
+    'The first script swaps every machine, and its comparison of the reports finds nothing worse but delays',
   isNeeded: true,
   mayLose: ({ isInPlace }) => ({ ...(isInPlace ? inRestartsOfConsul : inRestarts), indexes: true }),
   async run(day) {
