@@ -1,6 +1,7 @@
 import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { unescape } from 'node:querystring';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { authorityOf, placeOfUrl, type Place } from './choose-proxy.ts';
 
 /** The header with the user and password of a proxy's URL, if it has them. */
@@ -42,4 +43,10 @@ export async function tunnelBySocks(socket: Socket, proxy: URL, { host, port }: 
     // Its error has these options, with the password.
     throw new Error(error.message);
   });
+  // What came with the proxy's reply is emitted in the next turn, where HTTP/2 would miss it. So it is put back, and a listener for
+  // `readable` keeps the socket from flowing until then.
+  const [putBack, hold] = [(early: Buffer): void => socket.unshift(early), (): void => undefined];
+  socket.on('readable', hold).on('data', putBack);
+  await nextTurn();
+  socket.off('data', putBack).off('readable', hold);
 }

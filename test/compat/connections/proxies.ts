@@ -14,7 +14,8 @@ export interface TestProxy {
 
 const [user, password] = ['user', 'p@ss'];
 
-export function startProxy(): Promise<TestProxy> {
+/** `early` stands for a server's first bytes, which can arrive together with the proxy's reply. */
+export function startProxy(early = ''): Promise<TestProxy> {
   const asked: string[] = [];
   const admits = ({ method, url, headers }: IncomingMessage): boolean => {
     asked.push(`${method} ${url}`);
@@ -32,13 +33,13 @@ export function startProxy(): Promise<TestProxy> {
   });
   server.on('connect', (incoming: IncomingMessage, socket: Duplex) => {
     if (!admits(incoming)) return void socket.end('HTTP/1.1 407 Proxy Authentication Required\r\n\r\n');
-    socket.write('HTTP/1.1 200 OK\r\n\r\n');
+    socket.write(`HTTP/1.1 200 OK\r\n\r\n${early}`);
     join(socket, Number(incoming.url?.split(':').at(-1)));
   });
   return listening('http', server, asked);
 }
 
-export function startSocksProxy(): Promise<TestProxy> {
+export function startSocksProxy(early = ''): Promise<TestProxy> {
   const asked: string[] = [];
   const serve = async (socket: Duplex): Promise<void> => {
     const next = async (): Promise<Buffer> => ((await once(socket, 'data')) as [Buffer])[0];
@@ -53,7 +54,7 @@ export function startSocksProxy(): Promise<TestProxy> {
     asked.push(
       `SOCKS ${isIpv4 ? wanted.subarray(4, -2).join('.') : wanted.subarray(5, -2).toString()}:${port}`,
     );
-    socket.write(Buffer.from([5, 0, 0, 1, 127, 0, 0, 1, 0, 0]));
+    socket.write(Buffer.from([5, 0, 0, 1, 127, 0, 0, 1, 0, 0, ...Buffer.from(early)]));
     join(socket, port);
   };
   return listening(
