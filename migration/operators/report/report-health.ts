@@ -69,8 +69,9 @@ export function healthOf(
       if (own.length > 0) down.set(row.ix ?? '', (down.get(row.ix ?? '') ?? 0) + 1);
       if (own.length === 0 || failed) continue;
       const critical = own.filter(({ status }) => status === 'critical');
-      if (critical.length > 0) instances.push({ ...failureOf(critical, own), row });
-      else warnings.push({ ...failureOf(own, own), row });
+      const hasCriticalCheck = critical.some(({ serviceId }) => serviceId !== '');
+      if (critical.length > 0) instances.push({ ...failureOf(critical, own), row, hasCriticalCheck });
+      else warnings.push({ ...failureOf(own, own), row, hasCriticalCheck });
     }
   }
   const sizes = new Map(
@@ -81,13 +82,14 @@ export function healthOf(
     since: timeOf(sinceUs),
     isInMaintenance,
   });
-  const shownInstance = ({ row, ...each }: FailedInstance) => {
+  const shownInstance = ({ row, hasCriticalCheck, ...each }: FailedInstance) => {
     const of = sizes.get(row.ix ?? '') ?? 0;
     return {
       ...shown(each),
       id: idOf('instance', row.key),
       service: serviceOf(serviceValue(row).service),
       registeredAt: timeOf(row.createIndex),
+      hasCriticalCheck,
       passing: Math.max(0, of - (down.get(row.ix ?? '') ?? 0)),
       of,
     };
@@ -149,7 +151,7 @@ interface Failure {
   readonly isInMaintenance: boolean;
 }
 
-type FailedInstance = Failure & { readonly row: Row };
+type FailedInstance = Failure & { readonly row: Row; readonly hasCriticalCheck: boolean };
 
 function failureOf(causes: readonly FailingCheck[], all: readonly FailingCheck[]): Failure {
   return {

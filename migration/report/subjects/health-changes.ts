@@ -83,7 +83,7 @@ export function failedHostTexts({ health }: Report): readonly string[] {
 
 /**
  * A service that now runs on fewer hosts is harmed if it went with a swap, or if no client can have deregistered it. But an agent
- * removes a critical instance by itself, after `DeregisterCriticalServiceAfter`.
+ * removes an instance with a critical check by itself, after `DeregisterCriticalServiceAfter`.
  */
 function lostServices(a: Report, b: Report): readonly (Placed & { readonly verdict: 'harm' | 'listed' })[] {
   const [before, after] = [a.health?.hosts ?? [], b.health?.hosts ?? []];
@@ -96,7 +96,8 @@ function lostServices(a: Report, b: Report): readonly (Placed & { readonly verdi
   const earlier = new Map(before.map(({ host, services }) => [host.id, services]));
   const askers = new Set(b.subjects?.rows.filter(({ counts }) => counts['agent:ok']).map(({ id }) => id));
   const critical = Map.groupBy(
-    a.health?.criticalInstances.filter((each) => !each.isInMaintenance) ?? [],
+    a.health?.criticalInstances.filter((each) => each.hasCriticalCheck === true && !each.isInMaintenance) ??
+      [],
     ({ host, service }) => `${host.id} ${service.id}`,
   );
   return after.flatMap(({ host, services, swappedAt }) => {

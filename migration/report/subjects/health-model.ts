@@ -22,6 +22,7 @@ const instance = z.object({
   id: z.string(),
   service: named,
   registeredAt: time,
+  hasCriticalCheck: z.boolean().optional().describe("Of its own, and not only its node's."),
   passing: count.describe("The service's instances that pass."),
   of: count,
 });

@@ -134,6 +134,7 @@ describe('health', () => {
       ['web'],
       /^NO REGRESSION[^]*No longer registered: service web on host n2\./,
     ],
+    ['had only a critical check of its node is WORSE', 'disk', 'critical', ['web'], /^WORSE: Lost services/],
     ['had a warning is WORSE', 'http', 'warning', ['web'], /^WORSE: Lost services/],
     ['was in maintenance is WORSE', '_service_maintenance:web', 'critical', ['web'], /^WORSE: Lost services/],
     [
@@ -148,7 +149,7 @@ describe('health', () => {
     const node = { Node: 'n2', Address: '10.0.0.9' };
     for (const ID of ids)
       fleet.write('PUT', 'catalog/register', JSON.stringify({ ...node, Service: { ID, Service: 'web' } }));
-    fail(fleet, 'n2', check, 'web', status);
+    fail(fleet, 'n2', check, check === 'disk' ? '' : 'web', status);
     const before = reportOf(fleet);
     for (const ServiceID of ids)
       fleet.write('PUT', 'catalog/deregister', JSON.stringify({ ...node, ServiceID }));
