@@ -38,7 +38,8 @@ function runAsChild(node: string, words: readonly string[]): void {
   const child = spawn(node, words, { stdio: 'inherit' });
   // A terminal sends SIGINT to both processes, and a second one would end the program at once.
   process.on('SIGINT', () => process.stdin.isTTY || child.kill('SIGINT'));
-  const signals = process.platform === 'win32' ? [] : (['SIGTERM', 'SIGHUP', 'SIGALRM', 'SIGUSR1'] as const);
+  const signals =
+    process.platform === 'win32' ? [] : (['SIGTERM', 'SIGQUIT', 'SIGHUP', 'SIGALRM', 'SIGUSR1'] as const);
   for (const signal of signals) process.on(signal, () => child.kill(signal));
   child.on('exit', (code, signal) => {
     if (signal === null) process.exit(code ?? 1);
