@@ -99,6 +99,7 @@ export class Operator {
     };
     if (down !== undefined) {
       await again(1, `Stopped: these hosts were left out: ${down.address}`);
+      assert.ok(said.includes(`${down.address}: ssh: `), said);
       await down.system.boot();
       await site.untilWritable(down);
     }
