@@ -29,6 +29,8 @@ export interface Part {
   readonly isOutsideTable?: boolean;
   /** The index from which its probe can block. 0: it cannot, and is polled. */
   readonly waitIndex: number;
+  /** The index in the response to its last watch, if a reading follows that response. That reading may be newer. */
+  readonly wakeIndex?: number;
   /** Its last look has left a watch running, which the next look that waits takes over. */
   readonly hasWatch?: boolean;
   /** It rests between a probe and the reading, and so not after the reading (rule W5). */

@@ -4,6 +4,7 @@ import { gatewayKey } from '../../../migration/consul/rules/gateway-keys.ts';
 import type { FakeReplicationReader } from '../fake-consul/replication-reader.ts';
 import { Disk, until } from './fixture.ts';
 import { Mirrored } from './mirrored.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 
 jest.setTimeout(60_000);
@@ -203,6 +204,34 @@ describe('the state of the replication', () => {
     for (const resolve of waiting) resolve();
     await until(() => lagMs() < hourMs);
     expect(fixture.keys()).toEqual({ a: '2' });
+  });
+
+  test('counts the delay of watches as lag, also if their keys keep changing', async () => {
+    const limits = { waitMs: 10 * hourMs, sourceLatencyMsMax: 10 * hourMs };
+    const { keys } = source;
+    const held: (() => void)[] = [];
+    jest.spyOn(source, 'keys').mockImplementation(async (prefix, separator, ask) => {
+      const waiting = ask?.waiting && {
+        ...ask.waiting,
+        watch: { ...must(ask.waiting.watch), onAnswer: () => undefined },
+      };
+      const answer = await keys(prefix, separator, { ...ask, ...(waiting && { waiting }) });
+      if (waiting !== undefined) await new Promise<void>((resolve) => held.push(resolve));
+      ask?.waiting?.watch?.onAnswer();
+      return answer;
+    });
+    const fixture = await mirrored({ a: '1' }, { limits });
+    const untilIndexIsRead = (gets = source.gets): Promise<unknown> => until(() => source.gets > gets + 3);
+    await until(() => source.waiting > 0);
+    source.set('a', '2');
+    await untilIndexIsRead();
+    fixture.skippedMs = 2 * hourMs;
+    source.set('a', '3');
+    must(held.shift())();
+    await until(() => fixture.keys()['a'] === '3' && source.waiting > 0);
+    fixture.skippedMs = 3 * hourMs;
+    await untilIndexIsRead();
+    expect(fixture.replication.progress('kv', '')?.lagMs).toBeGreaterThan(hourMs / 2);
   });
 
   test('takes an unchanged table index as proof of polled leaves, and neither lists nor writes anything', async () => {
