@@ -42,7 +42,8 @@ export async function slowRestartFindings(
   const size = await largeSize(config, consul);
   if (size === undefined) return [];
   const risk = `Consul has ${size}, so its restart can take so long that the other servers count this one as failed`;
-  const bound = sessions.filter(({ checkIds }) => checkIds.length > 0);
+  const endsAll = await removesFailedServers(consul);
+  const bound = sessions.filter(({ checkIds }) => endsAll || checkIds.length > 0);
   return [
     bound.length === 0
       ? note(`${risk}. Its services are then critical until it is back`)
@@ -50,6 +51,16 @@ export async function slowRestartFindings(
           `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. Make a switchover to another machine first`,
         ),
   ];
+}
+
+/** Autopilot then deregisters the node, which also ends the sessions without checks. That is Consul's default. */
+function removesFailedServers(consul: Api): Promise<boolean> {
+  return consul
+    .checked('/v1/operator/autopilot/configuration', z.object({ CleanupDeadServers: z.boolean() }))
+    .then(
+      ({ CleanupDeadServers }) => CleanupDeadServers,
+      () => true,
+    );
 }
 
 /** Undefined: the store is small. The snapshot comes first, which spares a very large store the list of its keys. */

@@ -9,8 +9,15 @@ jest.setTimeout(300_000);
 describeRealConsul("a restart of Consul that outlasts its gossip's patience", () => {
   let site: InPlaceSite;
 
+  async function setCleanup(CleanupDeadServers: boolean): Promise<void> {
+    const [{ api }, path] = [site.servers[1], '/v1/operator/autopilot/configuration'];
+    await api.json(path, { ...(await api.json<object>(path)), CleanupDeadServers });
+  }
+
   beforeAll(async () => {
     site = await InPlaceSite.start({ serverConfig: { gossip_lan: {} } });
+    // Otherwise a session without checks ends too, if one of autopilot's rounds falls into the outage.
+    await setCleanup(false);
     await site.run(['migrate', 'init', `-out=${site.out}`]);
     await Promise.all(site.servers.map((server) => server.startGateway()));
   });
@@ -40,10 +47,24 @@ describeRealConsul("a restart of Consul that outlasts its gossip's patience", ()
         keys.map((Key) => ({ KV: { Verb: 'set', Key, Value: 'eA==' } })),
       );
     }
+    await second.api.json('/v1/session/create', { Name: 'unchecked', Checks: [], NodeChecks: [] });
     expect(await second.swap('-take-ports')).toMatchObject({
       code: 3,
       stderr: expect.stringMatching(/^Loss: Consul has 5[\d,]+ keys.*ends these sessions.*"consul-eu-2"/m),
     });
     expect((await first.swap('-undo', '-dry-run')).stderr).toMatch(/^Warning: Consul has 5[\d,]+ keys/m);
+  });
+
+  test('ends a session without checks only if autopilot removes dead servers, and the command says so beforehand', async () => {
+    const [first, second] = site.servers;
+    const losses = async (): Promise<string | undefined> =>
+      /^Loss: .*/m.exec((await second.swap('-take-ports', '-dry-run')).stderr)?.[0];
+    expect(await losses()).not.toContain('"unchecked"');
+    await setCleanup(true);
+    expect(await losses()).toContain('"unchecked"');
+    await second.consul.kill();
+    await eventually(
+      async () => (await first.api.json<unknown[]>('/v1/session/node/consul-eu-2')).length === 0,
+    );
   });
 });
