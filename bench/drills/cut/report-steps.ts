@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
-import { isOnlyDelayed } from '../../../test/site/diff-verdict.ts';
 import { commandsOf } from '../../../test/support/manual.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import type { Step } from './day.ts';
@@ -15,16 +14,14 @@ function comparison(): readonly [string, string] {
 
 export const compare: Step = {
   name: 'compare',
-  claim: 'The comparison after the cutover finds nothing worse but delays',
+  claim: 'The comparison after the cutover finds nothing worse',
   isFor: ({ isSmall }) => !isSmall,
   async run(day) {
     // A diff needs 1,000 requests.
     await delay(20_000);
     const [save, diff] = comparison();
     await day.operator.typeAsIs(save);
-    const { code, stdout, stderr } = await day.operator.terminal.type(diff);
-    day.operator.report(`$ ${diff}\n${stdout}${stderr}`);
-    assert.ok(code === 0 || isOnlyDelayed(stdout), `The diff has exited with ${code}.`);
+    day.operator.report(await day.operator.typeAsIs(diff));
   },
 };
 
