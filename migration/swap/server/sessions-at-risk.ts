@@ -44,11 +44,15 @@ export async function slowRestartFindings(
   const risk = `Consul has ${size}, so its restart can take so long that the other servers count this one as failed`;
   const endsAll = await removesFailedServers(consul);
   const bound = sessions.filter(({ checkIds }) => endsAll || checkIds.length > 0);
+  // A standby of Patroni keeps a session too, so a switchover alone would not help.
+  const remedy = bound.some(({ checkIds }) => checkIds.length === 0)
+    ? '. Sessions without checks survive if you run "consul operator autopilot set-config -cleanup-dead-servers=false" before the swaps'
+    : '';
   return [
     bound.length === 0
       ? note(`${risk}. Its services are then critical until it is back`)
       : loses(
-          `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. Make a switchover to another machine first`,
+          `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. Make a switchover to another machine first${remedy}`,
         ),
   ];
 }

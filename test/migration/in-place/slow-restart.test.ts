@@ -61,7 +61,7 @@ describeRealConsul("a restart of Consul that outlasts its gossip's patience", ()
       /^Loss: .*/m.exec((await second.swap('-take-ports', '-dry-run')).stderr)?.[0];
     expect(await losses()).not.toContain('"unchecked"');
     await setCleanup(true);
-    expect(await losses()).toContain('"unchecked"');
+    expect(await losses()).toMatch(/"unchecked".*autopilot set-config -cleanup-dead-servers=false/);
     await second.consul.kill();
     await eventually(
       async () => (await first.api.json<unknown[]>('/v1/session/node/consul-eu-2')).length === 0,
