@@ -24,6 +24,8 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
   /** Left out: the list is its own probe. */
   readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
   read(options: ReadOptions): Promise<CatalogList<Item>>;
+  /** Finds `Part.wakeIndex` in the response to a watch. Only for a list that is its own probe. */
+  wakeIndexOf?(list: CatalogList<Item>): number;
   /** `isThorough`: nothing is known from an earlier reading. */
   store(list: AskedList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
   /** Left out: `restAfter`, counted from the start of the reading. */
@@ -48,6 +50,7 @@ export class ListPart<Item = unknown> implements Part {
   readonly table: Part['table'];
   readonly isOutsideTable: boolean;
   bytes = 0;
+  wakeIndex = 0;
   /** The index of the reading that is stored. Undefined: the next look reads the list. */
   storedIndex: number | undefined;
   /** Undefined: it was not read yet. */
@@ -95,6 +98,7 @@ export class ListPart<Item = unknown> implements Part {
     const isUnread = this.storedIndex === undefined && waiting === undefined;
     const probed = isUnread ? undefined : await this.#probe(options);
     const own = spec.probe === undefined ? await this.#read(options) : undefined;
+    if (own !== undefined && waiting !== undefined) this.wakeIndex = spec.wakeIndexOf?.(own) ?? 0;
     const seen = probed ?? own?.meta;
     const index = seen && provenIndex(seen, spec.name);
     if (probed !== undefined && index !== this.storedIndex) this.#watchEarly(index ?? 0, options);

@@ -10,7 +10,7 @@
 // W1. A look proves that the copy of its part has every change from before the look was sent.
 // W2. A table index that has not moved since a look extends that proof to the time when the index was asked for.
 // W3. A silent watch counts as current while Consul answers other requests. That is an assumption and no proof: a cutover relies
-//     only on W1 and W2 (`PartSet.pass`). For keys it is checked whenever a watch wakes (watch-delay.ts).
+//     only on W1 and W2 (`PartSet.pass`). It is checked for each table when a watch wakes (watch-delay.ts).
 // W4. Every part is compared whole now and then, at a low rate, since a change can leave all indexes as they were.
 // W5. A part that the gateways' own writes keep waking is read about once a second, since those writes are stored already. It ages
 //     meanwhile, and a pass does not wait. A leaf rests before its reading, which lets the write's own relay arrive first:

@@ -29,7 +29,10 @@ export interface Part {
   readonly isOutsideTable?: boolean;
   /** The index from which its probe can block. 0: it cannot, and is polled. */
   readonly waitIndex: number;
-  /** The index in the response to its last watch, if a reading follows that response. That reading may be newer. */
+  /**
+   * The index of a change that must have woken its last watch, by which the delay of watches is measured. 0 or left out: none is
+   * known. The index of a response is not always one: that of a service, or of a missing key, also rises with other changes.
+   */
   readonly wakeIndex?: number;
   /** Its last look has left a watch running, which the next look that waits takes over. */
   readonly hasWatch?: boolean;

@@ -35,6 +35,7 @@ export class NameScan implements Part {
   readonly role = 'scan';
   readonly table = 'keys';
   bytes = 0;
+  wakeIndex = 0;
   /** Names that are not UTF-8. No leaf can be made for them. */
   nameless: readonly string[] = [];
   /** Consul said that it hides keys from the token. */
@@ -76,6 +77,8 @@ export class NameScan implements Part {
     const list = await reader.keys(rule.prefix, undefined, options);
     const indexBefore = this.#index;
     this.#index = list.kind === 'keys' ? provenIndex(list.meta, `${rule.prefix}*`) : 0;
+    if (options.waiting !== undefined)
+      this.wakeIndex = list.kind === 'keys' && list.names.length > 0 ? this.#index : 0;
     this.isFiltered = list.kind === 'keys' && list.meta.filtered;
     const there = list.kind === 'keys' ? list.names : await namesAtConsul(deps, rule.prefix);
     const isThorough = this.#isThorough;

@@ -1,8 +1,4 @@
-import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import { Agent, request } from 'node:https';
-import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
@@ -13,6 +9,7 @@ import { comparisonText } from '../../../migration/report/report-text.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
+import { ConsulLink } from '../../support/consul-link.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
@@ -22,53 +19,11 @@ import { fleetFile } from '../../support/reference/grapevine.ts';
 const base = '/v1/grapevine/migration';
 const testMsMax = 180_000;
 
-/** The gateways' link to a server of Consul. */
-class Link {
-  /** For how long the response to a request is held, or whether the request's connection is reset. */
-  fault: (url: string) => number | 'reset' = () => 0;
-  readonly #agent: Agent;
-  readonly #server;
-
-  constructor(consulUrl: string, ca: string) {
-    this.#agent = new Agent({ keepAlive: true, ca });
-    this.#server = createServer((incoming, outgoing) => {
-      const {
-        url = '',
-        method,
-        headers: { host: _, ...headers },
-      } = incoming;
-      const sent = request(consulUrl + url, { method, headers, agent: this.#agent }, (response) => {
-        const fault = this.fault(url);
-        if (fault === 'reset') return void response.resume().once('end', () => outgoing.destroy());
-        response.once('error', () => outgoing.destroy());
-        setTimeout(
-          () => response.pipe(outgoing.writeHead(response.statusCode ?? 502, response.headers)),
-          fault,
-        );
-      });
-      sent.on('error', () => outgoing.destroy());
-      outgoing.once('close', () => outgoing.writableFinished || sent.destroy());
-      incoming.pipe(sent);
-    });
-    this.#server.keepAliveTimeout = 0;
-  }
-
-  async open(): Promise<string> {
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
-  }
-
-  close(): void {
-    this.#server.close().closeAllConnections();
-    this.#agent.destroy();
-  }
-}
-
 // These tests share their processes. Each begins a new window, and compares it with one clean window.
 describeRealConsul('`report diff` on the reference fleet in local-reads, with the default thresholds', () => {
   let consul: ReferenceFleet;
   let fleet: ReferenceFleet;
-  let link: Link;
+  let link: ConsulLink;
   let atConsul: FleetClient;
   let operator: FleetClient;
   /** Behind the load balancer. */
@@ -100,7 +55,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
     atConsul = server.api;
     for (const prefix of ['app/', 'bulk/', 'hidden/']) await setKeys(prefix, 60);
     for (const key of ['large/1', 'large/2']) await atConsul.putKey(key, 'x'.repeat(300_000));
-    link = new Link(server.url, readFileSync(consul.caFile, 'utf8'));
+    link = new ConsulLink(server.url, readFileSync(consul.caFile, 'utf8'));
     const source = [await link.open()];
     fleet = await ReferenceFleet.start({
       source: consul,
