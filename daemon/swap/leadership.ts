@@ -5,6 +5,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { ownSessionNames } from '../../migration/consul/rules/keeper.ts';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
 import type { Api } from '../../compat/client/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
@@ -92,7 +93,7 @@ async function hasExpiringSessions(consul: Api): Promise<boolean> {
     '/v1/session/list',
     z.array(z.object({ Name: z.string(), TTL: z.string() })),
   );
-  return sessions.some(({ Name, TTL }) => TTL !== '' && !Name.startsWith('grapevine'));
+  return sessions.some(({ Name, TTL }) => TTL !== '' && !ownSessionNames.includes(Name));
 }
 
 /**

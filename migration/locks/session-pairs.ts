@@ -22,7 +22,7 @@ import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/i
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession, hasFailedCheck } from '../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../src/state/values.ts';
-import { keeperName } from '../consul/rules/keeper.ts';
+import { canaryName, keeperName, ownSessionNames } from '../consul/rules/keeper.ts';
 import type { MigrationPart, PartContext, ConsulContext } from '../ports/parts.ts';
 import { locksBelow } from './held-locks.ts';
 import { movedSession } from './rules/moved-session.ts';
@@ -61,7 +61,6 @@ export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus
 
 /** The pause after trouble, or after a list that proves nothing. Guess. */
 const pauseMs = 1000;
-const canaryName = 'grapevine canary';
 
 /**
  * Sessions while some locks are at Consul and some are here. Each session of Consul has a *twin* here under the same id,
@@ -331,7 +330,7 @@ class Pairs implements SessionPairs {
   async #makeTwins(
     sessions: readonly SourceSession[],
     askedAt: number,
-    ownNames = [canaryName, keeperName],
+    ownNames = ownSessionNames,
   ): Promise<void> {
     const { view, nodeName } = this.#context.gateway;
     const isMissing = ({ id }: SourceSession): boolean => {

@@ -3,3 +3,8 @@
  * them there. It has no TTL, no checks and no lock-delay.
  */
 export const keeperName = 'grapevine keeper';
+
+export const canaryName = 'grapevine canary';
+
+/** The sessions that the gateways create at Consul for themselves. */
+export const ownSessionNames: readonly string[] = [canaryName, keeperName];

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { count } from '../../../compat/text/table.ts';
+import { ownSessionNames } from '../../consul/rules/keeper.ts';
 import { checksOfSession, sessionChecksForm } from '../../consul/rules/session-checks.ts';
 import { loses, note, type Finding } from '../findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
@@ -16,17 +17,19 @@ const largeKeys = 50_000;
 const largeBytes = 10 * 1024 * 1024;
 
 const sessionsForm = z.array(
-  sessionChecksForm.extend({ ID: z.string(), Name: z.string() }).transform(({ ID, Name, ...checks }) => {
-    const { nodeChecks, serviceChecks } = checksOfSession(checks);
-    return { ID, Name, checkIds: [...nodeChecks, ...serviceChecks] };
-  }),
+  sessionChecksForm
+    .extend({ ID: z.string(), Name: z.string(), TTL: z.string() })
+    .transform(({ ID, Name, TTL, ...checks }) => {
+      const { nodeChecks, serviceChecks } = checksOfSession(checks);
+      return { ID, Name, TTL, checkIds: [...nodeChecks, ...serviceChecks] };
+    }),
 );
 export type NodeSession = z.infer<typeof sessionsForm>[number];
 
 /** The sessions of this server's node, without those of the gateways. */
 export async function nodeSessions({ nodeName }: AgentConfig, consul: Api): Promise<readonly NodeSession[]> {
   const sessions = await consul.checked(`/v1/session/node/${encodeURIComponent(nodeName)}`, sessionsForm);
-  return sessions.filter(({ Name }) => !Name.startsWith('grapevine'));
+  return sessions.filter(({ Name }) => !ownSessionNames.includes(Name));
 }
 
 /** The ID is shortened, because it lets a client release the session's locks. */
@@ -44,17 +47,29 @@ export async function slowRestartFindings(
   const risk = `Consul has ${size}, so its restart can take so long that the other servers count this one as failed`;
   const endsAll = await removesFailedServers(consul);
   const bound = sessions.filter(({ checkIds }) => endsAll || checkIds.length > 0);
-  // A standby of Patroni keeps a session too, so a switchover alone would not help.
-  const remedy = bound.some(({ checkIds }) => checkIds.length === 0)
-    ? '. Sessions without checks survive if you run "consul operator autopilot set-config -cleanup-dead-servers=false" before the swaps'
-    : '';
+  const expiring = sessions.filter((session) => session.TTL !== '' && !bound.includes(session));
   return [
     bound.length === 0
       ? note(`${risk}. Its services are then critical until it is back`)
       : loses(
-          `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. Make a switchover to another machine first${remedy}`,
+          `${risk}. That ends these sessions with their locks: ${bound.map(sessionText).join(', ')}. ${remedyFor(bound)}`,
         ),
+    ...(expiring.length === 0
+      ? []
+      : [
+          note(
+            `programs on this machine cannot renew these sessions during Consul's restart, which may outlast their TTL: ${expiring.map(sessionText).join(', ')}. If one holds a lock, make a switchover first`,
+          ),
+        ]),
   ];
+}
+
+/** A standby of Patroni or Vault keeps a session too, so a switchover alone would not clear the loss. */
+function remedyFor(sessions: readonly NodeSession[]): string {
+  const switchover = 'Make a switchover to another machine first, and stop a standby that keeps its session';
+  return sessions.some(({ checkIds }) => checkIds.length === 0)
+    ? `${switchover}. For sessions without checks, you can instead run "consul operator autopilot set-config -cleanup-dead-servers=false", and set it to true again after the last server`
+    : switchover;
 }
 
 /** Autopilot then deregisters the node, which also ends the sessions without checks. That is Consul's default. */

@@ -55,6 +55,15 @@ describeRealConsul("a restart of Consul that outlasts its gossip's patience", ()
     expect((await first.swap('-undo', '-dry-run')).stderr).toMatch(/^Warning: Consul has 5[\d,]+ keys/m);
   });
 
+  test("may outlast a session's TTL, and the command says so, also if the session's name begins with grapevine", async () => {
+    const [, second] = site.servers;
+    const session = { Name: 'grapevine-backup', TTL: '1h', Checks: [], NodeChecks: [] };
+    await second.api.json('/v1/session/create', session);
+    expect((await second.swap('-take-ports', '-dry-run')).stderr).toMatch(
+      /^Warning: programs on this machine cannot renew .*TTL: "grapevine-backup" \(\w{8}\)\. /m,
+    );
+  });
+
   test('ends a session without checks only if autopilot removes dead servers, and the command says so beforehand', async () => {
     const [first, second] = site.servers;
     const losses = async (): Promise<string | undefined> =>
