@@ -24,8 +24,11 @@ export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutside
   /** Left out: the list is its own probe. */
   readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
   read(options: ReadOptions): Promise<CatalogList<Item>>;
-  /** Finds `Part.wakeIndex` in the response to a watch. Only for a list that is its own probe. */
-  wakeIndexOf?(list: CatalogList<Item>): number;
+  /**
+   * Differs between two readings only after a change that wakes the watch. The index is no such sign: it also rises with other
+   * changes, and a watch returns with it when Consul's leader changes. Left out: the delay of this watch is not measured.
+   */
+  digest?(items: readonly Item[]): string;
   /** `isThorough`: nothing is known from an earlier reading. */
   store(list: AskedList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
   /** Left out: `restAfter`, counted from the start of the reading. */
@@ -61,6 +64,7 @@ export class ListPart<Item = unknown> implements Part {
   readonly #spec: ListSpec<Item>;
   readonly #storing = new Slots(1);
   #index = 0;
+  #digest: string | undefined;
   /** Counts the calls of `forget`. A comparison that began before one is not enough. */
   #forgotten = 0;
   /** The watch that was sent before the last reading. `sent` resolves when it has had its turn in the request budget. */
@@ -95,10 +99,11 @@ export class ListPart<Item = unknown> implements Part {
     const { gateway, limits, readSlots } = this.#deps;
     const { signal, waiting } = options;
     const spec = this.#spec;
+    // After an early watch, the index is that of a later probe, and tells nothing about the watch's delay.
+    const digest = this.hasWatch ? undefined : this.#digest;
     const isUnread = this.storedIndex === undefined && waiting === undefined;
     const probed = isUnread ? undefined : await this.#probe(options);
     const own = spec.probe === undefined ? await this.#read(options) : undefined;
-    if (own !== undefined && waiting !== undefined) this.wakeIndex = spec.wakeIndexOf?.(own) ?? 0;
     const seen = probed ?? own?.meta;
     const index = seen && provenIndex(seen, spec.name);
     if (probed !== undefined && index !== this.storedIndex) this.#watchEarly(index ?? 0, options);
@@ -118,6 +123,8 @@ export class ListPart<Item = unknown> implements Part {
       signal,
     );
     signal.throwIfAborted();
+    if (waiting !== undefined)
+      this.wakeIndex = digest === undefined || digest === this.#digest ? 0 : (index ?? 0);
     const isCertain = !this.isFiltered && this.stored?.isCertain !== false;
     // A long reading has kept the pace by itself, and a whole rest after it would only add to the lag.
     const leftMs = Math.max(limits.restMs, restAfter(bytes, limits) - (gateway.clock.monoMs() - seenMs));
@@ -160,6 +167,7 @@ export class ListPart<Item = unknown> implements Part {
     for (const entry of stored.uncopied.filter((each) => this.stored?.uncopied.includes(each) !== true))
       this.#deps.gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
     this.stored = stored;
+    this.#digest = this.#spec.digest?.(list.items);
     this.bytes = list.bytes;
     this.isFiltered = list.meta.filtered;
     this.#index = Math.max(1, index);

@@ -74,6 +74,7 @@ describeRealConsul('the lag behind a proxy that holds back responses to blocking
     ['a check that turns to warning', 'catalog', () => setCheck('up', 'warning')],
     ['a check that recovers', 'catalog', () => setCheck('down', 'passing')],
     ['a new service', 'catalog', () => setService('db')],
+    ['a node that changes', 'catalog', () => register(consul.url, { ...node, Address: '10.0.0.2' })],
     ['an instance that changes', 'catalog', () => setService('web', 81)],
   ] as const)('counts the delay for %s, also if it outlasts the wait', async (_, kind, change) => {
     const releases = (held = [] as (() => void)[]);
