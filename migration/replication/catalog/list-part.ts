@@ -18,17 +18,20 @@ export interface StoredList {
 /** A list, and the highest index of this replica before Consul was asked for it. */
 export type AskedList<Item> = CatalogList<Item> & { readonly localIndex: number };
 
+/** The entries of a list whose changes wake its watch: how many they are, and their highest `ModifyIndex`. */
+export interface Wakers {
+  readonly count: number;
+  readonly index: number;
+}
+
 export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutsideTable'> {
   /** For messages. */
   readonly name: string;
   /** Left out: the list is its own probe. */
   readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
   read(options: ReadOptions): Promise<CatalogList<Item>>;
-  /**
-   * Differs between two readings only after a change that wakes the watch. The index is no such sign: it also rises with other
-   * changes, and a watch returns with it when Consul's leader changes. Left out: the delay of this watch is not measured.
-   */
-  digest?(items: readonly Item[]): string;
+  /** Left out: the delay of its watch is not measured. */
+  wakersOf?(items: readonly Item[]): Wakers;
   /** `isThorough`: nothing is known from an earlier reading. */
   store(list: AskedList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
   /** Left out: `restAfter`, counted from the start of the reading. */
@@ -64,7 +67,7 @@ export class ListPart<Item = unknown> implements Part {
   readonly #spec: ListSpec<Item>;
   readonly #storing = new Slots(1);
   #index = 0;
-  #digest: string | undefined;
+  #wakers: Wakers | undefined;
   /** Counts the calls of `forget`. A comparison that began before one is not enough. */
   #forgotten = 0;
   /** The watch that was sent before the last reading. `sent` resolves when it has had its turn in the request budget. */
@@ -100,7 +103,7 @@ export class ListPart<Item = unknown> implements Part {
     const { signal, waiting } = options;
     const spec = this.#spec;
     // After an early watch, the index is that of a later probe, and tells nothing about the watch's delay.
-    const digest = this.hasWatch ? undefined : this.#digest;
+    const wakers = this.hasWatch ? undefined : this.#wakers;
     const isUnread = this.storedIndex === undefined && waiting === undefined;
     const probed = isUnread ? undefined : await this.#probe(options);
     const own = spec.probe === undefined ? await this.#read(options) : undefined;
@@ -123,12 +126,20 @@ export class ListPart<Item = unknown> implements Part {
       signal,
     );
     signal.throwIfAborted();
-    if (waiting !== undefined)
-      this.wakeIndex = digest === undefined || digest === this.#digest ? 0 : (index ?? 0);
+    if (waiting !== undefined) this.wakeIndex = index && wakers && this.#hasWoken(index, wakers) ? index : 0;
     const isCertain = !this.isFiltered && this.stored?.isCertain !== false;
     // A long reading has kept the pace by itself, and a whole rest after it would only add to the lag.
     const leftMs = Math.max(limits.restMs, restAfter(bytes, limits) - (gateway.clock.monoMs() - seenMs));
     return { isChanged, isCertain, bytes, restMs: spec.restMs?.(bytes) ?? leftMs };
+  }
+
+  /**
+   * Whether the change with this index has woken the watch. The index also rises with other changes, and a watch returns with it when
+   * Consul's leader changes. A reading after a probe may be newer than that index, so a removed entry says nothing there.
+   */
+  #hasWoken(index: number, before: Wakers): boolean {
+    const now = this.#wakers;
+    return now?.index === index || (this.#spec.probe === undefined && now?.count !== before.count);
   }
 
   async #read(options: ReadOptions): Promise<AskedList<Item>> {
@@ -167,7 +178,7 @@ export class ListPart<Item = unknown> implements Part {
     for (const entry of stored.uncopied.filter((each) => this.stored?.uncopied.includes(each) !== true))
       this.#deps.gateway.log.warn({ entry }, 'an entry of the catalog cannot be copied');
     this.stored = stored;
-    this.#digest = this.#spec.digest?.(list.items);
+    this.#wakers = this.#spec.wakersOf?.(list.items);
     this.bytes = list.bytes;
     this.isFiltered = list.meta.filtered;
     this.#index = Math.max(1, index);

@@ -134,23 +134,35 @@ describe('the replication of the catalog', () => {
     expect(Math.max(...perTurn)).toBeLessThan(100);
   });
 
-  test('counts no lag if a new leader ends the watches with an index that has not woken them', async () => {
-    const hourMs = 3_600_000;
-    register('web-1', 'web', 80);
-    await mirrored({ waitMs: 10 * hourMs, sourceLatencyMsMax: 10 * hourMs });
-    const fake = source.current;
-    const { calls } = jest.spyOn(fake, 'indexOf').mock;
-    const someReadings = (before = calls.length): Promise<void> => until(() => calls.length > before + 20);
-    await someReadings();
-    fake.catalogIndex += 1;
-    await someReadings();
-    fixture.skippedMs = 2 * hourMs;
-    fake.wake();
-    await someReadings();
-    fixture.skippedMs = 3 * hourMs;
-    await someReadings();
-    expect(fixture.replication.progress('catalog', '')?.lagMs).toBeLessThan(hourMs / 2);
-  });
+  test.each([
+    ['nothing changes', () => undefined],
+    ['an instance is registered before the reading', () => register('web-2', 'web', 80)],
+    ['an instance is gone at the reading', () => drop('web-1', 'web')],
+  ])(
+    'counts no lag if a new leader ends the watches with an index that has not woken them, and %s',
+    async (_, change) => {
+      const hourMs = 3_600_000;
+      register('web-1', 'web', 80);
+      await mirrored({ waitMs: 10 * hourMs, sourceLatencyMsMax: 10 * hourMs });
+      const fake = source.current;
+      const { calls } = jest.spyOn(fake, 'indexOf').mock;
+      const someReadings = (before = calls.length): Promise<void> => until(() => calls.length > before + 20);
+      await someReadings();
+      fake.catalogIndex += 1;
+      await someReadings();
+      fixture.skippedMs = 2 * hourMs;
+      const { service } = fake;
+      jest.spyOn(fake, 'service').mockImplementationOnce((...asked) => {
+        change();
+        return service(...asked);
+      });
+      fake.wake();
+      await someReadings();
+      fixture.skippedMs = 3 * hourMs;
+      await someReadings();
+      expect(fixture.replication.progress('catalog', '')?.lagMs).toBeLessThan(hourMs / 2);
+    },
+  );
 
   test('deletes nothing after one reading', async () => {
     for (const name of ['web-1', 'web-2']) register(name, 'web', 80);
