@@ -95,9 +95,12 @@ describe('the comparison under a hold', () => {
     const first = await prepared(disk);
     await first.replication.stop();
     writtenAndDeleted('app/7/late')(first);
+    expect(first.keys()).toHaveProperty(['app/7/late']);
+    // The new copier may find the key by itself, before the comparison begins.
     const second = all.start({ limits, disk });
     await until(() => second.replication.progress('kv', '') !== undefined);
-    expect(await compareStored(second)).toContain('app/7');
+    await compareStored(second);
+    expect(second.keys()).toEqual(values);
   });
 
   test('lists all leaves after a snapshot was restored, which raises no index', async () => {
