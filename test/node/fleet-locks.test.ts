@@ -64,6 +64,45 @@ function memberOf({ nodeId: id, name }: Gateway): Member {
 const granted = { kind: 'kv', applied: true };
 const denied = { kind: 'kv', applied: false };
 
+describe('a new gateway that gets keys and sessions before it knows any zone', () => {
+  test.each(['release', 'delete'] as const)(
+    'leaves the lock of a session that ends during its first fetch to the owner: %s',
+    (behavior) => {
+      const [a, b, c] = fleet({ behavior });
+      expect(acquire(a, 'k')).toMatchObject(granted);
+      const newcomer = new Gateway('new');
+      newcomer.join(a, 1, () => {
+        b.do({ kind: 'session-destroy', id: session });
+        a.pull(b);
+      });
+      const all = [a, b, c, newcomer];
+      converge(all);
+      expect(all.map(({ replica }) => replica.quarantine.count)).toEqual([0, 0, 0, 0]);
+      expect(newcomer.replica.headSeq).toBe(0);
+    },
+  );
+
+  test('leaves a check that follows a session to the owner of its node', () => {
+    const [a, b, c] = fleet();
+    const alive = { ...check('external', 'alive', 'critical'), type: 'session' };
+    a.do(register('external', [{ ...alive, definition: '{"SessionName":"esm"}' }]));
+    converge([a, b, c]);
+    const newcomer = new Gateway('new');
+    const page = a.replica.page({ kind: Kind.check, key: '' }, 1, Infinity);
+    b.do({
+      kind: 'session-create',
+      session: sessionOf(b, { id: other, name: 'esm', node: 'external', nodeChecks: ['alive'] }),
+    });
+    newcomer.transact((replica) => {
+      for (const { origin, nodeId } of a.replica.origins()) replica.introduce(origin, nodeId);
+      replica.join(page, new Map(), newcomer.now);
+    });
+    for (const entry of b.entriesFor(a)) newcomer.merge(entry, b);
+    expect(checkValue(getCheck(newcomer.store, 'external', 'alive') as Row).status).toBe('critical');
+    expect(newcomer.replica.headSeq).toBe(0);
+  });
+});
+
 describe('a check that follows a session of another gateway', () => {
   test('is set by the owner of its node when that session begins and ends', () => {
     const [a, b, c] = fleet();

@@ -90,8 +90,8 @@ export class Gateway {
     return applied;
   }
 
-  /** Joins the other gateway's whole state, page by page. */
-  join(from: Gateway, rowsMax = 3): number {
+  /** Joins the other gateway's whole state, page by page. `afterPage` lets that gateway go on writing meanwhile. */
+  join(from: Gateway, rowsMax = 3, afterPage = (): void => undefined): number {
     const context = new Map<OriginId, SeqRanges>();
     let changed = 0;
     for (let cursor: Cursor | undefined = startCursor; cursor !== undefined;) {
@@ -102,6 +102,7 @@ export class Gateway {
         return replica.join(page, context, this.now);
       });
       cursor = page.to;
+      afterPage();
     }
     this.transact((replica) => {
       replica.adoptContext(context, this.now);

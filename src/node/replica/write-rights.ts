@@ -1,5 +1,5 @@
 import { nextOwnNodeTimeline } from '../../state/catalog/own-node-version.ts';
-import { creatorTerm, deletionsWin, isCatalog, Kind, ownNodeTerm } from '../../state/kinds.ts';
+import { creatorTerm, deletionsWin, isCatalog, isInZone, Kind, ownNodeTerm } from '../../state/kinds.ts';
 import { defaultSourceTerm } from '../../state/migration/mirror.ts';
 import { authorityOf } from '../../state/migration/phases.ts';
 import { sourceIndexOf } from '../../state/migration/source-index.ts';
@@ -28,7 +28,9 @@ export function rightsOf(writer: Writer): WriteRights {
     mayWrite: (kind, key) => {
       if (isCatalog(kind) && writer.isOwnNode(key)) return true;
       const zone = writer.zones.ofRegister(kind, key);
-      return zone === undefined || (writer.isReady(zone) && !lends(zone.value, kind));
+      // A new gateway gets keys and sessions before the grants of their zones.
+      if (zone === undefined) return !isInZone(kind);
+      return writer.isReady(zone) && !lends(zone.value, kind);
     },
     sourceTermOf: (kind, key) => {
       const rule = kind === Kind.kv ? writer.phases.ofKey(key) : writer.phases.catalog;

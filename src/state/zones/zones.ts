@@ -1,6 +1,6 @@
 import type { OriginId } from '../../crdt/log-entry.ts';
 import { headOf, parseRanges } from '../../crdt/seq-ranges.ts';
-import { isCatalog, isInExternalNodes, Kind, ownNodeTerm } from '../kinds.ts';
+import { isCatalog, isInExternalNodes, isInZone, Kind, ownNodeTerm } from '../kinds.ts';
 import { subjectOf } from '../migration/rules.ts';
 import type { ReadView, Row } from '../store.ts';
 import { decodeValue, type ZoneValue } from '../values.ts';
@@ -205,8 +205,7 @@ export class Zones {
   judge(kind: number, key: string, term: number, writer: Writer): WriterStanding {
     // Term 0 is a source Consul's word outside of any migration. Consul is its one writer, so any gateway may log
     // it.
-    if ((kind !== Kind.kv && kind !== Kind.migration && !isInExternalNodes(kind)) || term === 0)
-      return legitimate;
+    if (!isInZone(kind) || term === 0) return legitimate;
     // Which gateway owns a node is known only from the node's own register. Until that has arrived, the later
     // write wins, as it would afterwards.
     if (term === ownNodeTerm && isCatalog(kind)) return legitimate;
