@@ -20,6 +20,12 @@ const form = forms[name];
 const wan = await Wan.open(tmpdir());
 await wan.narrow(linkMbit);
 const day = new Day(form, wan, checker, directory);
+
+async function showQuarantine(): Promise<void> {
+  const quarantine = await day.gateways.eu[0]?.api.get('/v1/grapevine/quarantine').catch(() => undefined);
+  if (quarantine?.status === 200) console.error(`In quarantine: ${quarantine.text}`);
+}
+
 let repeat = `GRAPEVINE_SEED=${seed} npm run chaos -- cut ${name}`;
 try {
   await day.start();
@@ -33,6 +39,7 @@ try {
     if (harm === undefined) continue;
     // The later steps can still find other faults.
     console.error(harm, `\nTo repeat it: ${repeat}`);
+    await showQuarantine();
     day.operator.report(`FAILED the step ${step.name}: ${(harm as Error).message}`);
     process.exitCode = 1;
   }
@@ -40,8 +47,7 @@ try {
   await day.audit();
 } catch (error) {
   console.error(error, counted(day.clients?.seen.failures ?? []), `\nTo repeat it: ${repeat}`);
-  const quarantine = await day.gateways.eu[0]?.api.get('/v1/grapevine/quarantine').catch(() => undefined);
-  if (quarantine?.status === 200) console.error(`In quarantine: ${quarantine.text}`);
+  await showQuarantine();
   process.exitCode = 1;
 }
 await day.close();
