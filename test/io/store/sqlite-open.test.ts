@@ -293,21 +293,34 @@ test.each<readonly [string, (store: SqliteStore) => unknown]>([
   ['live_rows', (store) => store.live(Kind.session)],
   ['live_rows_by_ix', (store) => store.liveByIndex(Kind.session, 'node')],
   ['deleted_rows_by_ix', (store) => store.deletedIndex(Kind.session, 'node')],
-  ['registers_tombstones', (store) => store.tombstoneCount()],
   ['suspect_checks', (store) => store.suspectChecks()],
   ['live_parts', (store) => store.liveRange(Kind.check, 'a', 'b')],
   ['live_parts_by_ix', (store) => store.liveByIndex(Kind.service, 'web')],
   ['deleted_parts_by_ix', (store) => store.deletedIndex(Kind.check, 'web')],
-  ['registers_tombstones', (store) => store.tombstones(1, 1)],
   ['registers_by_dot', (store) => store.headSeq(1)],
   ['registers_by_dot', (store) => [...store.byDots(1, 1, 2)]],
 ])('a question that names no key is answered by the index %s, not by reading all keys (%#)', (index, ask) => {
+  expect(planOf(ask)).toContain(`INDEX ${index}`);
+});
+
+test.each<(store: SqliteStore) => unknown>([
+  (store) => store.tombstoneCount(),
+  (store) => store.tombstones(1, 1),
+])(
+  'tombstones are counted and listed without a look-up in the table, which has the large values (%#)',
+  (ask) => {
+    expect(planOf(ask)).toContain('COVERING INDEX');
+  },
+);
+
+function planOf(ask: (store: SqliteStore) => unknown): string {
   const store = new SqliteStore({ file });
   const prepare = jest.spyOn(Database.prototype, 'prepare');
   ask(store);
   const sql = String(prepare.mock.calls[0]?.[0]).replaceAll('?', '1');
   const db = prepare.mock.contexts[0] as Database.Database;
   prepare.mockRestore();
-  expect(JSON.stringify(db.prepare(`EXPLAIN QUERY PLAN ${sql}`).all())).toContain(`INDEX ${index}`);
+  const plan = JSON.stringify(db.prepare(`EXPLAIN QUERY PLAN ${sql}`).all());
   store.close();
-});
+  return plan;
+}

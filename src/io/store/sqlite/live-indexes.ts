@@ -40,11 +40,19 @@ const indexes = {
 
 export type LiveIndexName = keyof typeof indexes;
 
+/**
+ * Without `value` among the columns of the index, SQLite looks up each tombstone in the table. Such a look-up reads every large value
+ * on its way through the tree, so next to them a count of 10,000 tombstones would take over a second.
+ */
+const createTombstonesSql =
+  'CREATE INDEX IF NOT EXISTS whole_tombstones ON registers (modify_index, value) WHERE value IS NULL;';
+
 export const createLiveIndexesSql = Object.entries(indexes)
   .map(
     ([name, index]) =>
       `CREATE INDEX IF NOT EXISTS ${name} ON registers (${index.columns}) WHERE ${whereOf(index)};`,
   )
+  .concat(createTombstonesSql)
   .join('\n');
 
 /** What follows FROM in a query for the rows of a kind that meet an index's condition. `present`: the indexes of the database. */
