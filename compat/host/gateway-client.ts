@@ -104,6 +104,19 @@ export class GatewayClient implements GatewayCalls {
     return (held?.isUsable === true ? held : (connections[use] = this.#connect(gateway, lane))).send(request);
   }
 
+  /** Blocking queries can wait for their connection. */
+  async prepare(gateway: string, present: string, msMax: number): Promise<void> {
+    const [connections, used] = [this.#multiplexed.get(gateway), this.#multiplexed.get(present)];
+    const opening = (['short', 'signs'] as const).flatMap((use) => {
+      if (connections === undefined || used?.[use] === undefined || connections[use]?.isUsable === true)
+        return [];
+      return (connections[use] = this.#connect(gateway, 'short')).settled;
+    });
+    const path = `${agentsPath}ready`;
+    const ready = { method: 'GET', path, headers: {}, body: undefined, blocksMs: undefined } as const;
+    await Promise.all([...opening, this.ask(gateway, ready, msMax, 'protocol')]);
+  }
+
   /** Closes the connections to a gateway when their requests have ended, or when it stays silent for `silentMs`. */
   leaveConnections(gateway: string, silentMs: number): void {
     for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.retire();

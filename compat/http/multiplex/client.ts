@@ -53,6 +53,9 @@ export class MultiplexClient {
   #silence: Silence | undefined;
   #lastId = 0;
   #isRetired = false;
+  #settle = (): void => undefined;
+  /** Resolves when `connected` or `failed` is called. */
+  readonly settled = new Promise<void>((resolve) => (this.#settle = resolve));
 
   constructor(versions: ReceivedVersions) {
     this.#versions = versions;
@@ -64,6 +67,7 @@ export class MultiplexClient {
   }
 
   connected(socket: Socket, takesPings: boolean): void {
+    this.#settle();
     this.#socket = socket;
     this.#frames = new Frames(socket, {
       later: setImmediate,
@@ -82,6 +86,7 @@ export class MultiplexClient {
   }
 
   failed(why: string): void {
+    this.#settle();
     this.#isRetired = true;
     for (const id of this.#open.keys()) this.#fail(id, why);
   }

@@ -195,3 +195,22 @@ test.each([
   await raw.closed;
   expect(gateway.defects).toEqual([]);
 });
+
+test('after a move was prepared, a read and a renewal open no connection, and nor does the protocol', async () => {
+  const present = `http://127.0.0.1:${gateway.port}`;
+  const requests = [
+    { method: 'GET', path: '/v1/kv/a', headers: {}, body: undefined, blocksMs: undefined },
+    { method: 'PUT', path: '/v1/session/renew/id', headers: {}, body: undefined, blocksMs: undefined },
+  ] as const;
+  const sendAll = (to: string): Promise<unknown> =>
+    Promise.all(requests.map((request) => replyOf(client.forward(to, request))));
+  await client.readiness(present);
+  await sendAll(present);
+  // The fixture allows a client five connections.
+  client.leaveConnections(present, 60_000);
+  await client.prepare(url, present, 60_000);
+  const opened = drops.length;
+  await sendAll(url);
+  await client.heartbeat(url, { id: '' }, 60_000);
+  expect(drops).toHaveLength(opened);
+});
