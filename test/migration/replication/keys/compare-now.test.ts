@@ -96,10 +96,13 @@ describe('the comparison under a hold', () => {
     await first.replication.stop();
     writtenAndDeleted('app/7/late')(first);
     expect(first.keys()).toHaveProperty(['app/7/late']);
-    // The new copier may find the key by itself, before the comparison begins.
+    // The new copier may list the prefix by itself, before the comparison begins.
+    const listed: string[] = [];
+    source.beforeList = (prefix) => listed.push(prefix);
     const second = all.start({ limits, disk });
     await until(() => second.replication.progress('kv', '') !== undefined);
-    await compareStored(second);
+    const compared = await compareStored(second);
+    expect([...listed, ...compared]).toContain('app/7');
     expect(second.keys()).toEqual(values);
   });
 
